@@ -335,7 +335,7 @@ impl Tls {
         &self.ca_setting
     }
 
-    /// The settings that certificate and key of [`Tls::client`] came from.
+    /// The settings that certificate and key of [`Tls::client`] came from. They are equal if one setting has both.
     #[must_use]
     pub fn client_settings(&self) -> (&str, &str) {
         (&self.client_settings.0, &self.client_settings.1)

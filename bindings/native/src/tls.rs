@@ -52,7 +52,9 @@ impl PemText {
     }
 
     fn key(&self) -> Result<PrivateKeyDer<'static>> {
-        PrivateKeyDer::from_pem_slice(&self.text).map_err(|_| self.invalid("it holds no private key in PEM"))
+        const REASON: &str = "it contains no unencrypted private key in PEM; \
+            put the key into the certificate's file, or name its own file in OPENBAO_CLIENT_KEY";
+        PrivateKeyDer::from_pem_slice(&self.text).map_err(|_| self.invalid(REASON))
     }
 
     fn invalid(&self, reason: &'static str) -> Error {

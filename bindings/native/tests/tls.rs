@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use baokit::config::Pem;
+use baokit::uri::Provider;
 use baokit::{Client, Code, Result, Secret};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
 use rustls::crypto::CryptoProvider;
@@ -257,4 +258,35 @@ fn a_provider_that_the_program_has_installed_stays_its_own() {
         let _client = client();
         assert_eq!(own_tls().crypto_provider().kx_groups.len(), groups);
     });
+}
+
+#[tokio::test]
+async fn certificate_and_key_in_one_pem_are_accepted() {
+    let (ca, folder) = (Authority::new(), Folder::new("combined"));
+    let server = Hostile::serve(json(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
+    let (certificate, key) = ca.sign("client");
+    let file = folder.0.join("client.pem");
+    let from_env = |names: &[&str]| {
+        let lookup = |name: &str| names.contains(&name).then(|| file.to_str().unwrap().to_owned());
+        baokit::Builder::from_lookup(Provider::OpenBao, lookup)
+            .url(&server.url)
+            .token("root")
+            .allowed_mounts(["secret"])
+    };
+    for pem in [format!("{certificate}{key}"), format!("{key}{certificate}")] {
+        fs::write(&file, &pem).unwrap();
+        for settings in [
+            from_env(&["BAO_CLIENT_CERT", "BAO_CLIENT_KEY"]),
+            from_env(&["BAO_CLIENT_CERT"]),
+            builder(&server.url).client_certificate_pem(&pem, &pem),
+            builder(&server.url).option("client_certificate_pem", &pem),
+        ] {
+            settings.ca_pem(ca.pem()).build().unwrap().read(URI).await.unwrap();
+        }
+    }
+
+    fs::write(&file, certificate).unwrap();
+    let error = from_env(&["BAO_CLIENT_CERT"]).ca_pem(ca.pem()).build().unwrap_err();
+    assert_eq!(error.code(), Code::InvalidSetting);
+    assert!(error.to_string().contains("BAO_CLIENT_CERT") && error.to_string().contains("CLIENT_KEY"), "{error}");
 }

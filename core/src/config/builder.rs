@@ -197,7 +197,7 @@ impl<T> Builder<T> {
         self.ca(Pem::File(path.into()))
     }
 
-    /// The certificate that the client shows, and its key.
+    /// The certificate that the client shows, and its key. If one PEM file contains both, pass it twice.
     pub fn client_certificate(self, certificate: Pem, key: Pem) -> Self {
         let keys = ("client_certificate", "client_certificate key");
         self.attempt(|draft| draft.put_client_certificate(keys, certificate, key))

@@ -34,7 +34,7 @@ pub(super) struct Draft {
     pub credential: Option<Credential>,
     /// The log-in as an environment or another language describes it.
     pub log_in: LogIn,
-    /// A client certificate whose key isn't set yet.
+    /// A client certificate whose key isn't set yet. If it never is, the certificate's PEM text must contain it.
     certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
     namespace: Option<String>,
@@ -98,17 +98,21 @@ impl Draft {
     }
 
     /// Checks how the settings fit together. Reports the first one that was refused.
-    pub fn finish(self) -> Result<Settings> {
+    pub fn finish(mut self) -> Result<Settings> {
         let missing = |key: String, parameter| {
             let reason = format!("neither the variable nor the parameter {parameter} is set");
             Err(Error::new(Code::MissingSetting).about(key).because(reason))
         };
         let prefix = variable_prefix(self.provider)?;
-        if let Some(fault) = self.fault {
+        if let Some(fault) = self.fault.take() {
             return Err(fault);
         }
-        if let Some(certificate) = self.certificate {
-            return Err(invalid("client_key_pem", format!("{} is set without it", certificate.key)));
+        if let Some(certificate) = self.certificate.take() {
+            let key = &certificate.key;
+            if !certificate.has_private_key() {
+                return Err(invalid("client_key_pem", format!("{key} is set without it, and contains no private key")));
+            }
+            self.put_client_certificate((key, key), certificate.pem(), certificate.pem())?;
         }
         #[cfg(feature = "cache")]
         if self.cache.is_some_and(|cache| cache.ttl.is_zero()) {
@@ -118,6 +122,9 @@ impl Draft {
             return missing(format!("{prefix}_URL"), "url");
         }
         let is_agent = self.urls_key.ends_with("_AGENT_ADDR") || self.urls.iter().all(|node| node.socket().is_some());
+        if let Some(file) = self.log_in.take_cli_token_file() {
+            self.ignore(&file.key, "it is the CLI's token file; to read the JWT from a file, set OPENBAO_TOKEN_FILE");
+        }
         let ignored_token = self.log_in.ignored_token();
         let Some(credential) = self.log_in.credential(self.credential, is_agent, prefix)? else {
             return missing(format!("{prefix}_TOKEN, or {prefix}_ROLE_ID and {prefix}_SECRET_ID"), "token");
@@ -220,12 +227,16 @@ impl Draft {
             }
             "tls_server_name" => self.tls.server_name = Some(name_or_v4(value).map_err(illegal)?),
             "proxy" => self.proxy = Some(Proxy::parse(value).map_err(|error| error.about(key.clone()))?),
-            "verify_tls" => {
-                let is_said = parse::boolean(value).map_err(illegal)?;
-                self.put_verify(key, is_said != key.ends_with("SKIP_VERIFY"));
+            "verify_tls" if key.ends_with("SKIP_VERIFY") => {
+                self.put_verify(key, !parse::go_boolean(value).map_err(illegal)?);
             }
+            "verify_tls" => self.put_verify(key, parse::boolean(value).map_err(illegal)?),
             "timeout" => {
                 let deadline = parse::seconds(value).map_err(illegal)?;
+                // The Go client keeps its default timeout if this variable is zero.
+                if deadline.is_zero() && key.ends_with("CLIENT_TIMEOUT") {
+                    return Ok(());
+                }
                 self.put_deadline(key, deadline)?;
                 if deadline > HOUR && !value.ends_with(|c: char| c.is_ascii_alphabetic()) {
                     let text =
@@ -322,6 +333,7 @@ impl Draft {
     pub fn put_client_certificate(&mut self, keys: (&str, &str), certificate: Pem, key: Pem) -> Result<()> {
         let (certificate, key) = (checked_pem(keys.0, certificate)?, checked_pem(keys.1, key)?);
         self.warn_of_other_product(keys.0);
+        self.certificate = None;
         self.tls.client = Some(ClientCertificate { certificate, key });
         self.tls.client_settings = (keys.0.to_owned(), keys.1.to_owned());
         Ok(())

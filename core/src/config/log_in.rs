@@ -50,6 +50,13 @@ impl LogIn {
         self.method.as_ref().is_some_and(|method| method.value.eq_ignore_ascii_case(name))
     }
 
+    /// Removes and returns the CLI's token file if the login has a JWT from another source. That file contains an OpenBao
+    /// token, which must not be sent as the JWT.
+    pub fn take_cli_token_file(&mut self) -> Option<RawSetting> {
+        let has_jwt = self.has_method("kubernetes") || (self.has_method("jwt") && self.id_token.is_some());
+        self.token_file.take_if(|file| has_jwt && matches!(file.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH"))
+    }
+
     /// A warning about the environment's token, if an AppRole goes before it.
     pub fn ignored_token(&self) -> Option<Warning> {
         if self.method.is_some() && !self.has_method("approle") {

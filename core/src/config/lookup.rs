@@ -39,6 +39,11 @@ impl RawSetting {
         Pem::Text(self.value.replace("\\n", "\n").into())
     }
 
+    /// Returns `true` if the value is PEM text with a private key.
+    pub fn has_private_key(&self) -> bool {
+        self.value.contains("PRIVATE KEY-----")
+    }
+
     /// Whether it comes from an environment. Settings that are given in code have keys in lower case.
     pub fn is_variable(&self) -> bool {
         self.key.starts_with(|letter: char| letter.is_ascii_uppercase())
@@ -89,15 +94,10 @@ impl Variables<'_> {
         self.get(key.to_owned()).filter(|found| !found.value.is_empty())
     }
 
-    /// The halves of a pair. One without the other is an error that names the other.
-    fn pair(&self, first: &str, second: &str) -> Result<Option<(RawSetting, RawSetting)>> {
-        let missing = |key| Err(Error::new(Code::MissingSetting).about(key));
-        match (self.first_non_empty(first), self.first_non_empty(second)) {
-            (Some(one), Some(other)) => Ok(Some((one, other))),
-            (Some(one), None) => missing(one.sibling(first, second)),
-            (None, Some(other)) => missing(other.sibling(second, first)),
-            (None, None) => Ok(None),
-        }
+    /// Returns the PEM file in the variable `name`, or else the PEM text in `name_BYTES`.
+    fn pem(&self, name: &str) -> Option<(Pem, RawSetting)> {
+        let text = || self.first_non_empty(&[name, "_BYTES"].concat()).map(|found| (found.pem(), found));
+        self.first_non_empty(name).map(|found| (found.file(), found)).or_else(text)
     }
 
     /// The first variable of this name that is set, even if it is empty: an empty number or boolean is an error.
@@ -192,7 +192,7 @@ fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
         draft.put("accept_legacy", found)?;
     }
     for (name, instead) in WITHOUT_EFFECT {
-        let is_off = |value: &str| name != "MAX_RETRIES" && parse::boolean(value) == Ok(false);
+        let is_off = |value: &str| name != "MAX_RETRIES" && parse::go_boolean(value) == Ok(false);
         if let Some(RawSetting { key, .. }) = variables.first_non_empty(name).filter(|found| !is_off(&found.value)) {
             draft.ignore(&key, instead);
         }
@@ -223,10 +223,15 @@ fn read_certificates(draft: &mut Draft, variables: &Variables<'_>) -> Result<()>
     if let Some((setting, found)) = ca.or_else(|| Some(("ca_path", others()?))) {
         draft.put(setting, found)?;
     }
-    if let Some((certificate, key)) = variables.pair("CLIENT_CERT", "CLIENT_KEY")? {
-        draft.put_client_certificate((&certificate.key, &key.key), certificate.file(), key.file())?;
-    } else if let Some((certificate, key)) = variables.pair("CLIENT_CERT_BYTES", "CLIENT_KEY_BYTES")? {
-        draft.put_client_certificate((&certificate.key, &key.key), certificate.pem(), key.pem())?;
+    let missing = |key: String| Err(Error::new(Code::MissingSetting).about(key));
+    match (variables.pem("CLIENT_CERT"), variables.pem("CLIENT_KEY")) {
+        (Some((certificate, first)), Some((key, second))) => {
+            draft.put_client_certificate((&first.key, &second.key), certificate, key)
+        }
+        (Some((Pem::Text(_), found)), None) if !found.has_private_key() => missing(found.key.replace("CERT", "KEY")),
+        // The host checks that a file contains the key as well.
+        (Some((both, found)), None) => draft.put_client_certificate((&found.key, &found.key), both.clone(), both),
+        (None, Some((_, found))) => missing(found.key.replace("KEY", "CERT")),
+        (None, None) => Ok(()),
     }
-    Ok(())
 }

@@ -33,7 +33,7 @@ pub struct Options {
     pub namespace: Option<String>,
     /// The private CA, as PEM text.
     pub ca_pem: Option<String>,
-    /// The certificate that the client shows, as PEM text; it needs `client_key_pem`.
+    /// The certificate that the client shows, as PEM text. Without `client_key_pem`, it must contain the key too.
     pub client_certificate_pem: Option<String>,
     /// The key of that certificate, as PEM text.
     pub client_key_pem: Option<String>,

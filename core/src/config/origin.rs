@@ -13,6 +13,8 @@ const MAX_HOST: usize = 253;
 const MAX_LABEL: usize = 63;
 /// What the address of a Unix socket begins with.
 const SOCKET: &str = "unix://";
+/// The reason for rejecting an IPv6 address without brackets.
+pub(super) const BARE_IPV6: &str = "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200";
 
 /// The address of one node: `scheme://host:port`, with a path where a reverse proxy serves OpenBao below one, or
 /// `unix:///path` for the socket of an agent or a proxy.
@@ -186,6 +188,7 @@ fn split(text: &str) -> Result<(Origin, &str), &'static str> {
             let (address, port) = bracketed.split_once(']').ok_or("an IPv6 address without its closing bracket")?;
             (v6(address)?, port)
         }
+        None if is_bare_ipv6(authority) => return Err(BARE_IPV6),
         None => {
             let end = authority.find(':').unwrap_or(authority.len());
             let (name, port) = authority.split_at_checked(end).unwrap_or((authority, ""));
@@ -216,6 +219,12 @@ fn prefix(rest: &str) -> Result<&str, &'static str> {
         return Err("/v1 and /ui are OpenBao's own paths: leave them out, with all that follows");
     }
     Ok(path)
+}
+
+/// Returns `true` if `authority` is an IPv6 address without brackets, with or without a port or zone.
+fn is_bare_ipv6(authority: &str) -> bool {
+    let is_address = |text: &str| text.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
+    is_address(authority) || authority.rsplit_once(':').is_some_and(|(address, _port)| is_address(address))
 }
 
 fn v6(address: &str) -> Result<String, &'static str> {

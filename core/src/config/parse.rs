@@ -19,6 +19,15 @@ pub fn boolean(text: &str) -> Result<bool, &'static str> {
     }
 }
 
+/// Parses a boolean variable of OpenBao's Go client, which also accepts `t` and `f`.
+pub(super) fn go_boolean(text: &str) -> Result<bool, &'static str> {
+    match text {
+        "t" | "T" => Ok(true),
+        "f" | "F" => Ok(false),
+        _ => boolean(text),
+    }
+}
+
 /// Reads a whole number: decimal digits without sign or leading zeros.
 pub fn whole(text: &str) -> Result<usize, &'static str> {
     let number = if is_whole(text) { text.parse().ok() } else { None };

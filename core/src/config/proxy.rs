@@ -4,7 +4,7 @@ use std::fmt;
 
 use secrecy::SecretString;
 
-use super::Origin;
+use super::origin::{BARE_IPV6, Origin};
 use crate::error::{Code, Error, Result};
 
 /// An HTTP proxy that all requests to the nodes go through, except those to a socket. `Debug` shows its address alone.
@@ -37,7 +37,8 @@ impl Proxy {
         };
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
         let (user, host) = rest.rsplit_once('@').map_or(("", rest), |(_, host)| rest.split_at(rest.len() - host.len()));
-        let address = Origin::parse(&format!("{scheme}://{host}")).map_err(|_| refused())?;
+        let address = Origin::parse(&format!("{scheme}://{host}"))
+            .map_err(|error| if error.reason() == Some(BARE_IPV6) { error } else { refused() })?;
         let escaped = user.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#".contains(&byte));
         if !escaped || address.socket().is_some() || !address.prefix().is_empty() {
             return Err(refused());

@@ -182,6 +182,10 @@ impl TenantGuard {
         let below = self.mounts.iter().find(|allowed| allowed.wire().starts_with(&format!("{mount}/")));
         let reason = match below {
             Some(below) => format!("{list} allows tenant \"{tenant}\" only \"{}\" there", excerpt(below.wire())),
+            None if self.mounts.is_empty() => {
+                let in_code = if list == KEY_MOUNTS { " (allowed_mounts in code)" } else { "" };
+                format!("{list}{in_code} is unset or empty, so tenant \"{tenant}\" may not use any mount")
+            }
             None => format!("{list} doesn't allow it for tenant \"{tenant}\""),
         };
         let mount = mount.rsplit('@').next().unwrap_or_default();

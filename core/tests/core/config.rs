@@ -6,7 +6,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use baokit_core::config::{
-    CacheConfig, Credential, MORE_OPTIONS, Options, Origin, Pem, Proxy, Scheme, Settings, SettingsBuilder, WarningCode,
+    CacheConfig, Credential, JwtSource, MORE_OPTIONS, Options, Origin, Pem, Proxy, SERVICE_ACCOUNT_TOKEN, Scheme,
+    Settings, SettingsBuilder, WarningCode,
 };
 use baokit_core::uri::Provider;
 use baokit_core::{Code, Error};
@@ -540,4 +541,55 @@ fn a_redirect_is_split_without_touching_its_path() {
     for relative in ["/v1/secret", "v1/secret", "//b.example/v1", "", "https:///v1", "https://u:p@b.example/v1"] {
         assert_eq!(split(relative), None, "{relative}");
     }
+}
+
+#[test]
+fn cli_token_file_is_not_sent_as_a_jwt() {
+    let jwt_source = |method: &str, variables: &[(&str, &str)]| {
+        let all = [&[("BAO_ADDR", URL), ("BAO_AUTH_ROLE", "app")], variables].concat();
+        let lookup = |key: &str| all.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
+        let builder = SettingsBuilder::from_lookup(Provider::OpenBao, lookup).option("auth_method", method);
+        let settings = builder.build().unwrap();
+        let source = match settings.credential() {
+            Some(Credential::Jwt { jwt: JwtSource::File(path), .. }) => path.to_string(),
+            other => format!("{other:?}"),
+        };
+        (source, settings.warnings().len())
+    };
+    for key in ["BAO_TOKEN_PATH", "VAULT_TOKEN_PATH"] {
+        let file = (key, "/run/token");
+        assert_eq!(jwt_source("Kubernetes", &[file]), (SERVICE_ACCOUNT_TOKEN.to_owned(), 1));
+        assert_eq!(jwt_source("jwt", &[file, ("BAO_ID_TOKEN", "canary")]), ("Some(jwt([redacted]))".to_owned(), 1));
+        assert_eq!(jwt_source("jwt", &[file]), ("/run/token".to_owned(), 0), "the only possible source");
+    }
+    for key in ["OPENBAO_TOKEN_PATH", "BAO_TOKEN_FILE"] {
+        assert_eq!(jwt_source("kubernetes", &[(key, "/run/jwt")]), ("/run/jwt".to_owned(), 0));
+    }
+}
+
+#[test]
+fn ipv6_address_without_brackets_is_named_as_the_cause() {
+    for address in
+        ["::1", "::1:8200", "2001:db8::1", "fd00::a:8200/bao", "2001:db8:0:0:0:0:0:1:8200", "::ffff:10.0.0.1"]
+    {
+        for setting in ["url", "proxy"] {
+            let error = refusal(builder().option(setting, &format!("http://{address}")));
+            assert!(error.to_string().contains("IPv6 address must be in brackets"), "{address}: {error}");
+        }
+    }
+    for address in ["bao.example:8200:8200", "10.0.0.1:8200:8200", "db:8200:"] {
+        let error = refusal(builder().url(format!("http://{address}")));
+        assert!(error.to_string().contains("a port is a number"), "{address}: {error}");
+    }
+}
+
+#[test]
+fn missing_allowed_mounts_are_named_as_the_cause() {
+    let message = |builder: SettingsBuilder| {
+        builder.build().unwrap().admit_prefix("openbao+kv2://secret/").unwrap_err().to_string()
+    };
+    let unset = message(builder());
+    assert!(unset.contains("TENANT_ALLOWED_MOUNTS (allowed_mounts in code) is unset or empty"), "{unset}");
+    let other = message(builder().allowed_mounts(["kv"]));
+    assert!(!other.contains("unset"), "{other}");
 }
