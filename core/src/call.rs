@@ -10,8 +10,10 @@ pub(crate) mod auth;
 pub(crate) mod kv2;
 pub(crate) mod metadata;
 pub(crate) mod object;
+mod paths;
 #[cfg(feature = "secrets-api")]
 pub(crate) mod secrets_api;
+pub(crate) mod size;
 mod time;
 pub(crate) mod wrapping;
 
@@ -116,9 +118,9 @@ impl RequestSpec {
         !self.about_node && self.transfer.is_none()
     }
 
-    /// Whether it reads what the cluster stores.
+    /// Returns `true` if it only reads stored data. A `GET` that creates a credential does not.
     pub fn is_read(&self) -> bool {
-        self.method == Method::Get && self.is_of_state()
+        self.method == Method::Get && self.replay == Replay::Harmless && self.is_of_state()
     }
 
     /// Whether a slow try may be given up early for one at another node: a read does no harm twice, and of two guarded
@@ -129,7 +131,8 @@ impl RequestSpec {
 
     /// Which node it needs. To wrap an answer, OpenBao stores it, which only the leader can.
     pub fn needs(&self) -> Needs {
-        if self.method.is_read() && self.wrap_ttl.is_none() { Needs::AnyNode } else { Needs::Leader }
+        let only_reads = self.method.is_read() && self.replay == Replay::Harmless && self.wrap_ttl.is_none();
+        if only_reads { Needs::AnyNode } else { Needs::Leader }
     }
 
     /// The same request, whose answer is wrapped for so many seconds.
@@ -240,6 +243,11 @@ impl<T> Call<T> {
     /// The call as a question about the state of a node at this moment, which needs no token.
     pub fn of_node(self) -> Self {
         self.of_cluster().unauthenticated().with(|spec| spec.about_node = true)
+    }
+
+    /// Lets one attempt run until the deadline. The server keeps working on an abandoned request, so a retry adds load.
+    pub fn expensive(self) -> Self {
+        self.with(|spec| spec.takes_long = true)
     }
 
     /// The call with this token, which can't be replaced.

@@ -6,19 +6,15 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 use zeroize::Zeroizing;
 
-use super::{Bearer, Call, Parser, Replay, RequestSpec};
+use super::{Bearer, Call, Parser, Replay, RequestSpec, paths, size};
 use crate::config::check_token;
 use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method};
-use crate::secret::{MAX_DEPTH, SecretValue, require_depth, to_body};
+use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_depth, to_body};
 use crate::uri::path::ApiPath;
 
 /// Paths that tell the state of a node, whatever the status of the answer is.
 const OF_NODE: [&str; 4] = ["sys/health", "sys/init", "sys/leader", "sys/seal-status"];
-
-/// Below these, engines make credentials and certificates: `database/creds/app`, `pki/issue/web`. That may take long, and each
-/// try makes new ones.
-const MAKERS: [&str; 2] = ["creds", "issue"];
 
 /// A request to OpenBao's API for [`Client::send`](crate::Client::send).
 ///
@@ -158,10 +154,20 @@ impl ApiRequest {
         let query = [query, &self.query].concat();
         let target = ["/v1/", path.wire(), &query.replacen('&', "?", 1)].concat();
 
-        let replay = if method.is_read() { Replay::Harmless } else { Replay::Unsafe };
+        let has_flag = |name: &str| query.split('&').any(|pair| pair.split_once('=') == Some((name, "true")));
+        let is_scan = has_flag("scan");
+        let creates_credential = !is_scan && !has_flag("list") && paths::creates_credential(path.wire());
+        let replay = if method.is_read() && !creates_credential { Replay::Harmless } else { Replay::Unsafe };
         let mut spec = RequestSpec::new(method, target, replay);
         if let Some(body) = self.body.clone() {
-            spec.carry(body?)?;
+            let body = body?;
+            spec.carry(body.clone())?;
+            if size::may_be_unreadable(body.as_ref().len())
+                && paths::kv2_endpoint(path.wire()) == Some("data")
+                && let Ok(document) = from_json(body.as_ref())
+            {
+                size::require_readable(document.expose(), spec.path())?;
+            }
         }
         if let Bearer::Token(token) = &self.bearer {
             check_token("the token", token)?;
@@ -180,7 +186,7 @@ impl ApiRequest {
         spec.bearer = self.bearer.clone();
         spec.namespaced = self.namespace.is_none() && !is_of_node;
         spec.about_node = is_of_node;
-        spec.takes_long = path.wire().rsplit('/').nth(1).is_some_and(|name| MAKERS.contains(&name));
+        spec.takes_long = is_scan || creates_credential || paths::issues_certificate(path.wire());
         Ok(spec)
     }
 }

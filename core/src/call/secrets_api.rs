@@ -63,7 +63,7 @@ fn change<T>(end_point: &str, replay: Replay, fields: Vec<(&str, Value)>, parser
         body.insert(name.to_owned(), value);
     }
     let (target, body) = ([SECRETS, end_point].concat(), SecretValue::from(Value::Object(body)));
-    Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.with(|spec| spec.takes_long = true))
+    Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
 }
 
 /// What the parser finds in the document of a success.
@@ -113,7 +113,7 @@ pub(crate) fn transfer(end_point: &str, from: &str, to: &str, overwrite: bool) -
 /// `DELETE /api/secrets`: the newest version, or the one in the URI. Only the latter may be deleted a second time.
 pub(crate) fn delete(uri: &str, is_pinned: bool) -> Call<()> {
     let replay = if is_pinned { Replay::Repeatable } else { Replay::Unsafe };
-    query(Method::Delete, "", &[("uri", uri)], replay, done).with(|spec| spec.takes_long = true)
+    query(Method::Delete, "", &[("uri", uri)], replay, done).expensive()
 }
 
 /// `POST /api/secrets/undelete`: a late one would bring back what was deleted since.
@@ -187,6 +187,7 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
             Some((answer.list("items")?, answer.number("total")?, answer.flag("complete")?))
         })
     })
+    .expensive()
 }
 
 /// The code of an error of the Secrets API, and whether it rejects the token. Most are codes of the client's; the API's own

@@ -15,6 +15,7 @@ use super::{Change, Operation, ReadOptions};
 use crate::call::Call;
 use crate::call::answer::TOO_MANY_STRINGS;
 use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteAnswer, Written};
+use crate::call::size::require_readable;
 use crate::drive::Host;
 use crate::error::{Code, Error, Result};
 use crate::request_loop::CallSummary;
@@ -93,6 +94,7 @@ impl<H: Host> Operation<'_, H> {
         data: &SecretValue,
         base: Option<Observation>,
     ) -> Result<Written> {
+        require_readable(data.expose(), call.spec.path())?;
         let key = &at.key();
         let _changes = self.changes(at);
         let Some(mut base) = base else { return self.make_unguarded(at, key, call, data).await };

@@ -61,20 +61,21 @@ pub struct Pages<T = String> {
 
 impl Pages {
     pub(super) fn names(folder: Folder) -> Self {
-        Self::new(folder, Part::Names, PageSize::All, |item| item.name)
+        Self::new(folder, Part::Names, |item| item.name)
     }
 }
 
 impl Pages<Entry> {
-    /// It takes pages, since OpenBao reads the metadata of each key for it.
     pub(super) fn detailed(folder: Folder) -> Self {
         let entry = |item: Item| Entry { name: item.name, metadata: item.metadata.map(|metadata| *metadata) };
-        Self::new(folder, Part::Detailed, PageSize::Limit(PAGE), entry)
+        Self::new(folder, Part::Detailed, entry)
     }
 }
 
 impl<T> Pages<T> {
-    fn new(folder: Folder, part: Part, next: PageSize, shown: fn(Item) -> T) -> Self {
+    fn new(folder: Folder, part: Part, shown: fn(Item) -> T) -> Self {
+        // A detailed list is paged, because OpenBao reads the metadata of each key for it.
+        let next = if part == Part::Detailed { PageSize::Limit(PAGE) } else { PageSize::All };
         Self {
             folder,
             part,
@@ -287,64 +288,74 @@ impl<H: Host> Operation<'_, H> {
 
     /// Scans a folder by one request; none if this token or this server does not allow that.
     pub(super) async fn scan_at_once(&self, folder: &Folder, part: Part) -> Result<Items> {
-        match self.look_into(folder, list::scan(folder, part)).await {
-            Err(error)
-                if matches!(
-                    error.code(),
-                    Code::PermissionDenied
-                        | Code::NotSupported
-                        | Code::NotFound
-                        | Code::RequestRejected
-                        | Code::MalformedAnswer
-                        | Code::AnswerTooLarge
-                ) =>
-            {
-                Ok(None)
-            }
-            // An older server takes the scan for a read, and finds nothing.
-            found => Ok(found?.filter(|found| !found.is_empty())),
-        }
+        let found = unless_unavailable(self.look_into(folder, list::scan(folder, part)).await)?;
+        // An older server takes the scan for a read, and finds nothing.
+        Ok(found.flatten().filter(|found| !found.is_empty()))
     }
 
     /// All keys below a folder, unescaped: by one request if that is possible, else from folder to folder.
     pub(super) async fn keys_below(&self, folder: &Folder) -> Result<Scan> {
-        if let Some(keys) = self.scan_at_once(folder, Part::Names).await? {
-            let keys = keys.into_iter().map(|item| item.name).collect();
-            return Ok(Scan { keys: in_order(keys), is_complete: true });
-        }
-        let mut scan = Scan { keys: Vec::new(), is_complete: true };
-        let (mut folders, mut visited) = (VecDeque::from([String::new()]), 0);
-        while let Some(names) = folders.pop_front() {
-            let Some(folder) = (if names.is_empty() { Some(folder.clone()) } else { folder.enter(&names) }) else {
-                scan.is_complete = false;
+        let Walk { secrets, is_complete } = match self.scan_at_once(folder, Part::Names).await? {
+            Some(secrets) => Walk { secrets, is_complete: true },
+            None => self.walk(folder, Part::Names, MAX_SCAN).await?,
+        };
+        Ok(Scan { keys: in_order(secrets.into_iter().map(|item| item.name).collect()), is_complete })
+    }
+
+    /// Lists `root` and its subfolders breadth first. Stops early once more than `max_folders` folders are known.
+    pub(super) async fn walk(&self, root: &Folder, part: Part, max_folders: usize) -> Result<Walk> {
+        let mut walk = Walk { secrets: Vec::new(), is_complete: true };
+        let (mut pending, mut visited, mut folders) = (VecDeque::from([String::new()]), 0, 0);
+        while let Some(prefix) = pending.pop_front() {
+            let Some(folder) = (if prefix.is_empty() { Some(root.clone()) } else { root.enter(&prefix) }) else {
+                walk.is_complete = false;
                 continue;
             };
-            let mut pages = Pages::names(folder);
-            while visited <= MAX_SCAN {
+            let mut pages = Pages::new(folder, part, |item| item);
+            loop {
                 pages.fetch(self).await?;
                 if pages.waiting.len() == 0 {
                     break;
                 }
-                for Item { name, .. } in pages.waiting.by_ref() {
+                for Item { name, metadata } in pages.waiting.by_ref() {
                     visited += 1;
-                    let path = [names.as_str(), name.as_str()].concat();
-                    if visited > MAX_SCAN || path.matches('/').count() > MAX_LEVELS {
-                        scan.is_complete = false;
+                    folders += usize::from(name.ends_with('/'));
+                    if visited > MAX_SCAN || folders > max_folders {
+                        return Ok(Walk { is_complete: false, ..walk });
+                    }
+                    let path = [prefix.as_str(), name.as_str()].concat();
+                    if path.matches('/').count() > MAX_LEVELS {
+                        walk.is_complete = false;
                     } else if name.ends_with('/') {
-                        folders.push_back(path);
+                        pending.push_back(path);
                     } else {
-                        scan.keys.push(path);
+                        walk.secrets.push(Item { name: path, metadata });
                     }
                 }
             }
-            scan.is_complete &= pages.is_complete;
-            if visited > MAX_SCAN {
-                break;
-            }
+            walk.is_complete &= pages.is_complete;
         }
-        scan.keys = in_order(scan.keys);
-        Ok(scan)
+        Ok(walk)
     }
+}
+
+/// The secrets below a folder, named by their unescaped paths from that folder.
+pub(super) struct Walk {
+    pub secrets: Vec<Item>,
+    pub is_complete: bool,
+}
+
+/// Returns `None` if the error means that the token or the server doesn't support this way of listing.
+pub(super) fn unless_unavailable<T>(result: Result<T>) -> Result<Option<T>> {
+    result.map(Some).or_else(|error| match error.code() {
+        Code::PermissionDenied
+        | Code::NotSupported
+        | Code::NotFound
+        | Code::RequestRejected
+        | Code::MalformedAnswer
+        | Code::AnswerTooLarge => Ok(None),
+        _ => Err(error),
+    })
 }
 
 /// Sorts what was found. A heap does it with a fifth of the code of `sort_unstable`, and the size of the wasm module counts.

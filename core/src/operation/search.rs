@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use super::list::in_order;
+use super::list::{in_order, unless_unavailable};
 use super::manage::OWNER;
 use super::{Client, Operation};
-use crate::call::kv2::list::{Folder, Part};
+use crate::call::kv2::list::{Folder, Items, Part};
 use crate::call::kv2::{Address, ReadAnswer};
 use crate::call::metadata;
 use crate::drive::Host;
@@ -14,6 +14,9 @@ use crate::uri::{Provider, SecretUri};
 
 /// How many secrets a search reads the metadata of, one by one, if the scan does not return it.
 const MAX_READS: usize = 1000;
+
+/// How many folders a search lists one by one. For more, a single scan is cheaper.
+const MAX_FOLDERS: usize = 1000;
 
 /// The result of a search.
 ///
@@ -42,7 +45,8 @@ impl<H: Host> Client<H> {
     /// Searches the secrets below a prefix for a text in their path, or in `owner` of their `custom_metadata`. Case
     /// doesn't matter, and an empty text finds all.
     ///
-    /// End points: `SCAN mount/detailed-metadata/folder`, one request, which takes the capability `scan` there. Else
+    /// End points: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are more than 1000
+    /// folders, one `SCAN mount/detailed-metadata/folder`. If that is denied too,
     /// the keys are found as [`Client::kv2_scan`] does, and `GET mount/metadata/path` tells the owners of
     /// those whose path does not have the text, of 1000 secrets at most.
     ///
@@ -76,10 +80,21 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: Host> Operation<'_, H> {
+    /// Returns all secrets below `folder` with their metadata, or `None` if they can't be fetched in bulk.
+    ///
+    /// Paged lists come first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
+    async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
+        match unless_unavailable(self.walk(folder, Part::Detailed, MAX_FOLDERS).await)? {
+            // A server without detailed lists also returns nothing.
+            Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
+            _ => self.scan_at_once(folder, Part::Detailed).await,
+        }
+    }
+
     async fn search(&self, provider: Provider, folder: &Folder, text: &str) -> Result<Search> {
         let has_text = |name: &str| self.client.host.lower_case(name).contains(text);
         let mut found = Search { uris: Vec::new(), is_complete: true };
-        if let Some(entries) = self.scan_at_once(folder, Part::Detailed).await? {
+        if let Some(entries) = self.secrets_with_metadata(folder).await? {
             for entry in entries {
                 let owner = entry.metadata.as_ref().and_then(|metadata| metadata.custom_metadata().get(OWNER));
                 if has_text(&entry.name) || owner.is_some_and(|owner| has_text(owner)) {

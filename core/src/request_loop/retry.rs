@@ -496,7 +496,10 @@ impl RetriedRequest {
         let is_sent_once =
             self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
         let nobody_wraps = wraps_nothing && session.nodes.choose(&self.asked).is_none();
-        if scope == Scope::AllNodes || is_distrusted || is_sent_once || nobody_wraps {
+        // A proxy gave up on an expensive request, which the server is probably still executing.
+        let is_still_running =
+            self.spec.takes_long && self.spec.is_read() && self.in_doubt && now.saturating_sub(self.sent) >= TRY_LIMIT;
+        if scope == Scope::AllNodes || is_distrusted || is_sent_once || is_still_running || nobody_wraps {
             return self.give_up(session);
         }
         if let Some(wish) = throttled {

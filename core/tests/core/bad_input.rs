@@ -270,3 +270,22 @@ fn a_uri_of_another_provider_is_refused_without_repeating_it() {
         }
     }
 }
+
+#[test]
+fn value_too_large_to_read_back_is_not_sent() {
+    // OpenBao escapes `<` as six bytes.
+    let escaped = |megabytes: usize| SecretValue::from(value!({"more": "<".repeat(megabytes << 20)}));
+    let held = "<".repeat(3 << 20);
+    let (world, client) = served(1, move |seen| match seen.method {
+        Method::Get => scenario::holding(1, &held, EPOCH),
+        _ => written(2),
+    });
+    let names = ["secret/data/app", "read back"];
+    tells(world.run(client.kv2_write("secret", "app", &escaped(6), None)), Code::ValueTooLarge, &names);
+    tells(world.run(client.patch(URI, escaped(3))), Code::ValueTooLarge, &names);
+    let body = value!({"data": escaped(6).expose()}).into();
+    tells(world.run(client.request("POST", "secret/data/app", Some(&body))), Code::ValueTooLarge, &names);
+    tells(world.run(client.sys().wrap(escaped(6), Duration::from_secs(1))), Code::ValueTooLarge, &["read back"]);
+    assert!(world.seen().iter().all(|seen| seen.method == Method::Get));
+    world.run(client.kv2_write("secret", "app", &escaped(5), None)).unwrap();
+}

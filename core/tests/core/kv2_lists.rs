@@ -9,9 +9,11 @@ use crate::scenario;
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 use baokit_core::Code;
-use scenario::{Reply, Seen, World, errors, json, no_right, nothing};
+use baokit_devserver::model::Model;
+use scenario::{CANARY_TOKEN, Reply, SECOND, Seen, World, errors, json, modelled, no_right, nothing};
 use serde_json::json as value;
 
 /// The pages of a list that such a server gives, two names each.
@@ -169,7 +171,7 @@ fn without_scan_it_is_done_by_lists_breadth_first_and_within_bounds() {
 /// A search for `text` on a server without scans, whose folder has keys so many, all of this owner.
 fn search(keys_below: usize, owner: &'static str, text: &str) -> (usize, bool, usize) {
     let (world, client) = served(1, move |seen| match seen.target.split_once('?') {
-        Some((_, "scan=true")) => no_right(),
+        Some((path, query)) if query == "scan=true" || path.contains("detailed") => no_right(),
         Some(_) => {
             let names: Vec<_> = (0..keys_below).map(|i| format!("k{i:04}")).collect();
             let after = seen.target.split_once("after=").map_or("", |(_, after)| after);
@@ -197,18 +199,20 @@ fn a_search_reads_the_metadata_of_so_many_secrets_only_and_says_where_it_did_not
 }
 
 #[test]
-fn a_search_takes_one_request_where_detailed_scans_are_allowed() {
+fn search_scans_if_detailed_lists_are_denied() {
     let about = |owner: &str| value!({"current_version": 0, "versions": {}, "delete_version_after": "0s", "custom_metadata": {"owner": owner}});
     let info = value!({"b/x": about("canary"), "a": about("Ops"), "a b": about("x"), "../c": about("ops")});
     let body = value!({"data": {"keys": ["b/x", "a", "a b", "../c"], "key_info": info}}).to_string();
-    let (world, client) = served(1, move |_| json(200, body.clone()));
+    let (world, client) =
+        served(1, move |seen| if seen.target.contains("scan") { json(200, body.clone()) } else { no_right() });
     let found = world.run(client.search("openbao+kv2://secret/", "ops")).unwrap();
     assert_eq!((found.uris.len(), found.uris[0].as_str(), found.is_complete), (1, "openbao+kv2://secret/a", false));
     assert!(!format!("{found:?}").contains("canary"));
     let all = world.run(client.search("openbao+kv2://secret", "")).unwrap();
     let uris: Vec<_> = all.uris.iter().map(|uri| uri.as_str()).collect();
     assert_eq!(uris, ["openbao+kv2://secret/a", "openbao+kv2://secret/a%20b", "openbao+kv2://secret/b/x"]);
-    assert_eq!(world.targets(), vec!["/v1/secret/detailed-metadata?scan=true"; 2]);
+    let scans: Vec<_> = world.targets().into_iter().filter(|target| !target.contains("list=true")).collect();
+    assert_eq!(scans, ["/v1/secret/detailed-metadata?scan=true"; 2]);
 }
 
 #[test]
@@ -243,4 +247,51 @@ fn searches_wait_for_each_other_and_leave_places_for_reads() {
     searches.push(Box::pin(client.search("openbao+kv2://secret/", "a")));
     world.poll_once(&mut searches[1]);
     assert_eq!(world.seen().len(), 4, "the place of one that is dropped is another's");
+}
+
+#[test]
+fn scan_that_times_out_is_not_sent_again() {
+    let failures: [fn() -> (Duration, Reply); 2] =
+        [|| (Duration::ZERO, Reply::Never), || (8 * SECOND, errors(504, "gateway timeout"))];
+    for failure in failures {
+        let (world, client) = World::slow(move |_| failure()).and_client(3);
+        world.run(client.kv2_scan("secret", "big/")).unwrap_err();
+        world.run(client.request("SCAN", "secret/detailed-metadata/big", None)).unwrap_err();
+        assert_eq!(world.seen().len(), 2, "{:?}", world.targets());
+    }
+}
+
+#[test]
+fn scan_fails_over_after_a_quick_failure() {
+    let world = World::new(|seen| if seen.place() == 1 { errors(502, "bad gateway") } else { keys(&["a"]) });
+    let (world, client) = world.and_client(3);
+    assert_eq!(world.run(client.kv2_scan("secret", "")).unwrap().keys, ["a"]);
+}
+
+/// Searches a server that has `secrets` secrets in each of `folders` folders. Returns the requests.
+fn search_modelled(folders: usize, secrets: usize) -> Vec<String> {
+    let mut model = Model::new(1, CANARY_TOKEN);
+    let (world, client) = World::new(move |seen| modelled(&mut model, seen)).and_client(1);
+    for path in (0..folders).flat_map(|folder| (0..secrets).map(move |secret| format!("f{folder}/s{secret}"))) {
+        world.run(client.kv2_write("secret", &path, &value!({}).into(), None)).unwrap();
+    }
+    world.run(client.set_owner("openbao+kv2://secret/f1/s0", "Payments")).unwrap();
+    world.forget();
+    let found = world.run(client.search("openbao+kv2://secret/", "pay")).unwrap();
+    let uris: Vec<_> = found.uris.iter().map(|uri| uri.as_str()).collect();
+    assert_eq!((uris, found.is_complete), (vec!["openbao+kv2://secret/f1/s0"], true));
+    world.targets()
+}
+
+#[test]
+fn search_reads_large_folders_in_pages() {
+    let targets = search_modelled(2, 1100);
+    assert!(targets.iter().all(|target| target.contains("/detailed-metadata") && target.contains("list=true")));
+    assert_eq!(targets.iter().filter(|target| target.contains("/f1?list=true&limit=1000")).count(), 2);
+}
+
+#[test]
+fn search_scans_once_instead_of_listing_thousands_of_folders() {
+    let targets = search_modelled(1100, 1);
+    assert!(targets.len() < 10 && targets.last().unwrap().ends_with("?scan=true"), "{targets:?}");
 }

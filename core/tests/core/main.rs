@@ -10,6 +10,7 @@ mod config;
 mod confirm;
 mod consistency;
 mod consistency_races;
+mod credentials;
 mod growth;
 mod kv2;
 mod kv2_lists;

@@ -168,5 +168,5 @@ pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageS
 
 /// `GET mount/metadata/path?scan=true`: all secrets below the folder.
 pub(crate) fn scan(folder: &Folder, part: Part) -> Call<Items> {
-    call(folder, part, "?scan=true")
+    call(folder, part, "?scan=true").expensive()
 }

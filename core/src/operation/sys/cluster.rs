@@ -169,7 +169,7 @@ impl<H: Host> Sys<'_, H> {
         let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
         // The answer to a second request would hold no keys.
         let call = Call::post("sys/init", Replay::Unsafe, body, Answer::document)?.of_cluster().unauthenticated();
-        node.run(call.with(|spec| spec.takes_long = true)).await
+        node.run(call.expensive()).await
     }
 
     /// Gives a node one share of the unseal key. The last one unseals it; a share that comes twice

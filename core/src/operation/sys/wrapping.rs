@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
+use crate::call::size::require_readable;
 use crate::call::{Answer, Call, Replay, RequestSpec, wrapping};
 use crate::drive::Host;
 use crate::error::{Code, Error, Result};
@@ -39,6 +40,7 @@ impl<H: Host> Sys<'_, H> {
             return Err(Error::new(Code::InvalidValue).because("only a JSON object can be wrapped"));
         }
         require_depth(&object, MAX_DEPTH)?;
+        require_readable(object.expose(), "sys/wrapping/wrap")?;
         // It may be sent again: the first token, which nobody knows, ends with its time to live.
         let call = Call::post("sys/wrapping/wrap", Replay::Harmless, object, Wrapped::read)?;
         self.run(call.wrapped(ttl)).await

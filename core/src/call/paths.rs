@@ -1,0 +1,47 @@
+//! Classifies the paths of raw requests. The engine behind a path is unknown, so only its segments can tell.
+
+/// Paths at which a `GET` creates a credential. `+` matches one segment; other segments may precede or follow.
+///
+/// Keep `docs/consistency.md` in sync.
+const CREDENTIAL_PATHS: [&str; 10] = [
+    "+/creds/+",
+    "+/sts/+",
+    "+/roleset/+/key",
+    "+/roleset/+/token",
+    "+/static-account/+/key",
+    "+/static-account/+/token",
+    "+/impersonated-account/+/token",
+    "gcp/key/+",
+    "gcp/token/+",
+    "identity/oidc/token/+",
+];
+
+/// Endpoints that stand between a KVv2 mount and a secret's path.
+const KV2_ENDPOINTS: [&str; 4] = ["data", "metadata", "detailed-metadata", "subkeys"];
+
+/// Built-in mounts whose paths contain user-chosen names.
+const SYSTEM_MOUNTS: [&str; 3] = ["sys/", "auth/", "cubbyhole/"];
+
+/// Returns `true` if a `GET` of `path` creates a credential.
+pub(super) fn creates_credential(path: &str) -> bool {
+    if SYSTEM_MOUNTS.iter().any(|mount| path.starts_with(mount)) || kv2_endpoint(path).is_some() {
+        return false;
+    }
+    let segments: Vec<_> = path.split('/').collect();
+    CREDENTIAL_PATHS.iter().any(|pattern| {
+        let pattern: Vec<_> = pattern.split('/').collect();
+        let matches = |window: &[&str]| pattern.iter().zip(window).all(|(want, have)| *want == "+" || want == have);
+        segments.windows(pattern.len()).any(matches)
+    })
+}
+
+/// Returns `true` if `path` issues a certificate. Generating its key can take seconds.
+pub(super) fn issues_certificate(path: &str) -> bool {
+    path.rsplit('/').nth(1) == Some("issue")
+}
+
+/// Returns the KVv2 endpoint in `path`, if a mount precedes it and a secret's path follows it.
+pub(super) fn kv2_endpoint(path: &str) -> Option<&str> {
+    let (folders, _) = path.rsplit_once('/')?;
+    folders.split('/').skip(1).find(|segment| KV2_ENDPOINTS.contains(segment))
+}
