@@ -162,9 +162,9 @@ codes! {
     InvalidSetting = "INVALID_SETTING", Caller, 500, final, "correct this setting";
     /// The value can't be written, such as a string for a whole secret.
     InvalidValue = "INVALID_VALUE", Caller, 400, final, "correct the value";
-    /// The value exceeds OpenBao's limits: 1 MiB for a stored secret; 32 MiB and 1000 strings, keys included, for a
-    /// request.
-    ValueTooLarge = "VALUE_TOO_LARGE", Caller, 413, final, "keep a secret below 1 MiB and below 1000 keys and strings";
+    /// The value exceeds a limit: 1000 JSON strings (about 500 key-value pairs) or 32 MiB for a request, 1 MiB for a
+    /// secret on Raft storage, or 32 MiB for the response that would return it.
+    ValueTooLarge = "VALUE_TOO_LARGE", Caller, 413, final, "split the secret: the limits are 1000 strings (about 500 key-value pairs), and 1 MiB on Raft storage";
     /// The value has another type than the program asked for.
     WrongType = "WRONG_TYPE", Caller, 400, final, "expose it as the type it has";
     /// No secret was ever written at the path. A KVv1 mount gives the same answer; `sys().mounts()` tells them apart.
@@ -288,6 +288,8 @@ struct Inner {
     code: Code,
     subject: Option<Cow<'static, str>>,
     reason: Option<Cow<'static, str>>,
+    /// A possible cause that the reason can't confirm.
+    hint: Option<&'static str>,
     node: Option<String>,
     tries: u32,
     retry_after: Option<Duration>,
@@ -300,7 +302,7 @@ impl Error {
     #[must_use]
     pub fn new(code: Code) -> Self {
         let (subject, reason, node, answer) = (None, None, None, None);
-        Self(Box::new(Inner { code, subject, reason, node, tries: 0, retry_after: None, answer }))
+        Self(Box::new(Inner { code, subject, reason, hint: None, node, tries: 0, retry_after: None, answer }))
     }
 
     /// Adds the key, path or host that the error is about. Never pass a value or a token.
@@ -330,6 +332,12 @@ impl Error {
     /// Says when the same request may succeed, where the server has said so.
     pub(crate) fn after(mut self, time: Option<Duration>) -> Self {
         self.0.retry_after = time;
+        self
+    }
+
+    /// Adds a possible cause, which is shown after the reason.
+    pub(crate) fn with_hint(mut self, hint: &'static str) -> Self {
+        self.0.hint = Some(hint);
         self
     }
 
@@ -437,13 +445,16 @@ impl Error {
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Inner { code, subject, reason, node, tries, .. } = &*self.0;
+        let Inner { code, subject, reason, hint, node, tries, .. } = &*self.0;
         write!(f, "{code}: ")?;
         if let Some(subject) = subject {
             write!(f, "{subject}")?;
         }
         if let Some(reason) = reason {
             write!(f, "{}{reason}", if subject.is_some() { ": " } else { "" })?;
+        }
+        if let Some(hint) = hint {
+            write!(f, "; {hint}")?;
         }
         if let Some(node) = node {
             let plural = if *tries == 1 { "try" } else { "tries" };

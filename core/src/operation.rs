@@ -222,12 +222,17 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of the network; the client is closed all the same, and the token ends with its lease.
+    /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
+    /// anyway, and the token stays valid until it expires.
     pub async fn revoke_self(&self) -> Result<()> {
+        self.revoke_and_close(call::auth::revoke_self()).await
+    }
+
+    async fn revoke_and_close(&self, call: Call<()>) -> Result<()> {
         let revocation = async {
             // From here on the client does not log in again: nobody would revoke that token.
             let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
-            let call = self.about_token(call::auth::revoke_self()).with_token(token);
+            let call = self.about_token(call).with_token(token);
             match self.begin().run(call).await {
                 // The token is revoked already, perhaps by an earlier try whose answer was lost.
                 Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
@@ -240,7 +245,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Closes the client like [`Client::close`], and first revokes the token if the client obtained it by a log-in. A
-    /// token that was given stays valid, since it may have other users.
+    /// token that was given stays valid, since it may have other users. So does a batch token, which can't be revoked.
     ///
     /// End point: `POST auth/token/revoke-self`.
     ///
@@ -255,10 +260,10 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::revoke_self`].
+    /// Network errors. The client is closed anyway.
     pub async fn log_out(&self) -> Result<()> {
         if self.shared.with(|session| session.tokens.logs_in()) {
-            return self.revoke_self().await;
+            return self.revoke_and_close(call::auth::log_out()).await;
         }
         self.close();
         Ok(())
@@ -461,7 +466,10 @@ impl<H: Host> Operation<'_, H> {
 
     /// Adds node and number of tries to an error that was found after the call.
     fn with_node(&self, run: &CallSummary, error: Error) -> Error {
-        self.session(|session| session.nodes.name_in(error, run.node, run.tries))
+        self.session(|session| {
+            let error = if run.generation.is_some() { session.tokens.explain(error) } else { error };
+            session.nodes.name_in(error, run.node, run.tries)
+        })
     }
 
     /// Returns what was read of an answer beside the run of its call; an error gets the node.

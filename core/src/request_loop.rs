@@ -25,6 +25,7 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
+use crate::call::auth::Proof;
 use crate::call::{Answer, Bearer, Replay, RequestSpec};
 use crate::config::Source;
 use crate::error::{Code, Error, Result};
@@ -82,6 +83,10 @@ pub(crate) struct CallRun {
     pub request: RetriedRequest,
     /// Which token the request carries.
     generation: Option<Generation>,
+    /// The attempt for which a use of the token is reserved; `None` if its uses are unlimited.
+    reserved_attempt: Option<u32>,
+    /// Whether a retry is waiting for another use. It then continues instead of starting over.
+    is_suspended: bool,
     phase: Phase,
 }
 
@@ -113,7 +118,7 @@ impl CallRun {
     /// its jitter.
     pub fn new(spec: Arc<RequestSpec>, node: Option<NodeId>, deadline: Duration, seed: u64) -> Self {
         let request = RetriedRequest::new(spec, node, deadline, seed);
-        Self { request, generation: None, phase: Phase::Fresh }
+        Self { request, generation: None, reserved_attempt: None, is_suspended: false, phase: Phase::Fresh }
     }
 
     pub fn summary(&self) -> CallSummary {
@@ -184,15 +189,11 @@ impl CallRun {
                 self.request.carry(token);
             }
             Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
-                Ok(Need::Use(proof, generation)) => {
-                    self.generation = Some(generation);
-                    self.request.carry(proof);
-                }
+                Ok(Need::Use(proof, generation)) => self.use_token(session, proof, generation),
                 Ok(Need::Get(requester, step, purpose, token)) => {
                     let mut until = self.request.deadline;
                     if let Some((proof, generation)) = token {
-                        self.generation = Some(generation);
-                        self.request.carry(proof);
+                        self.use_token(session, proof, generation);
                         // The call that comes after it needs time as well.
                         until = now.saturating_add(RENEWAL_LIMIT.min(until.saturating_sub(now) / 2));
                     }
@@ -218,9 +219,19 @@ impl CallRun {
         self.start_request(session, now)
     }
 
+    fn use_token(&mut self, session: &Session, proof: Proof, generation: Generation) {
+        self.generation = Some(generation);
+        self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.tries.saturating_add(1));
+        self.request.carry(proof);
+    }
+
     /// Sends the request: its token is at hand.
     fn start_request(&mut self, session: &mut Session, now: Duration) -> Step {
-        let progress = self.request.step(session, now, Input::Start);
+        let progress = if std::mem::take(&mut self.is_suspended) {
+            self.request.next_node(session, now)
+        } else {
+            self.request.step(session, now, Input::Start)
+        };
         self.call(session, now, progress)
     }
 
@@ -229,7 +240,9 @@ impl CallRun {
     fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<LogIn>, progress: LogInProgress) -> Step {
         let result = match progress {
             ControlFlow::Continue(step) => {
-                if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(Source::Function(_), time) = &step {
+                if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(Source::Function(_) | Source::Host, time) =
+                    &step
+                {
                     session.tokens.extend(&log_in.requester, now.saturating_add(*time));
                 }
                 self.phase = Phase::GettingToken(log_in);
@@ -274,17 +287,28 @@ impl CallRun {
     /// Takes in how far the request has come.
     fn call(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
         match progress {
+            // Every attempt may take a use, and the remaining ones may be reserved by other calls.
+            Progress::Next(Step::Send(..)) if self.reserved_attempt.is_some_and(|last| self.request.tries > last) => {
+                self.request.take_back();
+                self.is_suspended = true;
+                self.get_token_then_send(session, now)
+            }
             Progress::Next(step) => {
                 self.phase = Phase::Calling;
                 step
             }
-            Progress::Done(result) => self.done(session, result),
+            Progress::Done(result) => {
+                let is_authenticated = self.generation.is_some() && !self.request.spec.about_node;
+                session.tokens.was_accepted |=
+                    is_authenticated && result.as_ref().is_ok_and(|answer| answer.response.status() != 403);
+                self.done(session, result)
+            }
             Progress::TokenDead(error) => {
                 let rules = session.rules;
                 let is_replaceable = self.generation.is_some_and(|generation| session.tokens.evict(generation, rules));
                 // If the new token is rejected too, that is the answer.
                 if !is_replaceable || std::mem::replace(&mut self.request.has_new_token, true) {
-                    return self.done(session, Err(error));
+                    return self.done(session, Err(session.tokens.explain(error)));
                 }
                 self.get_token_then_send(session, now)
             }

@@ -53,16 +53,22 @@ pub(crate) enum ErrorAnswer {
 pub(crate) struct Phrase {
     text: &'static str,
     code: Code,
+    /// The reason that the error shows.
+    reason: &'static str,
     /// Whether OpenBao says it before it begins: if it says nothing else, the request was not carried out.
     before_execution: bool,
 }
 
 const fn phrase(text: &'static str, code: Code) -> Phrase {
-    Phrase { text, code, before_execution: false }
+    explained(text, code, text)
+}
+
+const fn explained(text: &'static str, code: Code, reason: &'static str) -> Phrase {
+    Phrase { text, code, reason, before_execution: false }
 }
 
 const fn refused(text: &'static str, code: Code) -> Phrase {
-    Phrase { text, code, before_execution: true }
+    Phrase { before_execution: true, ..phrase(text, code) }
 }
 
 /// The refusal of an inline log-in that needs a second factor.
@@ -73,10 +79,14 @@ const INLINE_REFUSED: &str = "failed to perform inline authentication";
 
 static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
 
-const MANY_STRINGS: &str = "exceeded maximum number of strings";
-
-/// The reason of an error for that: the limit of a listener that doesn't set `max_request_json_strings`.
+/// Describes the limit of a listener that doesn't set `max_request_json_strings`.
 pub(crate) const TOO_MANY_STRINGS: &str = "OpenBao takes at most 1000 strings in one request, keys included";
+
+const BATCH_TOKEN: Phrase = explained(
+    "batch tokens cannot be revoked",
+    Code::RequestRejected,
+    "a batch token can't be revoked; it stays valid until it expires",
+);
 
 /// The first phrase in this table that occurs decides.
 static PHRASES: &[Phrase] = &[
@@ -109,8 +119,19 @@ static PHRASES: &[Phrase] = &[
     phrase("namespace not found", Code::NotFound),
     phrase("request body too large", Code::ValueTooLarge),
     phrase("value being too large", Code::ValueTooLarge),
-    phrase(MANY_STRINGS, Code::ValueTooLarge),
+    explained("exceeded maximum number of strings", Code::ValueTooLarge, TOO_MANY_STRINGS),
     phrase("refused JSON input due to high complexity", Code::ValueTooLarge),
+    explained(
+        "contains unprintable characters",
+        Code::RequestRejected,
+        "custom_metadata may not contain newlines, tabs or other unprintable characters",
+    ),
+    explained(
+        "payload must contain at most 64 keys",
+        Code::RequestRejected,
+        "custom_metadata would have more than 64 keys, including those already stored",
+    ),
+    BATCH_TOKEN,
     phrase("no data provided", Code::RequestRejected),
     phrase("error parsing check-and-set parameter", Code::RequestRejected),
     phrase("wrapping token is not valid or does not exist", Code::WrappingTokenSpent),
@@ -223,10 +244,7 @@ impl ErrorAnswer {
         let (code, reason) = match (self, status) {
             (_, 412) => (Code::StaleRead, "the node lags behind what this client has seen".to_owned()),
             (_, 429) => (Code::RateLimited, "the server answered 429".to_owned()),
-            (Self::Phrase { phrase, .. }, _) if phrase.text == MANY_STRINGS => {
-                (phrase.code, TOO_MANY_STRINGS.to_owned())
-            }
-            (Self::Phrase { phrase, .. }, _) => (phrase.code, phrase.text.to_owned()),
+            (Self::Phrase { phrase, .. }, _) => (phrase.code, phrase.reason.to_owned()),
             (Self::TokenDead, _) => {
                 let reason = match spec.bearer {
                     Bearer::None if spec.path().starts_with("auth/") => {
@@ -274,6 +292,11 @@ impl Answer {
     /// Whether it may tell of a deleted or destroyed version: a 404 with the document of a success.
     pub fn is_deleted_version(&self) -> bool {
         self.response.status() == 404 && matches!(self.error_answer, Some(ErrorAnswer::Document | ErrorAnswer::Foreign))
+    }
+
+    /// Returns `true` if a revocation was rejected because the token is a batch token.
+    pub fn is_about_batch_token(&self) -> bool {
+        matches!(self.error_answer, Some(ErrorAnswer::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)
     }
 
     /// Whether it was wrapped: OpenBao wraps successes, and documents that it sends with a 404.

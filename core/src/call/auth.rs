@@ -67,12 +67,14 @@ pub(crate) struct LeasedProof {
     pub whole_lease: u64,
     /// Whether a renewal can lengthen its lease.
     pub renewable: bool,
+    /// How many requests the token allows; `None` if unlimited or unknown.
+    pub num_uses: Option<u64>,
 }
 
 impl LeasedProof {
     /// A proof that is used until a server refuses it.
     pub fn lasting(proof: Proof) -> Self {
-        Self { proof, lease_duration: 0, whole_lease: 0, renewable: false }
+        Self { proof, lease_duration: 0, whole_lease: 0, renewable: false, num_uses: None }
     }
 }
 
@@ -181,10 +183,11 @@ fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
     }
     let grant = answer.auth_as(spec, |mut auth| {
         let (lease_duration, renewable) = (auth.number("lease_duration")?, auth.flag("renewable")?);
+        let num_uses = auth.number("num_uses").filter(|uses| *uses > 0);
         let Value::String(token) = auth.take("client_token").take() else { return None };
-        Some((SecretString::from(token), lease_duration, renewable))
+        Some((SecretString::from(token), lease_duration, renewable, num_uses))
     });
-    let (token, lease_duration, renewable) = grant.map_err(|error| match error.code() {
+    let (token, lease_duration, renewable, num_uses) = grant.map_err(|error| match error.code() {
         Code::AuthenticationFailed if in_doubt => {
             error.because("an earlier try may have succeeded and used up the secret id")
         }
@@ -198,7 +201,13 @@ fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
     match check_token("client_token", &token) {
         Ok(()) => {
             let proof = Proof::Token(Arc::new(token));
-            Ok(LogInAnswer::Proof(LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable }))
+            Ok(LogInAnswer::Proof(LeasedProof {
+                proof,
+                lease_duration,
+                whole_lease: lease_duration,
+                renewable,
+                num_uses,
+            }))
         }
         Err(_) => {
             let error = Error::new(Code::MalformedAnswer).about(spec.path().to_owned());
@@ -282,9 +291,11 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
             Some(TokenInfo {
                 accessor: data.text("accessor")?.to_owned(),
                 policies: data.list("policies")?,
-                ttl: data.number("ttl")?,
+                // OpenBao rounds the last half second to 0, which would mean "never expires".
+                ttl: data.number("ttl")?.max(data.text("expire_time").is_some().into()),
                 renewable: data.flag("renewable")?,
-                num_uses: data.number_or_zero("num_uses")?,
+                // The count is negative if this request was the last use. 0 would mean "unlimited".
+                num_uses: data.number_or_zero("num_uses").unwrap_or(1),
             })
         })
     })
@@ -302,7 +313,13 @@ pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LogInAnswer> {
         })?;
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
         let proof = Proof::Token(token.clone());
-        Ok(LogInAnswer::Proof(LeasedProof { proof, lease_duration: left, whole_lease: whole, renewable }))
+        Ok(LogInAnswer::Proof(LeasedProof {
+            proof,
+            lease_duration: left,
+            whole_lease: whole,
+            renewable,
+            num_uses: None,
+        }))
     });
     call.with_token(token)
 }
@@ -340,7 +357,7 @@ impl Renewal {
     /// The renewed proof with its new lease.
     pub(crate) fn of(&self, proof: Proof) -> LeasedProof {
         let (lease_duration, renewable) = (self.lease_duration, self.renewable);
-        LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable }
+        LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable, num_uses: None }
     }
 }
 
@@ -365,7 +382,16 @@ pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LogInAnswer> {
     Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, parse_log_in).with_token(token)
 }
 
+const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";
+
 /// `POST auth/token/revoke-self`. A second one finds no token.
 pub(crate) fn revoke_self() -> Call<()> {
-    Call::new(Method::Post, "/v1/auth/token/revoke-self".to_owned(), Replay::Harmless, Answer::nothing)
+    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, Answer::nothing)
+}
+
+/// Like [`revoke_self`], but succeeds for a batch token, which can only expire.
+pub(crate) fn log_out() -> Call<()> {
+    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, |spec, answer| {
+        if answer.is_about_batch_token() { Ok(()) } else { Answer::nothing(spec, answer) }
+    })
 }

@@ -62,7 +62,7 @@ impl LogIn {
             Ok(LogInStep::Load(source)) => {
                 self.stage = Stage::Loading;
                 let left = self.until.saturating_sub(now);
-                let limit = if matches!(source, Source::Function(_)) { left } else { LOAD_LIMIT.min(left) };
+                let limit = if matches!(source, Source::File(..)) { LOAD_LIMIT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(source, limit))
             }
             Ok(LogInStep::Ask(call)) => {

@@ -38,6 +38,8 @@ struct Token {
     generation: Generation,
     /// None if it has no end, or none that is known.
     lease: Option<Lease>,
+    /// Uses that no request has reserved yet; `None` if unlimited or unknown.
+    uses_left: Option<u64>,
 }
 
 /// How long a token is good, on the monotonic clock.
@@ -99,6 +101,8 @@ pub(crate) struct Tokens {
     dead: Option<Proof>,
     /// How many requests for the wrapped secret id got no answer. Whoever finds it gone then need not look for a thief.
     pub unanswered_unwraps: u32,
+    /// Whether a server has accepted any token of this client.
+    pub was_accepted: bool,
 }
 
 impl Tokens {
@@ -124,16 +128,17 @@ impl Tokens {
             unknown: is_looked_up.then(UnknownLease::default),
             dead: None,
             unanswered_unwraps: 0,
+            was_accepted: false,
         };
         if let Some(token) = given {
-            tokens.put(Proof::Token(token), None);
+            tokens.put(Proof::Token(token), None, None);
         }
         tokens
     }
 
-    fn put(&mut self, proof: Proof, lease: Option<Lease>) {
+    fn put(&mut self, proof: Proof, lease: Option<Lease>, uses_left: Option<u64>) {
         self.generations += 1;
-        self.token = Some(Token { proof, generation: Generation(self.generations), lease });
+        self.token = Some(Token { proof, generation: Generation(self.generations), lease, uses_left });
         self.dead = None;
     }
 
@@ -141,10 +146,14 @@ impl Tokens {
     /// use.
     pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<Need> {
         let is_given = self.is_given();
-        if let Some(Token { proof, generation, lease }) = &self.token
+        if let Some(Token { proof, generation, lease, uses_left }) = &mut self.token
             && lease.is_none_or(|lease| now < lease.use_until || is_given)
+            && *uses_left != Some(0)
         {
+            *uses_left = uses_left.map(|uses| uses - 1);
             let (proof, generation, lease) = (proof.clone(), *generation, *lease);
+            // A renewal would take a use that another request may have reserved.
+            let may_renew = uses_left.is_none();
             let is_due = match (lease, &mut self.unknown) {
                 (Some(lease), _) => now >= lease.refresh_from,
                 (None, Some(unknown)) => unknown.is_due(now),
@@ -155,7 +164,7 @@ impl Tokens {
             }
             let (step, purpose) = match (proof.token(), lease) {
                 (Some(token), None) => (LogInStep::Ask(look_up_lease(token.clone())), Purpose::Renewal),
-                (Some(token), Some(lease)) if lease.renewable => {
+                (Some(token), Some(lease)) if lease.renewable && may_renew => {
                     (LogInStep::Ask(renew_proof(token.clone())), Purpose::Renewal)
                 }
                 (_, Some(_)) if self.logs_in() => (self.step(None)?, Purpose::Replacement),
@@ -170,6 +179,22 @@ impl Tokens {
         }
         let step = self.step(None)?;
         Ok(Need::Get(self.log_in.begin(now, LEASE), step, Purpose::LogIn, None))
+    }
+
+    /// Returns `true` if the current token allows a limited number of requests.
+    pub fn has_limited_uses(&self) -> bool {
+        self.token.as_ref().is_some_and(|token| token.uses_left.is_some())
+    }
+
+    /// Adds a hint to a denial if the token may be a wrapping token. OpenBao's response doesn't show that, and the denied
+    /// request spends the token, so it can't be looked up.
+    pub fn explain(&self, error: Error) -> Error {
+        let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
+        let is_supplied = matches!(self.credential, Some(Credential::Token(_) | Credential::TokenFile(..)));
+        if is_denial && is_supplied && !self.was_accepted {
+            return error.with_hint("a wrapping token is denied like this too, and must be unwrapped instead");
+        }
+        error
     }
 
     /// A request for a token, or about it, in the namespace of the log-in: OpenBao renews no token from another one.
@@ -250,7 +275,7 @@ impl Tokens {
         // If another call took over, its token is the one in use.
         if self.log_in.finish(requester, None) {
             let lease = self.lease(&grant, sent);
-            self.put(grant.proof, lease);
+            self.put(grant.proof, lease, grant.num_uses);
         }
     }
 

@@ -36,6 +36,7 @@ mod silence;
 mod sys;
 mod timeout;
 mod token_from;
+mod token_uses;
 mod transfer;
 mod turns;
 mod uri;

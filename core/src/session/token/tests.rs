@@ -6,7 +6,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 fn grant(name: &str, seconds: u64) -> LeasedProof {
     let proof = Proof::Token(Arc::new(name.to_owned().into()));
-    LeasedProof { proof, lease_duration: seconds, whole_lease: seconds, renewable: true }
+    LeasedProof { proof, lease_duration: seconds, whole_lease: seconds, renewable: true, num_uses: None }
 }
 
 /// Tokens of an AppRole that logged in at 0 for 300 s, with a threshold of 60 s.

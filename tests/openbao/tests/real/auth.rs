@@ -11,7 +11,7 @@ use baokit_openbao::{Server, Version};
 use keys::{Certificates, Signer, reviewer};
 use serde_json::{Value, json};
 
-use crate::support::{AnyServer, code, on_each};
+use crate::support::{AnyServer, code, on_each, tells};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const URI: &str = "openbao+kv2://secret/app/api#token";
@@ -305,6 +305,49 @@ async fn inline(server: AnyServer) {
     }
 }
 
+/// Returns a client of a new AppRole that has the policy `app` and these settings.
+async fn client_of_role(admin: &Client, url: &str, mut role: Value) -> Client {
+    role["token_policies"] = json!(["app"]);
+    admin.sys().enable_auth("approle", &MountConfig::new("approle")).await.unwrap();
+    put(admin, "auth/approle/role/app", role).await;
+    let roles = admin.sys().app_role("approle").unwrap();
+    let (role_id, secret_id) = (roles.role_id("app").await.unwrap(), roles.secret_id("app").await.unwrap().secret_id);
+    with(url, Credential::app_role(role_id.expose_str().unwrap(), secret_id.expose_str().unwrap()))
+}
+
+async fn limited_uses(server: AnyServer) {
+    let client = client_of_role(&admin(server.url()).await, server.url(), json!({"token_num_uses": 10})).await;
+    let mut readers = tokio::task::JoinSet::new();
+    for _ in 0..32 {
+        let client = client.clone();
+        readers.spawn(async move {
+            for _ in 0..7 {
+                reads(&client).await;
+            }
+        });
+    }
+    readers.join_all().await;
+    // One of these is the last use of a token.
+    for _ in 0..10 {
+        assert!(client.lookup_self().await.unwrap().num_uses() > 0);
+    }
+    client.log_out().await.unwrap();
+}
+
+async fn batch_token(server: AnyServer) {
+    let client = client_of_role(&admin(server.url()).await, server.url(), json!({"token_type": "batch"})).await;
+    reads(&client).await;
+    client.log_out().await.unwrap();
+}
+
+async fn wrapping_token(server: AnyServer) {
+    let wrapped = admin(server.url()).await.sys().wrap(json!({"token": "t"}), MINUTE).await.unwrap();
+    let client = builder(server.url()).token(wrapped.token.expose_str().unwrap()).build().unwrap();
+    for code in [Code::PermissionDenied, Code::AuthenticationFailed] {
+        tells(client.read(URI).await, code, &["wrapping token"]);
+    }
+}
+
 on_each! { AnyServer::all() =>
     app_role_plain_and_wrapped: an_app_role_logs_in_with_a_plain_and_with_a_wrapped_secret_id
     token_and_its_file: a_token_is_read_again_from_its_file
@@ -312,6 +355,9 @@ on_each! { AnyServer::all() =>
 
 on_each! { AnyServer::real() =>
     user_and_password: a_user_logs_in_with_a_password
+    limited_uses: concurrent_reads_succeed_with_token_num_uses
+    batch_token: log_out_succeeds_with_a_batch_token
+    wrapping_token: wrapping_token_used_as_a_token_is_named
     jwt: a_role_logs_in_with_a_jwt
     kubernetes: a_pod_logs_in_with_its_token
     inline: a_log_in_that_goes_along_leaves_nothing_on_the_server

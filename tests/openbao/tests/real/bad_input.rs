@@ -297,7 +297,21 @@ async fn advice(server: AnyServer) {
     tells(limited.write(to, data(CANARY)).await, Code::PermissionDenied, &["secret/data/to", "capability read"]);
 }
 
+async fn invalid_custom_metadata(server: AnyServer) {
+    // Without the capability `patch`, the client merges the keys and OpenBao counts all of them.
+    let client = server.limited(r#"path "secret/*" { capabilities = ["create", "update", "read"] }"#).await;
+    client.write(URI, data("x")).await.unwrap();
+    tells(client.set_owner(URI, "canary\n").await, Code::RequestRejected, &["custom_metadata", "newline"]);
+    let keys =
+        |count| (0..count).fold(MetadataChange::new(), |change, key: u32| change.custom(key.to_string(), CANARY));
+    let kv2 = client.kv2("secret");
+    tells(kv2.write_metadata("app", keys(65)).await, Code::RequestRejected, &["more than 64 keys"]);
+    kv2.write_metadata("app", keys(64)).await.unwrap();
+    tells(client.set_owner(URI, CANARY).await, Code::RequestRejected, &["more than 64 keys"]);
+}
+
 on_each! { AnyServer::real() =>
+    invalid_custom_metadata: invalid_custom_metadata_names_the_cause
     moved_cas: cas_on_a_version_that_has_moved_is_a_conflict_that_names_both_versions
     versions_that_do_not_exist: a_version_that_does_not_exist_is_named
     kv1: a_mount_that_is_kv1_is_told_on_reads_and_writes_and_left_as_it_is
