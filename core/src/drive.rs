@@ -161,6 +161,24 @@ pub enum Notice<'a> {
         /// How much time the operation has left.
         left: Duration,
     },
+    /// A copy or move of all versions exceeded the destination's `max_versions`, which dropped the oldest copies.
+    VersionsDropped {
+        /// The destination; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// How many versions were copied.
+        copied: usize,
+        /// How many of them the destination kept.
+        kept: usize,
+    },
+    /// A copy or move of all versions changed their numbers: the source has gaps, or the destination had versions.
+    VersionsRenumbered {
+        /// The destination; see [`Client::hide_names`](crate::Client::hide_names).
+        uri: &'a str,
+        /// The oldest version of the source whose number changed.
+        from: u64,
+        /// Its number at the destination.
+        to: u64,
+    },
 }
 
 impl fmt::Display for Notice<'_> {
@@ -177,6 +195,16 @@ impl fmt::Display for Notice<'_> {
                  old value is still in use"
             ),
             Self::NotReached { error, left } => write!(f, "{error}; the client tries again for {} s", left.as_secs()),
+            Self::VersionsDropped { uri, copied, kept } => write!(
+                f,
+                "VERSIONS_DROPPED: {uri}: only the newest {kept} of the {copied} copied versions were kept; to keep \
+                 all, raise max_versions of the destination before copying"
+            ),
+            Self::VersionsRenumbered { uri, from, to } => write!(
+                f,
+                "VERSIONS_RENUMBERED: {uri}: version {from} of the source is now version {to}, and later versions \
+                 follow it; update URIs that name a version"
+            ),
         }
     }
 }

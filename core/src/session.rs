@@ -115,7 +115,7 @@ impl Session {
     }
 
     /// Notes what a leader read showed that began at this revision. Returns the version that was seen before, if the
-    /// secret was made anew.
+    /// secret was deleted or recreated by someone else.
     pub fn confirm(
         &mut self,
         key: &str,
@@ -136,11 +136,12 @@ impl Session {
             self.seen.note(key, shown, revision);
             return None;
         }
+        let is_expected = self.seen.is_deletion_expected(key);
         let replaced = self.seen.confirm(key, shown, pin, revision);
         if replaced.is_some() {
             self.finished.extend(self.watches.restart(key));
         }
-        replaced
+        replaced.filter(|_| !is_expected)
     }
 
     /// This client has changed a secret, or has tried to.

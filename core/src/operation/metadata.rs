@@ -136,7 +136,11 @@ impl<H: Host> Operation<'_, H> {
         let before = self.session(|session| session.last_seen(key).0);
         let call = metadata::delete(at);
         loop {
-            let ((), run) = self.send(&call).await?;
+            // Set before sending: a concurrent read can see the deletion before its response arrives.
+            self.session(|session| session.seen.expect_deletion(key, true));
+            let ((), run) = self.send(&call).await.inspect_err(|error| {
+                self.session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
+            })?;
             if before.version > 0 {
                 self.session(|session| session.seen.changed(key, &[before.version], true));
             }

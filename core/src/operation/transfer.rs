@@ -10,7 +10,7 @@ use super::secrets::require_data;
 use super::secrets_api::not_offered;
 use super::{Client, Operation, ReadOptions};
 use crate::call::kv2::{Address, VersionChange, VersionState};
-use crate::drive::Host;
+use crate::drive::{Host, Notice};
 use crate::error::{Code, Error, Result};
 use crate::rules::Rule;
 use crate::secret::Secret;
@@ -290,7 +290,7 @@ impl<H: Host> Operation<'_, H> {
         if options.all_versions {
             self.read_older(at, &mut sources).await?;
         }
-        let older = sources.iter().skip(1).rev().map(Secret::version).collect();
+        let older: Vec<_> = sources.iter().skip(1).rev().map(Secret::version).collect();
         let (mut old_version, mut new_version) = (0, 0);
         while let Some(source) = sources.pop() {
             let (is_first, data) = (new_version == 0, source.into_value());
@@ -308,7 +308,34 @@ impl<H: Host> Operation<'_, H> {
             })?;
             new_version = written.version();
         }
-        Ok(Copied { source_version, old_version, new_version, created, older })
+        let copied = Copied { source_version, old_version, new_version, created, older };
+        if options.all_versions {
+            self.report_changed_history(to, &copied).await;
+        }
+        Ok(copied)
+    }
+
+    /// Warns if the destination renumbered or dropped copied versions.
+    async fn report_changed_history(&self, destination: &SecretUri, copied: &Copied) {
+        let (host, uri) = (&self.client.host, self.client.shared.name(destination.as_str()));
+        let copies = copied.old_version.saturating_add(1)..=copied.new_version;
+        let originals = copied.older.iter().copied().chain([copied.source_version]);
+        if let Some((from, to)) = originals.zip(copies.clone()).find(|(from, to)| from != to) {
+            host.notice(&Notice::VersionsRenumbered { uri, from, to });
+        }
+        // Probe the data instead of `max_versions`, which would need access to the metadata and to the mount's settings.
+        // The copy has succeeded, so a failed read only ends the probe.
+        let mut dropped = 0;
+        for version in copies.take(copied.older.len()) {
+            match self.read_version(Address::of(destination), Some(version), ReadOptions::new()).await {
+                Ok((VersionState::Nothing, _)) => dropped += 1,
+                _ => break,
+            }
+        }
+        if dropped > 0 {
+            let count = copied.older.len() + 1;
+            host.notice(&Notice::VersionsDropped { uri, copied: count, kept: count - dropped });
+        }
     }
 
     /// Adds the older versions, newest first, as far as they can be read.

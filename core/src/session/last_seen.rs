@@ -45,6 +45,8 @@ pub(crate) struct LastSeen {
     former_until: u64,
     /// Versions that were seen to be gone, or to be there again; the last observation comes last.
     states: Vec<(u64, bool)>,
+    /// `version` at the time this client deleted the whole secret; 0 if it didn't.
+    deleted_at: u64,
     /// The revision at which anything of this changed last.
     revision: u64,
 }
@@ -149,6 +151,18 @@ impl SeenVersions {
         if let Some(last) = self.change(key) {
             versions.iter().for_each(|version| last.put_state(*version, gone));
         }
+    }
+
+    /// Records whether this client is deleting the whole secret, or may have done so.
+    pub fn expect_deletion(&mut self, key: &str, is_expected: bool) {
+        if let Some(last) = self.used(key) {
+            last.deleted_at = if is_expected { last.version } else { 0 };
+        }
+    }
+
+    /// Returns `true` if this client deleted the secret after it saw the newest version.
+    pub fn is_deletion_expected(&self, key: &str) -> bool {
+        self.get(key).is_some_and(|last| last.deleted_at == last.version)
     }
 
     /// Notes what a leader read showed that began at this revision, also if it is less than what was seen. Returns the

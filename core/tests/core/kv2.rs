@@ -191,7 +191,7 @@ fn a_key_that_was_deleted_whole_is_not_shown_again_after_a_leader_read() {
     world.run(client.kv2_delete_key("secret", "app")).unwrap();
     let read = client.kv2_read("secret", "app", None, ReadOptions::new());
     assert_eq!(code(world.run(read)).unwrap_err(), Code::SecretNotFound);
-    assert_eq!(world.notices().len(), 1, "the version went down: {:?}", world.notices());
+    assert_eq!(world.notices(), [""; 0]);
     assert_eq!(sent(&world), ["DELETE metadata/app "]);
 }
 

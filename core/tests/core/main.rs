@@ -16,6 +16,7 @@ mod kv2;
 mod kv2_lists;
 mod mounts;
 mod names;
+mod notices;
 mod properties;
 mod races;
 mod races_cache;

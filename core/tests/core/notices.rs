@@ -1,0 +1,67 @@
+//! Warnings about version numbers, against the dev server's model.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
+
+use baokit_core::{Client, CopyOptions};
+use baokit_devserver::model::Model;
+use serde_json::json;
+
+use crate::scenario::{CANARY_TOKEN, World, modelled};
+
+const FROM: &str = "openbao+kv2://secret/from";
+const TO: &str = "openbao+kv2://secret/to";
+
+/// Returns a server on which `FROM` has `versions` versions and keeps all of them.
+fn with_versions(versions: u64) -> (World, Client<World>) {
+    let mut model = Model::new(1, CANARY_TOKEN);
+    let (world, client) = World::new(move |seen| modelled(&mut model, seen)).and_client(1);
+    world.run(client.request("POST", "secret/metadata/from", Some(&json!({"max_versions": 100}).into()))).unwrap();
+    for version in 1..=versions {
+        world.run(client.write(FROM, json!({ "version": version }))).unwrap();
+    }
+    (world, client)
+}
+
+#[test]
+fn own_delete_key_is_not_a_regression() {
+    let (world, client) = with_versions(3);
+    world.run(client.kv2_delete_key("secret", "from")).unwrap();
+    world.run(client.read(FROM)).unwrap_err();
+    for _ in 0..3 {
+        world.run(client.write(FROM, json!({}))).unwrap();
+    }
+    assert_eq!(world.notices(), [""; 0]);
+
+    let other = world.client(World::settings(1));
+    world.run(other.kv2_delete_key("secret", "from")).unwrap();
+    world.run(client.read(FROM)).unwrap_err();
+    assert!(world.notices().concat().starts_with("VERSION_REGRESSED"), "another client's deletion is reported");
+}
+
+#[test]
+fn copy_that_keeps_all_numbers_is_silent() {
+    let (world, client) = with_versions(10);
+    world.run(client.copy_with(FROM, TO, CopyOptions::new().all_versions(true))).unwrap();
+    world.run(client.copy(FROM, "openbao+kv2://secret/newest", false)).unwrap();
+    assert_eq!(world.notices(), [""; 0]);
+}
+
+#[test]
+fn move_reports_versions_that_the_destination_dropped() {
+    let (world, client) = with_versions(13);
+    world.run(client.move_with(FROM, TO, CopyOptions::new().all_versions(true))).unwrap();
+    let notices = world.notices();
+    assert_eq!(notices.len(), 1, "{notices:?}");
+    assert!(notices[0].starts_with(&format!("VERSIONS_DROPPED: {TO}: only the newest 10 of the 13 ")), "{notices:?}");
+}
+
+#[test]
+fn copy_reports_renumbered_versions() {
+    let (world, client) = with_versions(4);
+    world.run(client.destroy(FROM, &[2])).unwrap();
+    world.run(client.copy_with(FROM, TO, CopyOptions::new().all_versions(true))).unwrap();
+    let notices = world.notices();
+    assert_eq!(notices.len(), 1, "{notices:?}");
+    assert!(notices[0].starts_with(&format!("VERSIONS_RENUMBERED: {TO}: ")), "{notices:?}");
+    assert!(notices[0].contains("version 3 of the source is now version 2"), "{notices:?}");
+}
