@@ -33,6 +33,7 @@ pub use self::who::Who;
 use crate::audit::{Audit, Effect, Kind, Metrics, Sink, Subscription};
 use crate::bearer::{Bearer, Signatures};
 use crate::caller::Caller;
+use crate::engines::Leases;
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
 use crate::policy::{self, Basis, Binding, Grants, MemoryStore, Pdp, Question, Store, Verdict};
@@ -65,6 +66,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     host: H,
     guard: ResourceGuard,
     mounts: Mounts,
+    leases: Leases,
     readiness: SharedAnswer<Result<()>>,
     bearer: Bearer,
     pdp: Option<Pdp>,
@@ -142,6 +144,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             providers: Providers::default(),
             guard,
             mounts: Mounts::default(),
+            leases: Leases::default(),
             readiness: SharedAnswer::default(),
             bearer: Bearer::new(&settings),
             pdp: settings.pdp.as_ref().map(Pdp::new),

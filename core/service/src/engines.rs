@@ -3,6 +3,8 @@
 //! Each operation is one row here, and one in the table of end points. A mount is allowed for one engine:
 //! `TENANT_ALLOWED_MOUNTS` has `openbao+database:database`.
 
+mod leases;
+
 use baokit_core::{Client, Code as CoreCode, Error as CoreError, Host, SecretValue};
 use serde_json::{Map, Value, json};
 
@@ -10,6 +12,8 @@ use crate::error::{Code, Error, Result};
 use crate::operation::Outcome;
 use crate::purpose::Purpose;
 use crate::resource::ForeignUri;
+pub(crate) use leases::Leases;
+use leases::ParentToken;
 
 /// The schemes of their URIs. What follows the plus sign is the type of the mount, as OpenBao calls it.
 pub(crate) const SCHEMES: [&str; 3] = ["openbao+database", "openbao+transit", "openbao+pki"];
@@ -146,6 +150,7 @@ impl EngineOperation {
 /// Carries out what was permitted, for the role or key of this URI.
 pub(crate) async fn carry_out<H: Host>(
     client: &Client<H>,
+    leases: &Leases,
     uri: &ForeignUri,
     operation: &EngineOperation,
     body: &SecretValue,
@@ -177,14 +182,24 @@ pub(crate) async fn carry_out<H: Host>(
         path => format!("{mount}/{path}/{name}"),
     };
     let (method, body) = if operation.fields.is_empty() { ("GET", None) } else { ("POST", Some(body)) };
-    // If the answer is lost, the request is sent once more. Only a second certificate would do harm.
-    let mut may_repeat = operation.purpose != Purpose::Issue;
-    let document = loop {
+    let token = match operation.purpose {
+        Purpose::Lease | Purpose::RenewLease => Some(ParentToken::look_up(client).await?),
+        _ => None,
+    };
+    // If the response is lost, the request is sent once more, unless it creates a credential.
+    let mut may_repeat = !matches!(operation.purpose, Purpose::Lease | Purpose::Issue);
+    let mut document = loop {
         match client.request(method, &path, body).await {
             Err(error) if error.code() == CoreCode::Indeterminate && may_repeat => may_repeat = false,
             answer => break answer?,
         }
     };
+    let now = client.host().now().monotonic;
+    match token {
+        Some(token) if operation.purpose == Purpose::Lease => leases.created(&mut document, token, now),
+        Some(token) => leases.renewed(&mut document, token, now),
+        None => {}
+    }
     if *operation.answer == ["changed"] {
         return Ok(Outcome::Done);
     }

@@ -53,6 +53,7 @@ fn openbao(seen: &Seen) -> Reply {
             "certificate": "PEM", "ca_chain": ["PEM"], "issuing_ca": "PEM", "private_key": "KEY", "private_key_type": "rsa",
             "serial_number": "10:ee", "expiration": 1_797_797_840,
         }}),
+        (Method::Get, "/v1/auth/token/lookup-self") => return token("root", 0, 0),
         (Method::Post, "/v1/sys/leases/renew") => lease,
         (Method::Post, "/v1/sys/leases/lookup") if !seen.body.contains("abc") => {
             return reply(400, r#"{"errors":["invalid lease"]}"#);
@@ -64,6 +65,10 @@ fn openbao(seen: &Seen) -> Reply {
     reply(200, data.to_string())
 }
 
+fn token(accessor: &str, ttl: u64, num_uses: i64) -> Reply {
+    reply(200, json!({"data": {"accessor": accessor, "policies": [], "ttl": ttl, "num_uses": num_uses}}).to_string())
+}
+
 impl Engines {
     fn new() -> Self {
         Self::losing(|_| false)
@@ -71,6 +76,15 @@ impl Engines {
 
     /// The same where the answers to these requests are lost.
     fn losing(mut is_lost: impl FnMut(&Seen) -> bool + 'static) -> Self {
+        Self::serving(move |seen| if is_lost(seen) { Reply::Fail(FailureKind::AfterSend) } else { openbao(seen) })
+    }
+
+    /// The same, with `lookup` responding to lookups of the service's token.
+    fn with_token(lookup: impl Fn(&Seen) -> Reply + 'static) -> Self {
+        Self::serving(move |seen| if seen.target.ends_with("/lookup-self") { lookup(seen) } else { openbao(seen) })
+    }
+
+    fn serving(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Self {
         let asked = Asked::default();
         let log = asked.clone();
         let world = World::new(move |seen| {
@@ -81,7 +95,7 @@ impl Engines {
                 return reply(200, decision.to_string());
             }
             log.borrow_mut().push((format!("{} {}", seen.method.as_str(), seen.target), body));
-            if is_lost(seen) { Reply::Fail(FailureKind::AfterSend) } else { openbao(seen) }
+            server(seen)
         });
         let world = world.with_mounts();
         let mounts = [
@@ -106,6 +120,21 @@ impl Engines {
         let answer = self.world.run(self.api.handle(request));
         let Body::Bytes(bytes) = answer.body else { panic!("a stream") };
         (answer.status, serde_json::from_slice(&bytes).unwrap())
+    }
+
+    /// Creates or renews a lease, and returns `lease_duration` and `renewable`.
+    fn lease(&self, renew: bool) -> (u64, bool) {
+        let (path, body) = match renew {
+            true => ("/api/secrets/lease/renew", json!({"uri": ROLE, "lease_id": "database/creds/app/abc"})),
+            false => ("/api/secrets/lease", json!({"uri": ROLE})),
+        };
+        let (status, lease) = self.ask(path, body, "secrets.lease");
+        assert_eq!(status, 200, "{lease}");
+        (lease["lease_duration"].as_u64().unwrap(), lease["renewable"] == true)
+    }
+
+    fn users_created(&self) -> usize {
+        self.asked.borrow().iter().filter(|(request, _)| request == "GET /v1/database/creds/app").count()
     }
 
     fn event(&self) -> Value {
@@ -175,6 +204,47 @@ fn after_a_lost_answer_all_but_a_certificate_is_asked_for_again() {
     assert_eq!(engines.ask("/api/secrets/issue", issue, "secrets.issue").1["code"], "INDETERMINATE");
     let issued = engines.asked.borrow().iter().filter(|(what, _)| what.ends_with("/issue/web")).count();
     assert_eq!(issued, 1);
+}
+
+#[test]
+fn lost_lease_response_creates_one_user() {
+    let engines = Engines::losing(|seen| seen.target.contains("/creds/"));
+    assert_eq!(engines.ask("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease").1["code"], "INDETERMINATE");
+    assert_eq!(engines.users_created(), 1);
+}
+
+#[test]
+fn lease_duration_is_limited_by_the_token_that_created_the_lease() {
+    // The first token is renewed for 100 s at a time, and replaced at 200 s.
+    let engines = Engines::with_token(|seen| token(if seen.at.as_secs() < 200 { "first" } else { "second" }, 100, 0));
+    assert_eq!(engines.lease(false), (99, true));
+    engines.world.pass(150);
+    assert_eq!(engines.lease(true), (99, true));
+    engines.world.pass(60);
+    assert_eq!(engines.lease(true), (39, true));
+    engines.world.pass(60);
+    assert_eq!(engines.lease(true), (0, false));
+}
+
+#[test]
+fn renewal_of_another_process_lease_promises_no_time_unless_openbao_limits_it() {
+    assert_eq!(Engines::with_token(|_| token("service", 7200, 0)).lease(true), (0, false));
+    assert_eq!(Engines::with_token(|_| token("", 7200, 0)).lease(true), (3600, true), "a batch token");
+}
+
+#[test]
+fn no_user_is_created_if_the_token_lifetime_is_unknown() {
+    let cases: [(fn() -> Reply, _); 3] = [
+        (|| token("service", 7200, 9), "token_num_uses"),
+        (|| token("service", 7200, -1), "token_num_uses"),
+        (support::scenario::no_right, "PERMISSION_DENIED"),
+    ];
+    for (lookup, cause) in cases {
+        let engines = Engines::with_token(move |_| lookup());
+        let (_, error) = engines.ask("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease");
+        assert!(error["message"].as_str().unwrap().contains(cause), "{error}");
+        assert_eq!(engines.users_created(), 0);
+    }
 }
 
 #[test]

@@ -91,7 +91,7 @@ impl<H: Host> Sys<'_, H> {
 pub struct Lease {
     /// Its id, by which it is renewed and revoked. It is no secret, and tells what it was made for.
     pub lease_id: String,
-    /// Seconds that it lives from the answer on.
+    /// Seconds until it expires. It is revoked earlier if the token that created it expires.
     pub lease_duration: u64,
     /// Whether a renewal can lengthen it.
     pub renewable: bool,
@@ -139,6 +139,8 @@ impl Reply {
     }
 
     /// Seconds that the answer is good for, 0 where nobody says. An engine may name a time without a lease.
+    ///
+    /// This is the server's figure. A lease is revoked earlier if the token that created it expires.
     #[must_use]
     pub fn lease_duration(&self) -> u64 {
         self.0.expose().get("lease_duration").and_then(serde_json::Value::as_u64).unwrap_or_default()
