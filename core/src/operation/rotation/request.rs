@@ -63,6 +63,12 @@ impl Rotation {
         Self { op, resumes, must_exist: false, given: None, generator: Generator::new(), make: None }
     }
 
+    /// Recreates a rotation from [`Client::rotation`] by its id, for bindings that store rotations as plain data.
+    #[doc(hidden)]
+    pub fn unstarted(operation_id: String) -> Self {
+        Self::new(operation_id, false)
+    }
+
     /// The operation id. Store it before the rotation begins: any process that has it can resume the rotation.
     #[must_use]
     pub fn operation_id(&self) -> &str {
