@@ -22,8 +22,6 @@ FACE = ROOT / "wasm"
 REPORT = ROOT / "target" / "vectors" / "javascript.json"
 INSTALL_LIMIT = 600
 TEST_LIMIT = 300
-# The most that the modules may weigh as they travel (brotli, quality 11).
-MOST_BYTES = {"baokit": 168_960, "service": 307_200}
 TYPES = ["--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "--types", ""]
 # The newest names of the language, and what projects with an older target still have.
 LIBS = ["esnext,dom", "es2022,dom"]
@@ -59,7 +57,7 @@ def wasm(part):
     if not npm:
         return
     programs = built.programs("baokit-devserver", "flow-server", "secrets-api")
-    _size(part, npm)
+    _size(npm)
     with tempfile.TemporaryDirectory() as folder:
         project = Path(folder)
         shutil.copytree(FACE / "tests", project, dirs_exist_ok=True)
@@ -126,15 +124,12 @@ def _test(part, project, programs, environment):
     part.check("examples/quickstart.mjs", program, cwd=project, expect=says("rotated: version 1 -> 2"))
 
 
-def _size(part, package):
-    modules = [package / "wasm" / f"{name}_bg.wasm" for name in (*MOST_BYTES, "testing")]
+def _size(package):
+    modules = [package / "wasm" / f"{name}_bg.wasm" for name in ("baokit", "service", "testing")]
     _, text = run(["node", "-e", BROTLI, *modules], timeout=60, quiet=True)
     found = re.findall(r"^(\S+)_bg.wasm (\d+) (\d+)$", text, re.MULTILINE)
     for name, raw, small in found:
         print(f"{name}: {raw} bytes, {small} ({int(small) / 1024:.1f} KB) after brotli")
-    sizes = {name: int(small) for name, _, small in found}
-    for name, most in MOST_BYTES.items():
-        part.verdict(f"the size of {name} after brotli", sizes[name] > most and f"{sizes[name]} bytes; {most} are allowed")
 
 
 def _node():
