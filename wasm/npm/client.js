@@ -1,13 +1,16 @@
 // What users import: the operations with the names and the manners of JavaScript. Types of arguments
 // are checked here, since those mistakes are the language's; every rule of baokit is in the module.
 
+import { borrow, call, operate, release } from "./boundary.js";
 import { lookup, ownEnvironment } from "./environment.js";
 import { DpopKey } from "./dpop.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
+import { checkOptions } from "./options.js";
+import { checked, texts } from "./settings.js";
 import {
-  ApiResponse, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, mistake, object, optional, ours, pairs, string,
-  strings, wrong,
+  ApiResponse, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional, ours, pairs,
+  string, strings, wrong,
 } from "./shapes.js";
 import { Client as RawClient, Kv2 as RawKv2, Notation, describeSettings, escape as escaped, parse } from "./wasm/baokit.js";
 
@@ -24,14 +27,19 @@ const LISTS = new Map([["list", "names"], ["listDetailed", "entries"], ["scan", 
 const operationNames = (prototype) =>
   Object.getOwnPropertyNames(prototype).filter((name) => !["constructor", "free"].includes(name) && !name.startsWith("__"));
 
-/** Gives a class the operations of the module's, which `raw` finds in an object. A mistake rejects the promise, too. */
-function adopt(Class, { prototype }, raw) {
+/** Starts an operation of the module's. Its last parameter is always the options. */
+function start(owner, raw, name, values) {
+  checkOptions(`${owner}.${name}`, values[raw[name].length - 1]);
+  return raw[name](...values);
+}
+
+/** Gives a class the operations of the module's, whose object `lend` passes to a function. A mistake rejects the promise, too. */
+function adopt(Class, { prototype }, owner, lend) {
   for (const name of operationNames(prototype)) {
     if (Object.hasOwn(Class.prototype, name)) continue;
-    const call = async (object, values) => raw(object)[name](...values);
     const methods = {
       [name](...values) {
-        const answer = call(this, values);
+        const answer = operate(() => lend(this, (raw) => start(owner, raw, name, values)));
         return LISTS.has(name) ? iterable(answer, LISTS.get(name)) : answer;
       },
     };
@@ -50,13 +58,20 @@ function iterable(answer, items) {
 /** What the operations for operators lead to: others of them, and no promise. */
 const PARTS = ["at", "raft", "appRole"];
 
-/** Operations of the module's for operators. A mistake rejects the promise, as with the client's own. */
-function operations(raw) {
-  const call = (name) => PARTS.includes(name) ? (...values) => operations(raw[name](...values)) : async (...values) => raw[name](...values);
-  return Object.freeze(Object.fromEntries(operationNames(Object.getPrototypeOf(raw)).map((name) => [name, call(name)])));
+/**
+ * Operations of the module's for operators. A mistake rejects the promise, as with the client's own. `open` creates the module's
+ * object, which lives for one call.
+ */
+function operations(owner, open) {
+  const method = (name) => {
+    if (!PARTS.includes(name)) return (...values) => operate(() => borrow(open(), (raw) => start(owner, raw, name, values)));
+    return (...values) => operations(name === "at" ? owner : name, () => borrow(open(), (raw) => raw[name](...values)));
+  };
+  const names = call(() => borrow(open(), (raw) => operationNames(Object.getPrototypeOf(raw))));
+  return Object.freeze(Object.fromEntries(names.map((name) => [name, method(name)])));
 }
 
-/** What the module has for each rotation that a client has prepared. */
+/** The options of each rotation that a client has prepared. */
 const rotations = new WeakMap();
 
 /** A client of one OpenBao cluster. */
@@ -65,7 +80,7 @@ export class Client {
   #revokes;
 
   static {
-    adopt(Client, RawClient, (client) => client.#raw);
+    adopt(Client, RawClient, "client", (client, work) => work(client.#raw));
   }
 
   constructor(options = {}) {
@@ -75,7 +90,9 @@ export class Client {
     const token = typeof settings.token === "function" ? settings.token : undefined;
     const { provider, urls, allowedMounts, ...others } = checked(token ? { ...settings, token: undefined } : settings);
     const key = dpopKey && new DpopKey(dpopKey);
-    this.#raw = new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), fetch, token, key);
+    // Exceptions are recorded by function, and clients may share one.
+    const ownToken = token && (() => token());
+    this.#raw = call(() => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), fetch, ownToken, key));
   }
 
   static viaSecretsApi(url, token, options = {}) {
@@ -88,64 +105,78 @@ export class Client {
   }
 
   static describeSettings(env = ownEnvironment(), provider = undefined) {
-    return describeSettings(lookup(object(env, "env", SETTING)), optional(string)(provider, "provider", SETTING));
+    return call(() => describeSettings(lookup(object(env, "env", SETTING)), optional(string)(provider, "provider", SETTING)));
   }
 
   get settings() {
-    return this.#raw.settings();
+    return call(() => this.#raw.settings());
   }
 
   sys() {
     if (!this.#raw.sys) throw mistake("this module has no sys(): import Client from baokit/sys");
-    return operations(this.#raw.sys());
+    return operations("sys", () => this.#raw.sys());
   }
 
   kv2(mount) {
-    return new Kv2(OURS, this.#raw.kv2(string(mount, "mount", URI)), mount);
+    return new Kv2(OURS, this.#raw, string(mount, "mount", URI));
   }
 
   /** Sends nothing: it asks the guard of the tenant's mounts. */
   admitPrefix(text) {
-    return new SecretPrefix(OURS, this.#raw.admitPrefix(string(text, "text", URI)));
+    return new SecretPrefix(OURS, call(() => this.#raw.admitPrefix(string(text, "text", URI))));
   }
 
   rotation(options) {
-    const { value, length, alphabet } = object(options ?? {}, "options");
+    checkOptions("client.rotation", options);
+    const { value, length, alphabet, mustExist, operationId } = object(options ?? {}, "options");
     if (value !== undefined && (length ?? alphabet) !== undefined) throw mistake("a value that is given has no length and no alphabet");
-    const raw = this.#raw.rotation(options ?? {});
-    const rotation = Object.freeze({ operationId: raw.operationId });
-    rotations.set(rotation, raw);
+    const saved = { value, length, alphabet, mustExist, operationId };
+    const rotation = Object.freeze({ operationId: call(() => borrow(this.#raw.rotation(saved), (raw) => raw.operationId)) });
+    // A copy, since the caller may modify the value. Core has checked its depth.
+    if (value !== undefined) saved.value = JSON.parse(json(value, Infinity));
+    rotations.set(rotation, saved);
     return rotation;
   }
 
-  async rotateWith(uri, rotation = this.rotation(), options = undefined) {
-    return this.#raw.rotateWith(uri, rotations.get(rotation) ?? wrong("rotation", "one that client.rotation() has made", undefined, rotation), options);
+  rotateWith(uri, prepared = undefined, options = undefined) {
+    return operate(() => {
+      checkOptions("client.rotateWith", options);
+      const rotation = prepared === undefined ? this.rotation() : prepared;
+      const saved = rotations.get(rotation) ?? wrong("rotation", "one that client.rotation() has made", undefined, rotation);
+      return borrow(this.#raw.rotation(saved, rotation.operationId), (raw) => this.#raw.rotateWith(uri, raw, options));
+    });
   }
 
   async *watch(uri, options) {
-    const watch = this.#raw.watch(uri, options);
+    checkOptions("client.watch", options);
+    const watch = call(() => this.#raw.watch(uri, options));
     try {
-      while (true) yield await watch.next({ signal: options?.signal });
+      while (true) yield await operate(() => watch.next({ signal: options?.signal }));
     } finally {
-      watch.free();
+      release(watch);
     }
   }
 
-  async send(method, path, options) {
-    const { query, headers, body, token, namespace, checked } = object(options ?? {}, "options");
-    const bytes = body instanceof Uint8Array ? body : undefined;
-    return this.#raw.send(
-      string(method, "method"), string(path, "path", URI),
-      pairs(query, "query"), pairs(headers instanceof Headers ? Object.fromEntries(headers) : headers, "headers"),
-      bytes ? undefined : body, bytes,
-      optional(string)(token, "token"), optional(string)(namespace, "namespace"),
-      optional(boolean)(checked, "checked") ?? true, options,
-    );
+  send(method, path, options) {
+    return operate(() => {
+      checkOptions("client.send", options);
+      const { query, headers, body, token, namespace, checked } = object(options ?? {}, "options");
+      const bytes = isBytes(body) ? body : undefined;
+      // jsdom has no class Headers.
+      const isHeaders = globalThis.Headers && headers instanceof Headers;
+      return this.#raw.send(
+        string(method, "method"), string(path, "path", URI),
+        pairs(query, "query"), pairs(isHeaders ? Object.fromEntries(headers) : headers, "headers"),
+        bytes ? undefined : body, bytes,
+        optional(string)(token, "token"), optional(string)(namespace, "namespace"),
+        optional(boolean)(checked, "checked") ?? true, options,
+      );
+    });
   }
 
   close() {
     if (this.#revokes) return this.logOut().catch((error) => warn(`could not revoke the token, which stays valid until it expires: ${error.message}`));
-    this.#raw.close();
+    call(() => this.#raw.close());
   }
 
   [DISPOSE]() {
@@ -171,16 +202,16 @@ export class Client {
 
 /** The KVv2 engine at one mount. */
 class Kv2 {
-  #raw;
+  #client;
   #mount;
 
   static {
-    adopt(Kv2, RawKv2, (kv2) => kv2.#raw);
+    adopt(Kv2, RawKv2, "kv2", (kv2, work) => borrow(kv2.#client.kv2(kv2.#mount), work));
   }
 
-  constructor(key, raw, mount) {
+  constructor(key, client, mount) {
     ours(key);
-    this.#raw = raw;
+    this.#client = client;
     this.#mount = mount;
   }
 
@@ -204,6 +235,7 @@ class SecretUri extends Name {
   }
 
   static parse(text, options = {}) {
+    checkOptions("SecretUri.parse", options);
     return new SecretUri(OURS, parsed(Notation.Uri, text, options));
   }
 }
@@ -217,6 +249,7 @@ class SecretPrefix extends Name {
   }
 
   static parse(text, options = {}) {
+    checkOptions("SecretPrefix.parse", options);
     const { wildcard } = object(options, "options");
     const notation = optional(boolean)(wildcard, "wildcard") ? Notation.Wildcard : Notation.Prefix;
     return new SecretPrefix(OURS, parsed(notation, text, options));
@@ -243,45 +276,12 @@ function parsed(notation, text, options = {}) {
   const { acceptLegacy, mount, mounts } = object(options, "options");
   const lenient = optional(boolean)(acceptLegacy, "acceptLegacy") ?? false;
   const others = optional(strings)(mounts, "mounts", URI) ?? [];
-  return parse(notation, string(text, "text", URI), lenient, optional(string)(mount, "mount", URI), others);
+  return call(() => parse(notation, string(text, "text", URI), lenient, optional(string)(mount, "mount", URI), others));
 }
 
 /** Plain text as it is written below the level of URIs. */
 export function escape(name) {
-  return escaped(string(name, "name", URI));
+  return call(() => escaped(string(name, "name", URI)));
 }
 
 export { Kv2, SecretPointer, SecretPrefix, SecretRef, SecretUri };
-
-function number(value, name, code) {
-  return typeof value === "number" ? value : wrong(name, "a number", code, value);
-}
-
-const OPTIONS = {
-  secretsApi: string,
-  provider: string, url: string, urls: strings, token: string, roleId: string, secretId: string, namespace: string,
-  caPem: string, clientCertificatePem: string, clientKeyPem: string, verifyTls: boolean, timeout: number,
-  renewalThreshold: number, poolSize: number, maxConcurrent: number, tenantId: string, allowedMounts: strings,
-  acceptLegacy: boolean,
-  caPath: string, tlsServerName: string, proxy: string, authMethod: string, authMount: string, authNamespace: string,
-  authRole: string, tokenFile: string, idToken: string, username: string, password: string, wrappedSecretId: string, inline: boolean,
-  cacheTtl: number, cacheStaleIfError: number,
-};
-
-/** The options that are given, all of their types checked. */
-function checked(options) {
-  const result = {};
-  for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(OPTIONS, name)) throw mistake(`unknown option ${name}`, SETTING);
-    result[name] = optional(OPTIONS[name])(value, name, SETTING);
-  }
-  return result;
-}
-
-/** Names and values in turn, as core writes them: `maxConcurrent: 8` is `max_concurrent` and `8`. */
-function texts(options) {
-  const text = (value) => (typeof value !== "number" || Number.isInteger(value) ? String(value) : value.toFixed(9));
-  // In the order of the table, where the halves of pairs stand in theirs.
-  const given = Object.keys(OPTIONS).filter((name) => options[name] !== undefined);
-  return given.flatMap((name) => [name.replace(/[A-Z]/g, (at) => `_${at.toLowerCase()}`), text(options[name])]);
-}

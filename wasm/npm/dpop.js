@@ -1,6 +1,7 @@
 // The key pair that access tokens are bound to (DPoP). The module makes the proofs; only the platform can sign them.
 
 import { SETTING, wrong } from "./shapes.js";
+import { TextEncoder } from "./text.js";
 
 /** What the module asks of a key pair. Each answer is a function that returns a text, as the host calls them. */
 export class DpopKey {

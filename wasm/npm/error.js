@@ -1,6 +1,8 @@
 // The one class of baokit's errors. Which there are, and what each means, is core's table; the
 // module fills the fields from it.
 
+import { camelCase } from "./settings.js";
+
 /** A failed operation: what failed, where, after how many tries, and what to do next. */
 export class BaokitError extends Error {
   /** They may quote what was sent, so that nothing prints them. */
@@ -25,3 +27,26 @@ export class BaokitError extends Error {
 }
 // On the prototype, as with the errors of the language, so that it is not listed as a field.
 Object.defineProperty(BaokitError.prototype, "name", { value: "BaokitError", configurable: true, writable: true });
+
+/** The fields of an error from the module. Creating the error captures a stack, so that waits until it is thrown. */
+export class ErrorTemplate {
+  #fields;
+
+  constructor(...fields) {
+    this.#fields = fields;
+  }
+
+  create() {
+    const [message, code, family, httpStatus, retryable, advice, subject, ...others] = this.#fields;
+    const start = optionNamesStart(message, code, advice, subject);
+    const respelled = message.slice(0, start) + camelCase(message.slice(start));
+    return new BaokitError(respelled, code, family, httpStatus, retryable, camelCase(advice), subject, ...others);
+  }
+}
+
+/** Where a message may begin to name options. The text before that can quote paths and keys, which must keep their spelling. */
+function optionNamesStart(message, code, advice, subject = "") {
+  if (code === "INVALID_SETTING" || code === "MISSING_SETTING") return 0;
+  if (code === "INVALID_VALUE" || code === "REQUEST_REJECTED") return `${code}: ${subject}`.length;
+  return message.endsWith(advice) ? message.length - advice.length : message.length;
+}

@@ -48,6 +48,7 @@ export async function exchange(fetch, request) {
   const url = origin + target;
   // A parser that changes the path would ask for something else.
   if (!PLAIN.test(target) && new URL(url).href !== url) return { failure: "before-send the runtime's URL parser changes this path" };
+  if (!fetch) return { failure: "no-fetch this environment has no global fetch: pass one as the option fetch" };
   const dispatcher = typeof fetch === "function" ? below(fetch) : fetch;
   return dispatcher ? dispatched(dispatcher, origin, request) : fetched(/** @type {typeof globalThis.fetch} */ (fetch), url, request);
 }

@@ -14,8 +14,23 @@ export { isForeign, isPage } from "./exchange.js";
 export const wakesAcrossTasks = () => !isWorker && typeof EdgeRuntime === "undefined";
 export const monotonic = () => performance.now();
 export const wall = () => Date.now();
-export const random = (buffer) => void crypto.getRandomValues(buffer);
 export const warn = (text) => console.warn(`baokit: ${text}`);
+
+/** The most bytes that one call of `getRandomValues` fills. */
+const RANDOM_LIMIT = 65_536;
+
+export function random(buffer) {
+  for (let at = 0; at < buffer.length; at += RANDOM_LIMIT) crypto.getRandomValues(buffer.subarray(at, at + RANDOM_LIMIT));
+}
+
+/** Generated on first use: Workers allow no randomness outside a request. */
+let key;
+
+/** Copies the key for the fingerprints of secrets. */
+export function fingerprintKey(buffer) {
+  key ??= crypto.getRandomValues(new Uint8Array(buffer.length));
+  buffer.set(key);
+}
 
 /** What a task waits for. It settles once, through the platform or through `end`. */
 class Effect {
@@ -30,8 +45,7 @@ class Effect {
   #settle(outcome) {
     if (this.#outcome) return;
     this.#outcome = outcome;
-    // Timers and promises call this, so that no other task is being polled.
-    tasks.get(this.#task)?.step();
+    wake(this.#task);
   }
 
   poll(task) {
@@ -58,13 +72,28 @@ export function sleep(milliseconds) {
   });
 }
 
+/** The latest exception of each token function, and the reason that core was given for it. */
+const exceptions = new WeakMap();
+
+/** Adds the token function's exception to the error that it led to, also for a call that only waited for the token. */
+function withCause(error, token) {
+  const exception = exceptions.get(token);
+  if (!exception || error?.code !== "LOCAL_IO" || !error.message.includes(`: ${exception.reason}`)) return error;
+  return Object.defineProperty(error, "cause", { value: exception.cause, configurable: true, writable: true });
+}
+
 /** The token that a function of the program returns, at once or later. */
 export function obtain(token) {
   return new Effect((settle) => {
     const returned = (text) => settle(typeof text === "string" ? { text } : { failure: "it returned no string" });
-    const failed = (error) => settle({ failure: name(error, "it gave no reason") });
+    let isAbandoned = false;
+    const failed = (cause) => {
+      const reason = name(cause, "it gave no reason");
+      if (!isAbandoned && typeof token === "function") exceptions.set(token, { cause, reason });
+      settle({ failure: reason });
+    };
     Promise.resolve().then(token).then(returned).catch(failed).catch(() => failed());
-    return () => {};
+    return () => (isAbandoned = true);
   });
 }
 
@@ -92,7 +121,7 @@ const PENDING = Symbol("pending");
 
 /** Has a task polled soon; by then it may be over. */
 export function wake(number) {
-  queueMicrotask(() => tasks.get(number)?.step());
+  tasks.get(number)?.wake();
 }
 
 /**
@@ -112,7 +141,7 @@ function beat(own) {
 }
 
 /** A promise of a task's result. Aborting the signal drops the task, and with it its request. */
-export function run(task, signal) {
+export function run(task, signal, token) {
   const number = (last = (last + 1) % 2 ** 32 || 1);
   return new Promise((resolve, reject) => {
     let busy = false;
@@ -133,14 +162,17 @@ export function run(task, signal) {
       }
     };
     const step = () => {
+      if (!tasks.has(number)) return;
       if (signal?.aborted) return abort();
+      // The task may wake itself while it is polled.
+      const woken = new Promise((wake) => (own.wake = wake));
       busy = true;
       let result;
       try {
         result = task.poll(number, PENDING);
       } catch (error) {
         finish();
-        return reject(error);
+        return reject(withCause(error, token));
       } finally {
         busy = false;
       }
@@ -149,9 +181,12 @@ export function run(task, signal) {
         resolve(result);
       } else if (signal?.aborted) {
         abort();
+      } else {
+        // A promise continues in this call's async context, whichever call wakes it, and fake timers don't hold it back.
+        woken.then(step);
       }
     };
-    const own = { step, drop: () => busy || finish(), round, timer: undefined };
+    const own = { wake: undefined, drop: () => busy || finish(), round, timer: undefined };
     if (!wakesAcrossTasks()) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
     signal?.addEventListener("abort", abort);

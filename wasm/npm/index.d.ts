@@ -21,7 +21,8 @@ export interface Options {
   urls?: readonly string[] | null;
   /**
    * The token, or a function that returns it. The function is called at the first need, and again when a server doesn't know the
-   * token. It has 5 seconds, and replaces every other log-in. The client neither renews nor revokes what it returns.
+   * token. It may take until the call's deadline, and an exception from it is the `cause` of the call's error. It replaces every
+   * other login. The client neither renews nor revokes what it returns.
    */
   token?: string | (() => string | Promise<string>) | null;
   /** The role id of an AppRole log-in, which takes precedence over `token`. */
@@ -109,6 +110,7 @@ export interface SecretsApiOptions extends Pick<Options, "timeout" | "maxConcurr
   dpopKey?: { publicKey: CryptoKey; privateKey: CryptoKey };
 }
 
+/** A misspelled option, or an option of another call, throws a `TypeError`. Any other unknown option is logged once. */
 export interface CallOptions {
   /** Aborting the signal ends the request, and the call rejects with the signal's reason. */
   signal?: AbortSignal | null;
@@ -354,7 +356,7 @@ export class SecretValue {
   expose<T = Json>(): T;
   /** The value, if it is a string; else it throws `WRONG_TYPE`. */
   exposeString(): string;
-  /** Wipes the value. It can't be exposed afterwards. */
+  /** Zeroes this object's copy of the value, which can't be exposed afterwards. Optional: the garbage collector frees the copy. */
   [Symbol.dispose](): void;
   toJSON(): string;
   toString(): string;

@@ -1,6 +1,6 @@
 // What passes between programs and the operations for operators, beside what shapes.js has.
 
-import { renamed, wrong } from "./shapes.js";
+import { isBytes, renamed, wrong } from "./shapes.js";
 
 /**
  * An answer with a secret in one of its fields.
@@ -22,4 +22,4 @@ export function autopilotState(text) {
 export const copied = (bytes) => bytes.slice();
 
 /** @param {unknown} value */
-export const snapshot = (value) => (value instanceof Uint8Array ? value : wrong("snapshot", "a Uint8Array", undefined, value));
+export const snapshot = (value) => (isBytes(value) ? value : wrong("snapshot", "a Uint8Array", undefined, value));

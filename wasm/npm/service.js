@@ -1,5 +1,6 @@
 // The Secrets API as a handler of requests. Its end points and checks are in the module.
 
+import { call, operate } from "./boundary.js";
 import { lookup, ownEnvironment } from "./environment.js";
 import { BaokitError } from "./error.js";
 import { read } from "./exchange.js";
@@ -44,7 +45,8 @@ export class SecretsApi {
    * @param {Request} request @param {any} [given] @param {{ waitUntil?(work: Promise<unknown>): void }} [context]
    */
   fetch = async (request, given, context) => {
-    const answer = this.#answer(request, ...this.#serving(request, given));
+    const serving = call(() => this.#serving(request, given));
+    const answer = operate(() => this.#answer(request, ...serving));
     // On Workers, a request whose caller hangs up would be cut off, and a change could be left half done.
     context?.waitUntil?.(answer);
     return answer;
@@ -54,9 +56,11 @@ export class SecretsApi {
    * Reads a secret for the sender of a request, after the checks that the end points make.
    * @param {string | SecretUri} uri @param {Request} request @param {any} [given] @returns {Promise<Value>}
    */
-  async read(uri, request, given) {
-    const [service, peer] = this.#serving(request, given);
-    return service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers].flat(), peer);
+  read(uri, request, given) {
+    return operate(() => {
+      const [service, peer] = this.#serving(request, given);
+      return service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers].flat(), peer);
+    });
   }
 
   /**
@@ -137,15 +141,23 @@ function answer(status, headers, body) {
   return new Response(body.length > 0 ? body.slice() : null, { status, headers: entries(headers) });
 }
 
-/** @param {number} status @param {string[]} headers @param {{ next(): Promise<string | undefined> }} events */
+/** @param {number} status @param {string[]} headers @param {{ next(): Promise<string | undefined>, free(): void }} events */
 function stream(status, headers, events) {
   const encoder = new TextEncoder();
+  let isOpen = true;
+  const close = () => {
+    if (isOpen) events.free();
+    isOpen = false;
+  };
   const body = new ReadableStream({
     async pull(controller) {
       const text = await events.next();
-      if (text === undefined) controller.close();
-      else controller.enqueue(encoder.encode(text));
+      if (!isOpen) return;
+      if (text !== undefined) return controller.enqueue(encoder.encode(text));
+      close();
+      controller.close();
     },
+    cancel: close,
   });
   return new Response(body, { status, headers: entries(headers) });
 }

@@ -2,10 +2,14 @@
 // mistakes are the language's, and answers by the names that JavaScript gives to their fields.
 
 import { warn } from "./host.js";
+import { TextDecoder } from "./text.js";
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
 const REDACTED = "[redacted]";
+const FINGERPRINT = Symbol("fingerprint");
+// A byte-order mark at the start of a secret is part of it.
+const UTF8 = new TextDecoder("utf-8", { ignoreBOM: true });
 /** Only this package can make secrets and names; the key under which it passes an environment is its own, too. */
 export const OURS = Symbol("baokit");
 /** The codes that wrong types have, beside the language's own kind of error. */
@@ -44,43 +48,52 @@ export class Versions {
   }
 }
 
-export const about = (version, createdTime, customMetadata) => {
-  return { version, createdTime, customMetadata: JSON.parse(customMetadata) };
-};
-export const secret = (raw) => new Secret(OURS, raw);
-export const secretValue = (raw) => new SecretValue(OURS, raw);
-export const response = (raw) => new ApiResponse(OURS, raw);
+// The module passes bytes as views of its own memory.
+export const content = (bytes, notString) => ({ bytes: bytes.slice(), notString });
+export const unreadable = (error) => ({ notString: error, notValue: error });
+export const secretValue = (content, fingerprint) => new SecretValue(OURS, content, fingerprint);
+export const secret = (content, fingerprint, version, createdTime, customMetadata) =>
+  new Secret(OURS, Object.assign(content, { version, createdTime, customMetadata }), fingerprint);
+export const response = (content, fingerprint, status, headers, body) =>
+  new ApiResponse(OURS, Object.assign(content, { status, headers, body: body.slice() }), fingerprint);
 
 /** What a secret holds; only this file can ask. */
 let held;
 
-/** A value that leaves only through `expose`. It lies in the module's memory, where it can be wiped. */
+/** A value that leaves only through `expose`. It is stored as bytes, which can be wiped. */
 export class SecretValue {
-  #raw;
+  #content;
 
-  constructor(key, raw) {
+  constructor(key, content, fingerprint) {
     ours(key);
-    this.#raw = raw;
+    this.#content = content;
+    // Deep equality in test frameworks sees only enumerable properties. Without a fingerprint, it compares identity.
+    this[FINGERPRINT] = fingerprint ?? Symbol();
   }
 
   static {
     held = (secret) => {
-      if (!secret.#raw) throw mistake("the secret was disposed of: read it again");
-      return secret.#raw;
+      if (!secret.#content) throw mistake("the secret was disposed of: read it again");
+      return secret.#content;
     };
   }
 
   expose() {
-    return held(this).expose();
+    const { bytes, notString, notValue } = held(this);
+    if (notValue) throw notValue.create();
+    return notString ? JSON.parse(UTF8.decode(bytes)) : UTF8.decode(bytes);
   }
 
   exposeString() {
-    return held(this).exposeString();
+    const { bytes, notString } = held(this);
+    if (notString) throw notString.create();
+    return UTF8.decode(bytes);
   }
 
   [DISPOSE]() {
-    this.#raw?.free();
-    this.#raw = undefined;
+    this.#content?.bytes?.fill(0);
+    this.#content?.body?.fill(0);
+    this.#content = undefined;
   }
 
   toJSON() {
@@ -99,15 +112,15 @@ export class SecretValue {
 /** A secret as it was read. */
 export class Secret extends SecretValue {
   get version() {
-    return held(this).about.version;
+    return held(this).version;
   }
 
   get createdTime() {
-    return held(this).about.createdTime;
+    return held(this).createdTime;
   }
 
   get customMetadata() {
-    return { ...held(this).about.customMetadata };
+    return JSON.parse(held(this).customMetadata);
   }
 }
 
@@ -125,7 +138,7 @@ export class ApiResponse extends SecretValue {
   }
 
   exposeBytes() {
-    return held(this).exposeBytes();
+    return held(this).body.slice();
   }
 }
 
@@ -192,6 +205,9 @@ export function strings(value, name, code) {
   if (!Array.isArray(value)) wrong(name, "an array of strings", code, value);
   return value.map((item) => string(item, `each of ${name}`, code));
 }
+
+/** Also recognizes a `Uint8Array` or `Buffer` of another realm, as under jest. */
+export const isBytes = (value) => ArrayBuffer.isView(value) && value[Symbol.toStringTag] === "Uint8Array";
 
 export function boolean(value, name, code) {
   return typeof value === "boolean" ? value : wrong(name, "a boolean", code, value);

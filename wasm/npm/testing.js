@@ -1,5 +1,6 @@
 // An OpenBao-compatible server in memory, as a fetch function without a socket.
 
+import { checkOptions } from "./options.js";
 import { RawServer } from "./wasm/testing.js";
 
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
@@ -19,7 +20,9 @@ export class DevServer {
   #advanced = 0;
   #requests = [];
 
-  constructor({ rootToken = "root", seed = 1 } = {}) {
+  constructor(options = {}) {
+    checkOptions("new DevServer", options);
+    const { rootToken = "root", seed = 1 } = options;
     if (typeof rootToken !== "string") throw mistake(TypeError, "rootToken must be a string");
     if (!Number.isInteger(seed) || seed < 0 || seed >= 2 ** 32) {
       throw mistake(TypeError, "seed must be a whole number from 0 to 2^32 - 1");

@@ -2,7 +2,9 @@
 
 use std::rc::Rc;
 
-use baokit_wasm_host::{DpopKey, FetchHost, Lookup, Promise, js_error, read_environment, settings, start, to_js, warn};
+use baokit_wasm_host::{
+    DpopKey, FetchHost, Lookup, Promise, js_error, read_environment, settings, start, to_js, warn_of_setting,
+};
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
@@ -35,7 +37,7 @@ impl Client {
         operation: impl FnOnce(Rc<Core>) -> F,
     ) -> Promise {
         let (core, signal) = self.limited(&options.into())?;
-        Ok(start(Box::pin(operation(core)), signal))
+        Ok(start(Box::pin(operation(core)), signal, self.0.host().token_function()))
     }
 
     /// The client with the deadline of one call, and the signal that ends the call.
@@ -69,7 +71,7 @@ impl Client {
         let options = Zeroizing::new(options);
         let settings = settings(provider, &options, urls, mounts, env.as_ref(), !token.is_undefined())?;
         for warning in settings.warnings() {
-            warn(&[warning.code().as_str(), ": ", warning.text()].concat());
+            warn_of_setting(&[warning.code().as_str(), ": ", warning.text()].concat());
         }
         Ok(Client(Rc::new(Core::new(
             FetchHost::new(fetch, token).with_dpop_key(dpop_key).connecting(&settings)?,

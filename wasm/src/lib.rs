@@ -24,4 +24,4 @@ mod values;
 pub use client::{Client, Kv2, describe_settings};
 #[cfg(any(feature = "sys", not(target_family = "wasm")))]
 pub use sys::{AppRole, Raft, Sys};
-pub use values::{Notation, RawResponse, escape, parse};
+pub use values::{Notation, escape, parse};

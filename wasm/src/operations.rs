@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use baokit_core::http::ApiRequest;
 use baokit_core::{Code, Entry, Error, Generator, Pages, Result, Rotation, Watch};
-use baokit_wasm_host::{Promise, js_error, pairs, secret, secret_value};
+use baokit_wasm_host::{Promise, js_error, pairs, response, secret, secret_value};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
@@ -16,7 +16,7 @@ use crate::shapes::{
     PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri, Whatever, copying,
     flag, number, numbers, reading, time, word,
 };
-use crate::values::{RawResponse, answer};
+use crate::values::answer;
 
 #[wasm_bindgen]
 impl Client {
@@ -37,10 +37,16 @@ impl Client {
     }
 
     /// Prepares a rotation, to a value that is given or else to a generated text. Sends nothing.
+    ///
+    /// With `new_id`, it recreates a new rotation that an earlier call returned, so that none stays in the module's memory.
     #[wasm_bindgen(skip_typescript)]
-    pub fn rotation(&self, options: &RotationOptions) -> Result<RawRotation, JsValue> {
+    pub fn rotation(&self, options: &RotationOptions, new_id: Option<String>) -> Result<RawRotation, JsValue> {
         let (core, value, options) = (self.core(), Whatever::given(options.value())?, Some(&**options));
-        let mut rotation = word(options, "operationId")?.map_or_else(|| core.rotation(), |id| core.resume_rotation(id));
+        let mut rotation = match (word(options, "operationId")?, new_id) {
+            (Some(id), _) => core.resume_rotation(id),
+            (None, Some(id)) => Rotation::unstarted(id),
+            (None, None) => core.rotation(),
+        };
         rotation = if let Some(value) = value {
             rotation.value(value)
         } else {
@@ -220,7 +226,7 @@ impl Client {
         if !checked {
             request = request.as_received();
         }
-        self.run(options, |core| async move { RawResponse::of(core.send(&request).await) })
+        self.run(options, |core| async move { response(core.send(&request).await) })
     }
 
     /// Looks up the client's own token. This takes one use from a token with limited uses.

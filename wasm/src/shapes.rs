@@ -9,8 +9,6 @@ use baokit_wasm_host::{js_error, parse_value};
 use serde_json::Value;
 use wasm_bindgen::prelude::*;
 
-use crate::values::RawResponse;
-
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r#"import type {
   CallOptions, Change, Copied, Entries, Entry, Json, Kv2Config, Listed, Metadata, MetadataChange, Names, Renewal, Search,
@@ -91,7 +89,6 @@ extern "C" {
 
     // Answers.
     pub fn answer(json: &str) -> JsValue;
-    pub fn response(raw: RawResponse) -> JsValue;
 }
 
 impl Uri {

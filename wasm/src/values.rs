@@ -1,10 +1,9 @@
 //! Converts URIs and answers for JavaScript.
 
 use baokit_core::Result;
-use baokit_core::http::Response;
 use baokit_core::uri::path::Mount;
 use baokit_core::uri::{ParseOptions, SecretPointer, SecretPrefix, SecretRef, SecretUri};
-use baokit_wasm_host::{Promise, js_error, json_text, to_js};
+use baokit_wasm_host::{Promise, js_error, json_text};
 use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
@@ -14,51 +13,6 @@ use crate::shapes;
 pub(crate) fn answer<T: Serialize>(result: Result<T>) -> Promise {
     let json = json_text(result.and_then(|answer| baokit_core::to_json(&answer)))?;
     Ok(shapes::answer(&json))
-}
-
-/// Any answer of OpenBao's. What it holds leaves by `expose` alone.
-#[wasm_bindgen]
-pub struct RawResponse(Response);
-
-impl RawResponse {
-    pub(crate) fn of(result: Result<Response>) -> Promise {
-        Ok(shapes::response(Self(result.map_err(js_error)?)))
-    }
-}
-
-#[wasm_bindgen]
-impl RawResponse {
-    /// The status.
-    #[wasm_bindgen(getter)]
-    #[must_use]
-    pub fn status(&self) -> u16 {
-        self.0.status()
-    }
-
-    /// Names and values in turn.
-    #[wasm_bindgen(getter)]
-    #[must_use]
-    pub fn headers(&self) -> Vec<String> {
-        self.0.headers().flat_map(|(name, value)| [name.to_owned(), value.to_owned()]).collect()
-    }
-
-    /// The document, or another text.
-    pub fn expose(&self) -> Result<JsValue, JsValue> {
-        to_js(self.0.value().map_err(js_error)?.expose())
-    }
-
-    /// The document as text; an error if it isn't a string.
-    #[wasm_bindgen(js_name = exposeString)]
-    pub fn expose_str(&self) -> Result<String, JsValue> {
-        self.0.value().and_then(|value| value.expose_str().map(str::to_owned)).map_err(js_error)
-    }
-
-    /// The body as it came.
-    #[wasm_bindgen(js_name = exposeBytes)]
-    #[must_use]
-    pub fn expose_bytes(&self) -> Vec<u8> {
-        self.0.body().to_vec()
-    }
 }
 
 /// The notations that [`parse`] reads.

@@ -177,3 +177,21 @@ test("settings that are unsafe or can't hold are refused by name", async () => {
   assert.throws(() => new SecretsApi({ audit: "console" }), { code: "INVALID_SETTING", message: /audit must be a function/ });
   assert.throws(() => new SecretsApi({ audits: () => {} }), { code: "INVALID_SETTING", message: /audits/ });
 });
+
+test("all bytes of a request id for the PDP come from crypto.getRandomValues", async (t) => {
+  const { url, stop, token } = await issuer();
+  t.after(stop);
+  const [server, ids] = [new DevServer(), []];
+  const send = (address, init) => {
+    if (address.startsWith(url)) return fetch(address, init);
+    if (address.startsWith(`${server.env.OPENBAO_URL}/`)) return server.fetch(address, init);
+    if (init.method === "POST") ids.push(new Headers(init.headers).get("x-request-id"));
+    return Response.json({ decision: false });
+  };
+  const settings = { SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, ENABLE_AUTHORIZATION: "true", PDP_URL: "http://127.0.0.1:1" };
+  const request = new Request(BASE, { headers: { authorization: `Bearer ${token()}` } });
+  t.mock.method(crypto, "getRandomValues", (bytes) => bytes.fill(0xab));
+  const api = new SecretsApi({ fetch: send, audit() {} });
+  await assert.rejects(api.read(URI, request, { ...server.env, ...settings }), { httpStatus: 403 });
+  assert.deepEqual(ids, ["ab".repeat(16)]);
+});

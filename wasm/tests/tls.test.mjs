@@ -97,3 +97,25 @@ test("a client shows the certificate that is in its files, on a new connection",
   await client.read(URI);
   assert.deepEqual(peers, ["old", "old", "old", "next"]);
 });
+
+test("a private CA and a proxy variable together cause a warning, unless NO_PROXY lists the nodes", (t) => {
+  const caPem = authorities(t).old.cert;
+  const warned = t.mock.method(console, "warn", () => {});
+  const original = process.env;
+  t.after(() => (process.env = original));
+  const warnings = (env, options) => {
+    process.env = env;
+    warned.mock.resetCalls();
+    new Client({ url: "https://bao.internal.example:8200", token: "root", ...options }).close();
+    return warned.mock.calls.map(({ arguments: [text] }) => text).join("\n");
+  };
+  const HTTPS_PROXY = "http://user:hunter2@127.0.0.1:1";
+  const text = warnings({ HTTPS_PROXY }, { caPem });
+  assert.match(text, /PROXY_BYPASSED: HTTPS_PROXY is set, but with caPem .*NODE_EXTRA_CA_CERTS/);
+  assert(!text.includes("hunter2"));
+  assert.match(warnings({ http_proxy: HTTPS_PROXY, NO_PROXY: "ternal.example,bao.internal.example:443" }, { caPem }), /PROXY_BYPASSED/);
+  for (const NO_PROXY of ["*", "localhost, .internal.example", "bao.internal.example:8200"]) {
+    assert.equal(warnings({ HTTPS_PROXY, NO_PROXY }, { caPem }), "", NO_PROXY);
+  }
+  assert.deepEqual([warnings({ HTTPS_PROXY }, {}), warnings({}, { caPem })], ["", ""]);
+});

@@ -165,6 +165,7 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
         let mut output = bindgen.generate_output()?;
         print_without_quotes(&mut output);
         output.emit(&glue)?;
+        import_codecs(&glue.join(module).with_extension("js"))?;
         if has_types {
             // What follows is about loading the module, which the entries do, and needs types that Node has not.
             let file = glue.join(module).with_extension("d.ts");
@@ -196,7 +197,13 @@ fn entries(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A module as JavaScript, for bundlers, which lose other files. `entry/hex.js` reads it.
+/// Makes the glue take `TextDecoder` and `TextEncoder` from `text.js`, since jsdom has no global ones.
+fn import_codecs(glue: &Path) -> Result<()> {
+    let code = fs::read_to_string(glue)?;
+    Ok(fs::write(glue, format!("{code}\nimport {{ TextDecoder, TextEncoder }} from \"../text.js\";\n"))?)
+}
+
+/// A module as JavaScript, for bundlers, which lose other files. The entries decode it.
 fn as_text(module: &[u8]) -> String {
     let mut text = String::from("export default \"");
     for byte in module {
@@ -220,7 +227,7 @@ fn translate(root: &Path, folder: &Path) -> Result<()> {
             let name = file.file_name().and_then(|name| name.to_str()).ok_or("a file without a name")?;
             if name.ends_with(".d.ts") {
                 fs::copy(&file, target.join(part).join(name))?;
-            } else if name.ends_with(".js") && !name.ends_with("_hex.js") {
+            } else if name.ends_with(".js") {
                 esbuild.arg(&file);
             }
         }

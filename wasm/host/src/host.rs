@@ -59,13 +59,6 @@ extern "C" {
 
 #[wasm_bindgen]
 extern "C" {
-    /// A number from 0 up to 1.
-    #[wasm_bindgen(js_namespace = Math, js_name = random)]
-    fn chance() -> f64;
-}
-
-#[wasm_bindgen]
-extern "C" {
     /// A string of JavaScript's.
     #[wasm_bindgen(js_name = String)]
     type Text;
@@ -87,6 +80,12 @@ impl FetchHost {
     /// `fetch` is a function like the platform's, or undefined for the platform's own. `token` returns a token, if settings say so.
     pub fn new(fetch: JsValue, token: JsValue) -> Self {
         Self { fetch, token, dpop_key: None, is_page: is_page() }
+    }
+
+    /// The function that returns the token, or undefined.
+    #[must_use]
+    pub fn token_function(&self) -> &JsValue {
+        &self.token
     }
 
     /// The same with the key that access tokens are bound to, if there is one.
@@ -126,9 +125,9 @@ impl Host for FetchHost {
     }
 
     fn random(&self, buffer: &mut [u8]) {
-        // Only used for jitter. What nobody may guess comes from `try_random`, which takes longer.
-        let noise = (chance() * (1u64 << 53) as f64) as u64;
-        buffer.iter_mut().zip(noise.to_le_bytes()).for_each(|(byte, noise)| *byte = noise);
+        if self.try_random(buffer).is_err() {
+            warn("crypto.getRandomValues failed: retries and request ids are not random");
+        }
     }
 
     fn try_random(&self, buffer: &mut [u8]) -> Result<(), Failure> {
@@ -219,6 +218,8 @@ fn answer(outcome: &Outcome) -> Result<Response, Failure> {
             "body" => FailureKind::Body,
             "too-large" => FailureKind::TooLarge,
             "not-http" => FailureKind::NotHttp,
+            // The one kind that means a local failure before anything was sent.
+            "no-fetch" => FailureKind::NotSigned,
             "cors" => FailureKind::Cors,
             _ => FailureKind::AfterSend,
         };

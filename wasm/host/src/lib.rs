@@ -6,19 +6,20 @@
 //! | `host` | one request over `fetch`, both clocks, randomness |
 //! | `task` | operations under way, and what they wait for |
 //! | `settings` | options and environments into core's settings |
-//! | `values` | secrets and errors on their way to JavaScript |
+//! | `secrets` | secrets on their way to JavaScript |
+//! | `values` | errors and other values on their way to JavaScript |
 
 mod host;
+mod secrets;
 mod settings;
 mod task;
 mod values;
 
 pub use host::{DpopKey, FetchHost, warn};
-pub use settings::{Lookup, read_environment, settings};
+pub use secrets::{response, secret, secret_value};
+pub use settings::{Lookup, read_environment, settings, warn_of_setting};
 pub use task::{Promise, RawTask, outcome_of, start};
-pub use values::{
-    BaokitError, RawSecret, js_error, json_text, pairs, parse_value, secret, secret_value, to_js, to_json,
-};
+pub use values::{ErrorTemplate, js_error, json_text, pairs, parse_value, to_js, to_json};
 
 /// Smaller than the standard library's. It serves one thread only, and a module without atomics has no other.
 #[cfg(all(target_family = "wasm", not(target_feature = "atomics")))]

@@ -29,6 +29,21 @@ extern "C" {
     ) -> JsValue;
 }
 
+#[wasm_bindgen(raw_module = "../settings.js")]
+extern "C" {
+    /// Logs a warning about the settings, with their names in camelCase.
+    #[wasm_bindgen(js_name = warnOfSetting)]
+    pub fn warn_of_setting(text: &str);
+    #[wasm_bindgen(js_name = camelCase)]
+    fn camel_case(text: &str) -> String;
+}
+
+#[wasm_bindgen(raw_module = "../proxy.js")]
+extern "C" {
+    #[wasm_bindgen(js_name = warnIfProxyIsBypassed)]
+    fn warn_if_proxy_is_bypassed(setting: &str, nodes: Vec<String>);
+}
+
 /// The settings of a client: those of the environment, where there is one, overruled by options. `options` has names
 /// and values by turns; the two lists come separately. The host may have a function that returns the token.
 pub fn settings(
@@ -93,6 +108,7 @@ pub(crate) fn connect(settings: &Settings, fetch: JsValue) -> Result<JsValue, Js
     }
     let refused = made.as_string();
     if refused.is_none() && !made.is_undefined() {
+        warn_if_proxy_is_bypassed(&camel_case(setting), nodes.iter().map(|node| node.as_str().to_owned()).collect());
         return Ok(made);
     }
     let mut reason = "fetch can't use this setting: remove it".to_owned();

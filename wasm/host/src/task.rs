@@ -21,7 +21,7 @@ extern "C" {
     fn wake(task: u32);
 
     /// Makes a promise of a task, which begins at once. The signal, if there is one, ends it.
-    fn run(task: RawTask, signal: JsValue) -> JsValue;
+    fn run(task: RawTask, signal: JsValue, token: &JsValue) -> JsValue;
 
     /// A request or a timer that is under way.
     pub type Effect;
@@ -65,9 +65,11 @@ impl Wake for TaskWaker {
 pub struct RawTask(Pin<Box<dyn Future<Output = Promise>>>);
 
 /// Starts an operation, and returns its promise. All operations share this code.
+///
+/// `token` is the function that returns the token, or undefined. Its exception becomes the `cause` of the operation's error.
 #[inline(never)]
-pub fn start(future: Pin<Box<dyn Future<Output = Promise>>>, signal: JsValue) -> JsValue {
-    run(RawTask(future), signal)
+pub fn start(future: Pin<Box<dyn Future<Output = Promise>>>, signal: JsValue, token: &JsValue) -> JsValue {
+    run(RawTask(future), signal, token)
 }
 
 #[wasm_bindgen]

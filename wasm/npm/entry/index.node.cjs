@@ -1,8 +1,8 @@
-// The entry for Node: the module is read from the disk. It serves `import` and `require`, so that a program has one copy.
+// The entry for Node. It serves `import` and `require`, so that an application has one copy. The module is embedded, because
+// a bundler with custom conditions selects this entry too, and would leave a separate file behind.
 
-const { readFileSync } = require("node:fs");
 const { initSync } = require("../cjs/wasm/baokit.js");
 
-initSync({ module: readFileSync(`${__dirname}/../wasm/baokit_bg.wasm`) });
+initSync({ module: Buffer.from(require("../cjs/wasm/baokit_hex.js").default, "hex") });
 
 module.exports = require("../cjs/client.js");

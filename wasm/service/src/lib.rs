@@ -13,7 +13,7 @@ use baokit_service::api::{self, Body};
 use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
-use baokit_wasm_host::{BaokitError, FetchHost, Lookup, Promise, js_error, pairs, secret_value, start, warn};
+use baokit_wasm_host::{ErrorTemplate, FetchHost, Lookup, Promise, js_error, pairs, secret_value, start, warn};
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
@@ -93,7 +93,7 @@ impl Service {
             request.body = body;
             Ok(show(&platform, api.handle(request).await, host))
         };
-        Ok(start(Box::pin(work), JsValue::UNDEFINED))
+        Ok(start(Box::pin(work), JsValue::UNDEFINED, self.host.token_function()))
     }
 
     /// Reads a secret for the sender of a request that came to an end point of the program itself.
@@ -115,7 +115,7 @@ impl Service {
                 Err(error) => Err(thrown(&error)),
             }
         };
-        Ok(start(Box::pin(work), JsValue::UNDEFINED))
+        Ok(start(Box::pin(work), JsValue::UNDEFINED, self.host.token_function()))
     }
 
     /// The answer to a request from this origin whose body is too long.
@@ -148,7 +148,7 @@ fn thrown(error: &Error) -> JsValue {
     let (code, text) = (error.code(), error.to_string());
     let (family, status) = (if code.is_refusal() { "policy" } else { "server" }, code.status());
     let (name, advice) = (code.as_str(), code.advice());
-    BaokitError::new(&text, name, family, status, status == 503, advice, None, None, 0, JsValue::UNDEFINED).into()
+    ErrorTemplate::new(&text, name, family, status, status == 503, advice, None, None, 0, JsValue::UNDEFINED).create()
 }
 
 fn show(platform: &Platform, response: api::Response, host: FetchHost) -> JsValue {

@@ -191,6 +191,26 @@ for (const [name, bundle] of Object.entries(BUNDLERS)) {
     return browse(`${pages}/${folder}/browser/`);
   });
 }
+for (const [format, extension] of [["cjs", "cjs"], ["esm", "mjs"]]) {
+  // With any custom condition, esbuild drops its default condition `module`.
+  row(NODE, `esbuild, ${format}, custom conditions`, async () => {
+    const outfile = `dist/conditions/main.${extension}`;
+    await esbuild.build({ entryPoints: ["program.mjs"], outfile, bundle: true, platform: "node", format, conditions: ["production"] });
+    return run(process.execPath, outfile);
+  });
+}
+row(NODE, "jest, also with jsdom", async () => {
+  const config = { rootDir: "jest", testMatch: ["**/*.spec.cjs"], transform: {}, testTimeout: 60_000, cacheDirectory: `${HOME}/jest` };
+  // A failure is a nonzero exit status.
+  await run(process.execPath, `${TOOLS}/jest/bin/jest.js`, "--runInBand", "--no-watchman", "--config", JSON.stringify(config));
+  return "ok";
+});
+row(NODE, "undici's proxy with a private CA", async () => {
+  const [key, certificate] = ["key", "crt"].map((type) => `${HOME}/proxied.${type}`);
+  await run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", "/CN=bao",
+    "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", key, "-out", certificate);
+  return run("env", `NODE_EXTRA_CA_CERTS=${certificate}`, process.execPath, "proxied.mjs", key);
+});
 for (const [name, { createServer }] of Object.entries({ "Vite 8": vite8, "Vite 6": vite6 })) {
   row("Chromium", `${name}, development`, async () => {
     const server = await createServer({ logLevel: "warn", server: { host: "127.0.0.1", port: ports.pop() } });

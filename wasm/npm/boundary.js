@@ -1,0 +1,79 @@
+// Every call into the module passes through here, so that its errors point at the caller and its temporary objects are freed.
+
+import { BaokitError } from "./error.js";
+import { SETTING, URI, VALUE } from "./shapes.js";
+
+/** Errors that already have their caller's stack. One can come back as the reason of an abort signal. @type {WeakSet<Error>} */
+const traced = new WeakSet();
+
+/**
+ * Runs synchronous work in the module.
+ * @template T @param {() => T} work
+ */
+export function call(work) {
+  try {
+    return work();
+  } catch (error) {
+    throw explained(error, new Error());
+  }
+}
+
+/**
+ * Runs an operation. An invalid argument rejects the promise too.
+ * @template T @param {() => T | Promise<T>} work
+ */
+export async function operate(work) {
+  // Captured now: the caller is no longer on the stack when a response arrives.
+  const site = new Error();
+  try {
+    return await work();
+  } catch (error) {
+    throw explained(error, site);
+  }
+}
+
+/**
+ * Passes an object of the module to `work`, then frees it. An operation that `work` started keeps its own references.
+ * @template {{ free(): void }} R @template T @param {R} raw @param {(raw: R) => T} work
+ */
+export function borrow(raw, work) {
+  try {
+    return work(raw);
+  } finally {
+    release(raw);
+  }
+}
+
+/** Frees an object of the module. @param {{ free(): void }} raw */
+export function release(raw) {
+  try {
+    raw.free();
+  } catch {
+    // After a trap the object is still borrowed. The trap is the error to report.
+  }
+}
+
+/**
+ * Returns the error to throw, with the stack of `site`. An error from the application's own code is not modified.
+ * @param {any} thrown @param {Error} site
+ */
+function explained(thrown, site) {
+  const error = thrown instanceof WebAssembly.RuntimeError ? outOfMemory(thrown) : thrown;
+  const isOurs = error instanceof BaokitError || (error instanceof TypeError && [VALUE, SETTING, URI].includes(Reflect.get(error, "code")));
+  if (!isOurs || traced.has(error)) return error;
+  traced.add(error);
+  // Firefox and Safari have no header line.
+  if (typeof site.stack === "string") error.stack = site.stack.replace(/^Error.*/, () => String(error));
+  return error;
+}
+
+/**
+ * A failed allocation ends in a trap that carries no reason. So does a panic, which the lints rule out in baokit's own code.
+ * @param {Error} trap
+ */
+function outOfMemory(trap) {
+  const advice = "restart the process, with more memory or with smaller values, a smaller cache or fewer concurrent calls; if memory was not short, report this as a bug";
+  const message = `INTERNAL: baokit's WebAssembly module stopped, most likely because it is out of memory, and a write may have been applied; ${advice}`;
+  const error = new BaokitError(message, "INTERNAL", "bug", 500, false, advice, undefined, undefined, 0, []);
+  return Object.defineProperty(error, "cause", { value: trap, configurable: true, writable: true });
+}
