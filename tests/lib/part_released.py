@@ -1,6 +1,6 @@
-"""The part released: whatever was written against the first released commit works unchanged.
+"""The part released: code written against a released commit works unchanged.
 
-The public items of the Rust crates are compared with that commit's, and the programs in tests/released, which are never
+The public items of the Rust crates are compared with the latest release, and the programs in tests/released, which are never
 edited, run with today's packages.
 """
 
@@ -23,20 +23,13 @@ from report import COLOUR, says
 if TYPE_CHECKING:
     from report import Part
 
-COMMIT = "e6d8aec"
+COMMIT = "854dc26"
 CRATES = ["baokit_core", "baokit_service", "baokit"]
 PROGRAMS = ROOT / "tests" / "released"
-# Findings that are none, as "crate, lint: item": a program in tests/released shows that the old use still compiles.
-FALSE_FINDINGS = [
-    # They dereference to the types of the same name in core and the service, where a missing method is found.
-    r"baokit, inherent_method_missing: (Client|Enforcer|SecretsApi)::\w+",
-    # Names of one generic builder now: rust/docs_core.rs, docs_native.rs and environment.rs use each.
-    r"\w+, struct_missing: struct (baokit_core::config|baokit)::(Settings)?Builder",
-]
 
 
 def released(part: Part) -> None:
-    """programs written for the first release still compile and run"""
+    """programs written for earlier releases still compile and run"""
     _items(part)
     built.test(part, "baokit-released".__eq__)
     _python(part)
@@ -54,17 +47,8 @@ def _items(part: Part) -> None:
         files = ["--baseline-rustdoc", before / f"{crate}.json", "--current-rustdoc", built.PUBLIC_ITEMS / f"{crate}.json"]
         # New items are welcome.
         status, text = run([program, "semver-checks", *files, "--release-type", "minor"], timeout=built.LIMIT)
-        found = [f"{crate}, {finding}" for finding in _findings(COLOUR.sub("", text))]
-        wrong = [finding for finding in found if not any(re.fullmatch(known, finding) for known in FALSE_FINDINGS)]
-        failed = status != 0 and not found and f"exit status {status}"
-        part.verdict(f"cargo-semver-checks, {crate}", ", ".join(wrong) or failed)
-
-
-def _findings(text: str) -> list[str]:
-    """Each finding as "lint: item"; the lint alone where its items can't be told."""
-    lints = re.findall(r"^--- failure (\w+):(.*?)(?=^--- |\Z)", text, re.MULTILINE | re.DOTALL)
-    items = {lint: re.findall(r"^ +(.+?), previously in ", about, re.MULTILINE) for lint, about in lints}
-    return [f"{lint}: {item}" for lint in items for item in items[lint] or [""]]
+        lints = re.findall(r"^--- failure (\w+):", COLOUR.sub("", text), re.MULTILINE)
+        part.verdict(f"cargo-semver-checks, {crate}", status != 0 and (", ".join(lints) or f"exit status {status}"))
 
 
 def _baseline() -> Path:
@@ -115,8 +99,10 @@ def _javascript(part: Part) -> None:
         (project / "package.json").write_text('{"private": true, "type": "module"}')
         add = ["npm", "install", "--offline", "--no-audit", "--no-fund", "--install-links", package]
         tsc = [tools.node_tools() / ".bin" / "tsc", *part_wasm.TYPES, "--noEmit", "false", "--lib", "esnext,dom"]
-        if part.check("npm install", add, cwd=project) and part.check("tsc", [*tsc, "node.d.ts", "released.ts"], cwd=project):
-            part.tap("programs in JavaScript", ["node", "--test-reporter=tap", "released.js"], cwd=project)
+        sources = sorted(project.glob("released*.ts"))
+        if part.check("npm install", add, cwd=project) and part.check("tsc", [*tsc, "node.d.ts", *sources], cwd=project):
+            for source in sources:
+                part.tap(source.name, ["node", "--test-reporter=tap", source.with_suffix(".js")], cwd=project)
 
 
 def _kotlin(part: Part) -> None:
