@@ -123,6 +123,14 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
     if !kind.eq_ignore_ascii_case("application/json") {
         return Err(Error::new(Code::UnsupportedMediaType));
     }
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    // JSON starts with an ASCII character, which has a zero byte in UTF-16.
+    if matches!(body, [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..]) {
+        return Err(Error::new(Code::InvalidRequest).because("the body is UTF-16: send it as UTF-8"));
+    }
+    if std::str::from_utf8(body).is_err() {
+        return Err(Error::new(Code::InvalidRequest).because("the body isn't UTF-8: send it as UTF-8"));
+    }
     // A value begins after each bracket and each comma.
     if outside_strings(body).filter(|byte| b",[{".contains(byte)).count() >= MAX_VALUES {
         return Err(
@@ -251,6 +259,20 @@ mod tests {
         ] {
             assert_eq!(code(read), None, "{read}");
         }
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_skipped_and_other_encodings_are_named() {
+        let text = "{\"uri\":\"a\",\"value\":\"canary-ä\"}";
+        assert!(change("set", &format!("\u{feff}{text}")).is_ok());
+        let message = |body: &[u8]| read::<Change>(JSON, body).err().unwrap().to_string();
+        for text in [text, &format!("\u{feff}{text}")] {
+            for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+                let message = message(&text.encode_utf16().flat_map(encode).collect::<Vec<_>>());
+                assert!(message.contains("UTF-16") && !message.contains("canary"), "{message}");
+            }
+        }
+        assert!(message(b"{\"uri\":\"a\",\"value\":\"\xe4\"}").contains("isn't UTF-8"));
     }
 
     #[test]
