@@ -158,7 +158,7 @@ fn tls_error(error: rustls::Error) -> Error {
 }
 
 /// The cryptography of baokit's own connections.
-fn provider() -> CryptoProvider {
+pub(crate) fn provider() -> CryptoProvider {
     #[cfg(feature = "aws-lc-rs")]
     let provider = rustls::crypto::aws_lc_rs::default_provider();
     #[cfg(not(feature = "aws-lc-rs"))]
