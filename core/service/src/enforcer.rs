@@ -28,7 +28,7 @@ use serde_json::Value;
 
 use self::provider::{Mounts, is_unreachable};
 use self::record::{Completion, OpenEvent, Progress};
-use self::rules::Rules;
+use self::rules::{Rule, Rules};
 pub use self::who::Who;
 use crate::audit::{Audit, Effect, Kind, Metrics, Sink, Subscription};
 use crate::bearer::{Bearer, Signatures};
@@ -403,11 +403,12 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Whether a rule permits it, where there are rules.
     fn check_rules(&self, caller: &Caller, Access { purpose, resource, .. }: &Access) -> Result<()> {
         let rules = self.rules.read().unwrap_or_else(PoisonError::into_inner);
-        if rules.as_ref().is_none_or(|rules| rules.permit(caller, *purpose, resource.as_str())) {
-            return Ok(());
-        }
-        let reason = format!("SECRETS_POLICY has no rule for this caller and URI with the purpose {purpose}");
-        Err(Error::new(Code::PolicyDenied).because(reason))
+        rules.as_ref().map_or(Ok(()), |rules| rules.check(caller, *purpose, resource.as_str()))
+    }
+
+    /// Returns a copy of the rules, which can be held across an `await`.
+    fn current_rules(&self) -> Vec<Rule> {
+        self.rules.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(Rules::to_vec).unwrap_or_default()
     }
 
     /// Asks the PDP, and keeps its decision.

@@ -131,11 +131,11 @@ impl ResourceGuard {
         Ok(Resource::Prefix(self.of(prefix.provider()).admit_prefix(prefix)?))
     }
 
-    /// The canonical text of what a rule names: a whole secret, a prefix, which ends in a slash, or the tenant.
-    pub fn rule(&self, text: &str) -> Result<String> {
+    /// Admits what a rule names: a whole secret, a prefix, which ends in a slash, or the tenant.
+    pub fn rule(&self, text: &str) -> Result<Resource> {
         let tenant = self.tenant_resource();
         if text == tenant {
-            return Ok(tenant);
+            return Ok(Resource::Tenant(tenant));
         }
         let named = match text.ends_with('/') {
             true => self.prefix(Provider::OpenBao, text, None)?,
@@ -143,7 +143,7 @@ impl ResourceGuard {
         };
         let (whole, key, _) = parts(named.as_str());
         if whole == named.as_str() {
-            return Ok(whole.to_owned());
+            return Ok(named);
         }
         let code = if key.is_some() { CoreCode::FragmentNotAllowed } else { CoreCode::VersionNotAllowed };
         Err(CoreError::new(code).into())

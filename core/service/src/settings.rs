@@ -6,6 +6,7 @@
 
 mod endpoint;
 mod lookup;
+mod misspelled;
 mod network;
 
 use std::net::IpAddr;
@@ -14,6 +15,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 pub use self::endpoint::Endpoint;
+pub use self::misspelled::misspelled;
 pub use self::network::Network;
 use baokit_core::Result;
 use baokit_core::config::{Origin, Scheme};

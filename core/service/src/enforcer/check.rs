@@ -16,6 +16,7 @@ const ENTRY: std::time::Duration = std::time::Duration::from_secs(60);
 impl<H: Host, S: Store> Enforcer<H, S> {
     /// Asks each server that requests may need once: OpenBao about each allowed mount, the store, the issuer, and the PDP.
     /// The answers come with the name of what was asked. What the PDP decides doesn't matter.
+    /// [`verify_rules`](Self::verify_rules) checks the rules.
     pub async fn check(&self) -> Vec<(String, Result<()>)> {
         let mut answers = Vec::new();
         for client in self.clients.values() {

@@ -1,84 +1,133 @@
 //! Rules that need no PDP: who may do what below which prefix. Whoever no rule names may do nothing.
 
+mod mistakes;
+
 use std::borrow::Cow;
 
-use baokit_core::{Code, Error};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::caller::Caller;
+use crate::error::{Code, Error, Result};
 use crate::policy::pdp::parts;
 use crate::purpose::Purpose;
+use crate::resource::Resource;
 
 const KEY: &str = "SECRETS_POLICY";
-const FIELDS: &str = "a rule has the fields prefix and purposes, and at least one of subject, client, role and issuer; \
-                      an id that is a number needs quotes";
+const FIELDS: [&str; 6] = ["subject", "client", "role", "issuer", "prefix", "purposes"];
+const SHAPE: &str = "a rule has the fields prefix and purposes, and at least one of subject, client, role and issuer";
+/// The maximum length of a field name that an error repeats.
+const MAX_FIELD_NAME: usize = 32;
 
 /// The rules of `SECRETS_POLICY`.
 #[derive(Default)]
 pub(super) struct Rules(Vec<Rule>);
 
 /// Permits these purposes to each caller who is all that the rule says.
-#[derive(Default)]
-struct Rule {
+#[derive(Clone)]
+pub(super) struct Rule {
+    /// The position in the list, counted from 1.
+    number: usize,
     subject: Option<String>,
     client: Option<String>,
     role: Option<String>,
     issuer: Option<String>,
-    /// The canonical URI of a secret, or of a prefix, which ends in a slash.
-    prefix: String,
+    /// A secret, or a prefix, which ends in a slash.
+    prefix: Resource,
     purposes: Vec<Purpose>,
 }
 
 impl Rules {
-    /// Reads a list of rules. `admit` returns the canonical text of a prefix that the tenant may use.
-    pub fn read(rules: &Value, admit: impl Fn(&str) -> crate::Result<String>) -> baokit_core::Result<Self> {
+    /// Reads a list of rules. `admit` parses a prefix and checks that the tenant may use it.
+    pub fn read(rules: &Value, admit: impl Fn(&str) -> Result<Resource>) -> baokit_core::Result<Self> {
         let list = rules.as_array().ok_or_else(|| refused("the rules must be a list"))?;
-        let rules = list
-            .iter()
-            .zip(1..)
-            .map(|(rule, number)| read(rule, &admit).map_err(|reason| refused(format!("rule {number}: {reason}"))));
+        let rules = list.iter().zip(1..).map(|(rule, number)| {
+            Rule::read(number, rule, &admit).map_err(|reason| refused(format!("rule {number}: {reason}")))
+        });
         rules.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Whether a rule permits this. A rule for a secret is one for all of its keys and versions.
-    pub fn permit(&self, caller: &Caller, purpose: Purpose, resource: &str) -> bool {
+    /// Checks that a rule permits this. A rule for a secret covers all of its keys and versions.
+    pub fn check(&self, caller: &Caller, purpose: Purpose, resource: &str) -> Result<()> {
         let (whole, _, _) = parts(resource);
-        let is = |wanted: &Option<String>, there: Option<&str>| wanted.is_none() || wanted.as_deref() == there;
-        self.0.iter().any(|rule| {
-            rule.purposes.contains(&purpose)
-                && (rule.prefix == whole || (rule.prefix.ends_with('/') && whole.starts_with(&rule.prefix)))
-                && is(&rule.subject, Some(caller.subject()))
-                && is(&rule.client, caller.client_id.as_deref())
-                && is(&rule.issuer, caller.issuer.as_deref())
-                && rule.role.as_ref().is_none_or(|role| caller.scopes.contains(role))
-        })
-    }
-}
-
-fn refused(reason: impl Into<Cow<'static, str>>) -> Error {
-    Error::new(Code::InvalidSetting).about(KEY).because(reason)
-}
-
-fn read(fields: &Value, admit: impl Fn(&str) -> crate::Result<String>) -> Result<Rule, Cow<'static, str>> {
-    let mut rule = Rule::default();
-    for (name, value) in fields.as_object().ok_or(FIELDS)? {
-        let text = value.as_str().filter(|text| !text.is_empty());
-        match (name.as_str(), text) {
-            ("subject", Some(_)) => rule.subject = text.map(str::to_owned),
-            ("client", Some(_)) => rule.client = text.map(str::to_owned),
-            ("role", Some(_)) => rule.role = text.map(str::to_owned),
-            ("issuer", Some(_)) => rule.issuer = text.map(str::to_owned),
-            ("prefix", Some(text)) => rule.prefix = admit(text).map_err(|error| error.to_string())?,
-            ("purposes", None) => rule.purposes = purposes(value)?,
-            _ => return Err(FIELDS.into()),
+        let mut without_slash = None;
+        for rule in self.0.iter().filter(|rule| rule.purposes.contains(&purpose) && rule.is_for(caller)) {
+            let prefix = rule.prefix.as_str();
+            match whole.strip_prefix(prefix) {
+                Some(rest) if rest.is_empty() || prefix.ends_with('/') => return Ok(()),
+                Some(rest) if rest.starts_with('/') => without_slash = without_slash.or(Some(rule.number)),
+                _ => {}
+            }
         }
+        let hint = without_slash
+            .map(|number| format!(" (rule {number}: prefix has no final slash, so it names a single secret)"))
+            .unwrap_or_default();
+        let reason = format!("{KEY} has no rule for this caller and URI with the purpose {purpose}{hint}");
+        Err(Error::new(Code::PolicyDenied).because(reason))
     }
-    let is_for_anybody = [&rule.subject, &rule.client, &rule.role, &rule.issuer].iter().all(|who| who.is_none());
-    if is_for_anybody || rule.prefix.is_empty() || rule.purposes.is_empty() { Err(FIELDS.into()) } else { Ok(rule) }
+
+    pub fn to_vec(&self) -> Vec<Rule> {
+        self.0.clone()
+    }
+}
+
+impl Rule {
+    fn read(number: usize, rule: &Value, admit: impl Fn(&str) -> Result<Resource>) -> Result<Self, String> {
+        let fields = rule.as_object().ok_or(SHAPE)?;
+        if let Some(name) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
+            return Err(unknown_field(name));
+        }
+        let missing = |name| format!("{name} is missing; {SHAPE}");
+        let prefix = string(fields, "prefix")?.ok_or_else(|| missing("prefix"))?;
+        let rule = Self {
+            number,
+            subject: string(fields, "subject")?,
+            client: string(fields, "client")?,
+            role: string(fields, "role")?,
+            issuer: string(fields, "issuer")?,
+            prefix: admit(&prefix).map_err(|error| format!("prefix: {error}"))?,
+            purposes: purposes(fields.get("purposes").ok_or_else(|| missing("purposes"))?)?,
+        };
+        if rule.identity().iter().all(|(_, name)| name.is_none()) { Err(missing("the caller")) } else { Ok(rule) }
+    }
+
+    /// Returns the fields that select callers, with their values.
+    fn identity(&self) -> [(&'static str, Option<&str>); 4] {
+        [("subject", &self.subject), ("client", &self.client), ("role", &self.role), ("issuer", &self.issuer)]
+            .map(|(field, name)| (field, name.as_deref()))
+    }
+
+    fn is_for(&self, caller: &Caller) -> bool {
+        let is = |wanted: &Option<String>, actual: Option<&str>| wanted.is_none() || wanted.as_deref() == actual;
+        is(&self.subject, Some(caller.subject()))
+            && is(&self.client, caller.client_id.as_deref())
+            && is(&self.issuer, caller.issuer.as_deref())
+            && self.role.as_ref().is_none_or(|role| caller.scopes.contains(role))
+    }
+}
+
+fn refused(reason: impl Into<Cow<'static, str>>) -> baokit_core::Error {
+    baokit_core::Error::new(baokit_core::Code::InvalidSetting).about(KEY).because(reason)
+}
+
+fn unknown_field(name: &str) -> String {
+    let shown: String = name.chars().take(MAX_FIELD_NAME).collect();
+    let meant = FIELDS.into_iter().find(|field| strsim::osa_distance(&shown.to_ascii_lowercase(), field) <= 1);
+    let hint = meant.map(|field| format!(" (did you mean {field}?)")).unwrap_or_default();
+    format!("unknown field {}{hint}; {SHAPE}", shown.escape_debug())
+}
+
+fn string(fields: &Map<String, Value>, name: &str) -> Result<Option<String>, String> {
+    match fields.get(name) {
+        None => Ok(None),
+        Some(Value::String(text)) if !text.is_empty() => Ok(Some(text.clone())),
+        Some(_) => Err(format!(
+            "{name} must be one non-empty string: a number needs quotes, and a list needs one rule for each entry"
+        )),
+    }
 }
 
 fn purposes(value: &Value) -> Result<Vec<Purpose>, String> {
     let named = |name: &Value| Purpose::ALL.into_iter().find(|known| name.as_str() == Some(known.as_str()));
-    let purposes = value.as_array().and_then(|list| list.iter().map(named).collect());
+    let purposes = value.as_array().filter(|list| !list.is_empty()).and_then(|list| list.iter().map(named).collect());
     purposes.ok_or_else(|| format!("purposes is a list of {}", Purpose::ALL.map(Purpose::as_str).join(", ")))
 }

@@ -61,6 +61,19 @@ fn whoever_is_named_may_do_what_is_listed_below_the_prefix_and_nothing_else() {
 }
 
 #[test]
+fn a_denial_names_the_callers_rule_that_lacks_its_final_slash() {
+    let service = ruled(NO_PDP, &json!([{"subject": "alice", "prefix": APP, "purposes": ["execute"]}]));
+    let message = |subject: &str, uri: &str| {
+        let denied = service.ask(&Ask::value(uri).bearer(&service.token(json!({"sub": subject}))));
+        assert_eq!(denied.status, 403);
+        denied.body["message"].as_str().unwrap().to_owned()
+    };
+    assert!(message("alice", "openbao+kv2://secret/app/api").contains("rule 1: prefix has no final slash"));
+    assert!(!message("alice", "openbao+kv2://secret/application").contains("rule 1"));
+    assert!(!message("bob", "openbao+kv2://secret/app/api").contains("rule 1"));
+}
+
+#[test]
 fn scopes_and_a_pdp_must_permit_too() {
     let rules = json!([{"subject": "alice", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]);
     let service = ruled(&[], &rules);
@@ -90,12 +103,16 @@ fn a_rule_that_is_wrong_is_refused_at_the_start_and_the_error_names_it() {
         (json!({}), "must be a list"),
         (json!(["all"]), "rule 1"),
         (json!([good, {"prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]), "rule 2"),
-        (json!([with(json!({"user": "alice"}))]), "a rule has the fields"),
-        (json!([with(json!({"subject": ""}))]), "a rule has the fields"),
+        (json!([with(json!({"user": "alice"}))]), "rule 1: unknown field user"),
+        (json!([good, with(json!({"purpose": ["write"]}))]), "rule 2: unknown field purpose (did you mean purposes?)"),
+        (json!([{"subject": "alice", "purposes": ["execute"]}]), "rule 1: prefix is missing"),
+        (json!([{"subject": "alice", "prefix": "openbao+kv2://secret/"}]), "rule 1: purposes is missing"),
+        (json!([with(json!({"subject": ""}))]), "rule 1: subject must be one non-empty string"),
+        (json!([with(json!({"client": ["a", "b"]}))]), "rule 1: client must be one non-empty string"),
         (json!([with(json!({"subject": 163_840_776}))]), "needs quotes"),
-        (json!([with(json!({"purposes": []}))]), "a rule has the fields"),
-        (json!([with(json!({"purposes": ["execute", "admin"]}))]), "purposes is a list of execute"),
-        (json!([with(json!({"purposes": "execute"}))]), "a rule has the fields"),
+        (json!([with(json!({"purposes": []}))]), "rule 1: purposes is a list of execute"),
+        (json!([with(json!({"purposes": ["execute", "admin"]}))]), "rule 1: purposes is a list of execute"),
+        (json!([with(json!({"purposes": "execute"}))]), "rule 1: purposes is a list of execute"),
         (json!([with(json!({"prefix": "openbao+kv2://other/"}))]), "TENANT_MOUNT_MISMATCH"),
         (json!([with(json!({"prefix": "hashicorp+kv2://other/"}))]), "TENANT_MOUNT_MISMATCH"),
         (json!([with(json!({"prefix": "openbao+kv2://secret/*"}))]), "INVALID_WILDCARD"),

@@ -4,6 +4,7 @@ use crate::support::lookup;
 
 use baokit_core::Code;
 use baokit_service::Settings;
+use baokit_service::settings::misspelled;
 
 fn settings(pairs: &[(&str, &str)]) -> baokit_core::Result<Settings> {
     Settings::from_lookup(lookup(pairs))
@@ -114,4 +115,52 @@ fn other_names_of_scopes_stand_for_those_that_there_are() {
     assert!(settings(&[several]).is_ok());
     assert!(settings(&[several, ("AUTH_JWKS_URL", "https://one.example/keys")]).is_err());
     assert!(settings(&[("AUTH_JWKS_TTL_S", "59")]).is_err());
+}
+
+#[test]
+fn a_variable_one_or_two_edits_from_a_setting_is_reported() {
+    for (typo, setting) in [
+        ("SECRET_POLICY", "SECRETS_POLICY"),
+        ("SECRET_POLICIY", "SECRETS_POLICY"),
+        ("secrets_policy", "SECRETS_POLICY"),
+        ("SECRET_STORE", "SECRETS_STORE"),
+        ("ENVIROMENT", "ENVIRONMENT"),
+        ("ENABLE_AUTHORISATION", "ENABLE_AUTHORIZATION"),
+        ("OICD_ISSUER", "OIDC_ISSUER"),
+        ("PDP_URI", "PDP_URL"),
+        ("PDP_SUBJECT_CLAIM", "PDP_SUBJECT_CLAIMS"),
+        ("OPENBAO_CA_CERT", "OPENBAO_CACERT"),
+        ("BOA_TOKEN", "BAO_TOKEN"),
+        ("BNID", "BIND"),
+    ] {
+        let expected = format!("{typo} is not a setting and is ignored: did you mean {setting}?");
+        assert_eq!(misspelled([typo], &["BIND"]), [expected]);
+    }
+}
+
+#[test]
+fn variables_of_shells_containers_and_the_bao_cli_are_not_reported() {
+    let ordinary = "_ PATH HOME PWD OLDPWD SHELL SHLVL TERM USER LOGNAME LANG TZ ENV HOSTNAME NO_COLOR RUST_LOG BIN BINDIR \
+        KIND PORT HTTP_PROXY https_proxy SSL_CERT_DIR SSL_CERT SSL_KEY CURL_CA_BUNDLE NODE_ENV PHP_URL APP_URL IDP_URL \
+        IDP_CLIENT_ID BASE_URL BOT_TOKEN APP_TOKEN NPM_TOKEN POD_NAMESPACE KUBERNETES_PORT OPENBAO_PORT VAULT_PORT \
+        OPENBAO_SERVICE_HOST AZURE_TENANT_ID SECRET_KEY";
+    let of_bao = "FORMAT LOG_LEVEL LOG_FORMAT CLI_NO_COLOR API_ADDR CLUSTER_ADDR REDIRECT_ADDR UI CONFIG_PATH LOCAL_CONFIG \
+        DEV_ROOT_TOKEN_ID DEV_LISTEN_ADDRESS RAFT_NODE_ID RAFT_PATH SEAL_TYPE K8S_NAMESPACE DETAILED ADDR TOKEN_PATH MFA";
+    let prefixed = of_bao.split(' ').flat_map(|name| [format!("BAO_{name}"), format!("VAULT_{name}")]);
+    let names = ordinary.split(' ').map(str::to_owned).chain(prefixed).chain(["\u{feff}ENVIRONMENT".to_owned()]);
+    assert_eq!(misspelled(names, &["BIND", "TLS_CERT", "TLS_KEY", "LOG_LEVEL"]), [""; 0]);
+}
+
+#[test]
+fn each_documented_setting_is_known_to_the_spelling_check() {
+    let page = include_str!("../../../../docs/settings.md").split("### The program `secrets-api`").next().unwrap();
+    let names = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    let is_variable = |name: &&str| name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
+    let warning_codes = page.split("<!-- table: warnings -->").nth(1).unwrap().split("<!--").next().unwrap();
+    let names: Vec<_> = names.filter(is_variable).filter(|name| !warning_codes.contains(name)).collect();
+    assert!(names.len() > 60, "{names:?}");
+    for name in names {
+        assert_eq!(misspelled([name], &[]), [""; 0]);
+        assert_eq!(misspelled([format!("{name}X")], &[]).len(), 1, "{name}");
+    }
 }

@@ -1,0 +1,132 @@
+//! Finds rules that load but can't match what their author meant. They are only reported: reading them as they were
+//! meant would widen access.
+
+use baokit_core::uri::{PointerTarget, Provider, unescape};
+use baokit_core::{Client, Code, Host};
+use futures_util::future::join_all;
+
+use super::{KEY, Rule};
+use crate::enforcer::Enforcer;
+use crate::engines::SCHEMES;
+use crate::policy::Store;
+use crate::purpose::Purpose;
+use crate::resource::Resource;
+
+const NO_SLASH: &str = "prefix has no final slash, so it names a single secret, which doesn't exist: add the slash to \
+                        cover a folder, or create the secret";
+
+impl<H: Host, S: Store> Enforcer<H, S> {
+    /// Returns a warning for each rule of `SECRETS_POLICY` that probably grants nothing. Sends no request.
+    #[must_use]
+    pub fn rule_warnings(&self) -> Vec<String> {
+        self.current_rules().iter().flat_map(|rule| self.describe(rule, rule.suspicious_path())).collect()
+    }
+
+    /// Like [`rule_warnings`](Self::rule_warnings), but also looks up doubtful prefixes in OpenBao: only the server knows
+    /// whether a prefix without a final slash is a secret, or whether a mount has a folder named `data`.
+    pub async fn verify_rules(&self) -> Vec<String> {
+        let rules = self.current_rules();
+        let prefixes = join_all(rules.iter().map(|rule| self.verify_prefix(rule))).await;
+        rules.iter().zip(prefixes).flat_map(|(rule, prefix)| self.describe(rule, prefix)).collect()
+    }
+
+    fn describe(&self, rule: &Rule, prefix_mistake: Option<&str>) -> Vec<String> {
+        let mut mistakes = Vec::new();
+        for (field, name) in rule.identity() {
+            let mistake = name.and_then(|name| name_mistake(name).or_else(|| self.issuer_mistake(field, name)));
+            mistakes.extend(mistake.map(|mistake| format!("{field} {mistake}")));
+        }
+        mistakes.extend(prefix_mistake.map(str::to_owned));
+        if let Some(supported) = supported_purposes(&rule.prefix)
+            && !rule.purposes.iter().any(|purpose| supported.contains(purpose))
+        {
+            let names: Vec<_> = supported.iter().map(|purpose| purpose.as_str()).collect();
+            mistakes.push(format!("purposes has no purpose that applies to this prefix: use {}", names.join(", ")));
+        }
+        mistakes.iter().map(|mistake| format!("{KEY}: rule {}: {mistake}", rule.number)).collect()
+    }
+
+    fn issuer_mistake(&self, field: &str, name: &str) -> Option<&'static str> {
+        let is_unknown = self.settings.issuer.is_some() && self.settings.issuers().all(|issuer| issuer != name);
+        (field == "issuer" && is_unknown)
+            .then_some("is not in OIDC_ISSUER, so no token has it: copy it exactly, including a final slash")
+    }
+
+    async fn verify_prefix(&self, rule: &Rule) -> Option<&'static str> {
+        let (prefix, suspicion) = (rule.prefix.as_str(), rule.suspicious_path());
+        let Some(client) = self.client_of(&rule.prefix) else {
+            let is_built_in = matches!(rule.prefix, Resource::Tenant(_)) || SCHEMES.contains(&rule.prefix.provider());
+            return (!is_built_in && self.providers.find(prefix).is_none())
+                .then_some("prefix names a provider that isn't configured: correct its scheme, or add the provider");
+        };
+        if prefix.ends_with('/') {
+            return if suspicion.is_some() && has_entries(client, prefix).await { None } else { suspicion };
+        }
+        // The service's token may be allowed to list the folder but not to read metadata at its path.
+        let is_missing = client.metadata(prefix).await.err()?.code() == Code::SecretNotFound;
+        let stays_missing = is_missing && !rule.purposes.contains(&Purpose::Write);
+        if suspicion.is_some() {
+            return suspicion;
+        }
+        (stays_missing || has_entries(client, &format!("{prefix}/")).await).then_some(NO_SLASH)
+    }
+}
+
+impl Rule {
+    /// Checks for a path that is written as in an OpenBao policy.
+    fn suspicious_path(&self) -> Option<&'static str> {
+        let path = match &self.prefix {
+            Resource::Secret(uri) if uri.provider() != Provider::Yaml => uri.path_wire(),
+            Resource::Prefix(prefix) if prefix.provider() != Provider::Yaml => prefix.path_wire(),
+            _ => return None,
+        };
+        let is_folder = path.contains('/') || matches!(self.prefix, Resource::Prefix(_));
+        if is_folder && matches!(path.split('/').next(), Some("data" | "metadata")) {
+            return Some(
+                "prefix has data/ or metadata/ after the mount, so it only matches a folder with that name: remove it, \
+                 because baokit adds it to requests itself",
+            );
+        }
+        path.split('/')
+            .any(|segment| unescape(segment) == "+")
+            .then_some("prefix has a + segment, which is not a wildcard here: write one rule for each folder")
+    }
+}
+
+/// Checks a subject, client, role or issuer, which is compared with the caller's as a whole.
+fn name_mistake(name: &str) -> Option<&'static str> {
+    let is_distinguished_name = name.split(',').all(|part| part.contains('='));
+    if name.contains('*') {
+        Some("contains *, which is not a wildcard: write one rule for each caller, or name only the issuer")
+    } else if name.contains(',') && !is_distinguished_name {
+        Some("contains a comma, but is compared as one name: write one rule for each caller")
+    } else if name.contains("${") {
+        Some("contains a variable, which is not expanded: write the name itself")
+    } else if name.trim() != name {
+        Some("starts or ends with whitespace: remove it")
+    } else {
+        None
+    }
+}
+
+/// Returns the purposes of the operations on a resource, or `None` if the host's provider decides.
+fn supported_purposes(resource: &Resource) -> Option<&'static [Purpose]> {
+    use Purpose::*;
+    Some(match (resource, resource.provider()) {
+        (Resource::Tenant(_), _) => &[ReadMetadata],
+        (Resource::Pointer(pointer), _) if matches!(pointer.target(), PointerTarget::File { .. }) => &[Execute],
+        (_, "yaml") => &[Execute],
+        (Resource::Secret(_) | Resource::Prefix(_), _) => {
+            &[Execute, Read, Write, Rotate, Delete, Undelete, DestroyVersions, ReadMetadata, OwnerUpdate]
+        }
+        (_, "openbao+database") => &[Lease, RenewLease, RevokeLease],
+        (_, "openbao+transit") => &[Encrypt, Decrypt, Sign, Verify],
+        (_, "openbao+pki") => &[Issue],
+        _ => return None,
+    })
+}
+
+async fn has_entries<H: Host>(client: &Client<H>, folder: &str) -> bool {
+    let Ok(pages) = client.list(folder) else { return false };
+    matches!(pages.limit(1).next(client).await, Ok(Some(names)) if !names.is_empty())
+}

@@ -1,0 +1,76 @@
+//! Finds variables whose names are typos of settings. With `SECRET_POLICY`, the service would run without its rules.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
+use baokit_core::config::SettingsBuilder;
+use baokit_core::uri::Provider;
+
+use super::Settings;
+
+/// Variables of other software that resemble a setting.
+const UNRELATED: [&str; 3] = ["BAO_UI", "VAULT_UI", "OPENBAO_UI"];
+/// The maximum length of a name in which two edits make a different name rather than a typo.
+const SHORT_NAME: usize = 7;
+/// The same for one edit in the first word: `PHP_URL` is not a typo of `PDP_URL`, nor `KIND` of `BIND`.
+const SHORT_WORD: usize = 3;
+
+/// Returns a warning for each variable that is not a setting, but is one or two edits from one. `host_settings` are the
+/// variables that the host reads besides those of the client and the service.
+///
+/// ```
+/// # mod baokit { pub use baokit_service as service; }
+/// let warnings = baokit::service::settings::misspelled(["PATH", "SECRET_POLICY"], &[]);
+/// assert_eq!(warnings, ["SECRET_POLICY is not a setting and is ignored: did you mean SECRETS_POLICY?"]);
+/// ```
+pub fn misspelled(variables: impl IntoIterator<Item = impl AsRef<str>>, host_settings: &[&str]) -> Vec<String> {
+    let mut settings = setting_names();
+    settings.extend(host_settings.iter().map(|name| (*name).to_owned()));
+    let warning = |variable: &str| {
+        // Settings are also found behind a byte-order mark.
+        let variable = variable.trim_start_matches('\u{feff}');
+        if settings.contains(variable) || UNRELATED.contains(&variable) {
+            return None;
+        }
+        let upper = variable.to_ascii_uppercase();
+        let (_, meant) = settings.iter().filter_map(|name| Some((typo_distance(&upper, name)?, name))).min()?;
+        Some(format!("{} is not a setting and is ignored: did you mean {meant}?", variable.escape_debug()))
+    };
+    variables.into_iter().filter_map(|variable| warning(variable.as_ref())).collect()
+}
+
+/// Returns the number of edits between the two, if `variable` can be a typo of `setting`.
+fn typo_distance(variable: &str, setting: &str) -> Option<usize> {
+    let max_edits = if setting.len() <= SHORT_NAME { 1 } else { 2 };
+    if variable.len().abs_diff(setting.len()) > max_edits {
+        return None;
+    }
+    let word = setting.split('_').next().unwrap_or_default();
+    let letters = |name: &str| name.bytes().take(word.len()).collect::<BTreeSet<_>>();
+    if (word.len() <= SHORT_WORD || setting.len() <= SHORT_NAME) && letters(variable) != letters(word) {
+        return None;
+    }
+    Some(strsim::osa_distance(variable, setting)).filter(|edits| *edits <= max_edits)
+}
+
+/// Records the names that the client and the service look up, so that there is no second list to maintain.
+fn setting_names() -> BTreeSet<String> {
+    // Reading the store needs a client.
+    let names = RefCell::new(BTreeSet::from(["SECRETS_STORE".to_owned()]));
+    let lookup = |name: &str| {
+        if !name.starts_with('\u{feff}') {
+            names.borrow_mut().insert(name.to_owned());
+        }
+        // Other settings are only read if these are set.
+        match name {
+            "ENABLE_AUTHORIZATION" | "VAULT_ENABLE_FALLBACK" => Some("true".to_owned()),
+            "PDP_URL" => Some("https://localhost".to_owned()),
+            _ => None,
+        }
+    };
+    for provider in [Provider::OpenBao, Provider::HashiCorp] {
+        drop(SettingsBuilder::from_lookup(provider, lookup));
+    }
+    drop(Settings::from_lookup(lookup));
+    names.into_inner()
+}
