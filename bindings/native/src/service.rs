@@ -6,7 +6,9 @@ mod faults;
 mod files;
 mod native;
 mod queue;
+mod server;
 mod sinks;
+mod validation;
 mod yaml;
 
 use std::fs::File;
@@ -21,9 +23,11 @@ use zeroize::Zeroizing;
 pub use faults::with_faults;
 #[cfg(unix)]
 pub use files::FileStrategy;
-pub use native::{Enforcer, EnforcerBuilder};
+pub use native::{Enforcer, EnforcerBuilder, variable_names};
 pub use queue::AuditQueue;
+pub use server::{ServerSettings, TlsFiles};
 pub use sinks::{JsonLines, TracingSink};
+pub use validation::Validation;
 pub use yaml::YamlStrategy;
 
 use crate::host::{NativeHost, read_text};
@@ -83,25 +87,31 @@ impl Deref for SecretsApi {
 /// Longest file that a provider reads, in bytes: what OpenBao stores, 1 MiB.
 const MAX_FILE: usize = 1024 * 1024;
 
-/// The whole text of a file that a provider reads.
+/// Reads a UTF-8 file, without its byte-order mark.
 fn read_file(file: File) -> io::Result<Zeroizing<String>> {
     let size = usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX);
     if size > MAX_FILE {
         return Err(io::Error::other("it is longer than 1 MiB"));
     }
-    read_text(file, size, || "it grew while it was read".to_owned())
+    let mut text = read_text(file, size, || "it grew while it was read".to_owned())?;
+    if is_ascii_in_utf16(text.as_bytes()) {
+        return Err(io::Error::other("it is UTF-16; save it as UTF-8"));
+    }
+    if text.starts_with('\u{feff}') {
+        text.remove(0);
+    }
+    Ok(text)
+}
+
+/// Checks if exactly every second byte is zero. Without a byte-order mark, such UTF-16 is also valid UTF-8.
+fn is_ascii_in_utf16(bytes: &[u8]) -> bool {
+    let is_all = |is_unit: fn(&[u8]) -> bool| !bytes.is_empty() && bytes.chunks(2).all(is_unit);
+    is_all(|unit| matches!(unit, [1..=0x7F, 0])) || is_all(|unit| matches!(unit, [0, 1..=0x7F]))
 }
 
 /// What is wrong with a file. Callers of the Secrets API may see it, so it leaves out the system's own text.
 fn reason(error: &io::Error) -> String {
     if error.raw_os_error().is_some() { error.kind().to_string() } else { error.to_string() }
-}
-
-fn file_error(error: &io::Error) -> Error {
-    if error.kind() == io::ErrorKind::NotFound {
-        return core_error(baokit_core::Code::SecretNotFound);
-    }
-    Error::new(Code::ProviderFailed).because(reason(error))
 }
 
 fn core_error(code: baokit_core::Code) -> Error {

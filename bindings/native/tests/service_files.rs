@@ -59,14 +59,16 @@ async fn code(files: &FileStrategy, pointer: &str) -> Code {
 }
 
 #[tokio::test]
-async fn an_allowed_file_is_read_without_one_line_break_at_its_end() {
+async fn a_byte_order_mark_and_the_newline_of_a_single_line_are_removed() {
     let folder = Folder::new("read");
     for (content, expected) in [
         ("hunter2", "hunter2"),
         ("hunter2\n", "hunter2"),
         ("hunter2\r\n", "hunter2"),
-        ("hunter2\n\n", "hunter2\n"),
-        (" two\nlines \n", " two\nlines "),
+        ("\u{feff}hunter2\r\n", "hunter2"),
+        ("hunter2\n\n", "hunter2\n\n"),
+        (" two\nlines \n", " two\nlines \n"),
+        ("\u{feff}-----BEGIN-----\r\nkey\r\n-----END-----\r\n", "-----BEGIN-----\r\nkey\r\n-----END-----\r\n"),
         ("\r", "\r"),
         ("\n", ""),
         ("", ""),
@@ -133,19 +135,74 @@ async fn no_pointer_leads_out_of_the_folder() {
 }
 
 #[tokio::test]
-async fn links_are_not_followed_and_only_regular_files_are_read() {
+async fn a_missing_file_is_named_as_the_cause() {
+    let folder = Folder::new("missing");
+    symlink("absent", folder.secrets().join("dangling")).unwrap();
+    let files = folder.strategy("a,dangling");
+    for (pointer, cause) in [("file:a", "has no file with this name"), ("file:dangling", "target doesn't exist")] {
+        let error = files.read(pointer, None).await.unwrap_err();
+        assert_eq!(error.code(), Code::Core(baokit_core::Code::SecretNotFound));
+        let text = error.to_string();
+        assert!(text.contains(cause) && !text.contains(folder.0.to_str().unwrap()), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn utf16_is_refused_with_or_without_a_byte_order_mark() {
+    let folder = Folder::new("utf16");
+    for text in ["\u{feff}hunter2\r\n", "hunter2"] {
+        for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+            folder.write("a", text.encode_utf16().flat_map(encode).collect::<Vec<_>>());
+            let error = folder.strategy("a").read("file:a", None).await.unwrap_err();
+            assert!(error.to_string().contains("UTF-16"), "{error}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_kubernetes_secret_volume_is_served_across_updates() {
+    let folder = Folder::new("kubernetes");
+    let volume = folder.secrets();
+    symlink("..data/password", volume.join("password")).unwrap();
+    let files = folder.strategy("password");
+    for (directory, value) in [("..2026_01_01_00_00_00.1", "one"), ("..2026_01_02_00_00_00.2", "two")] {
+        fs::create_dir(volume.join(directory)).unwrap();
+        fs::write(volume.join(directory).join("password"), value).unwrap();
+        symlink(directory, volume.join("..data_tmp")).unwrap();
+        fs::rename(volume.join("..data_tmp"), volume.join("..data")).unwrap();
+        assert_eq!(text(&files, "file:password").await, value);
+    }
+}
+
+#[tokio::test]
+async fn symlinks_must_stay_in_the_folder_and_lead_to_a_regular_file() {
     let folder = Folder::new("links");
     fs::write(folder.0.join("outside"), "canary").unwrap();
+    // Its path starts with the same characters as the folder's.
+    fs::write(folder.0.join("secrets-old"), "canary").unwrap();
     folder.write("inside", "value");
-    symlink(folder.0.join("outside"), folder.secrets().join("link-out")).unwrap();
-    symlink("inside", folder.secrets().join("link-in")).unwrap();
-    symlink("absent", folder.secrets().join("link-dangling")).unwrap();
+    for (name, target) in [
+        ("link-in", "inside".into()),
+        ("link-absolute", folder.secrets().join("inside")),
+        ("link-out", folder.0.join("outside")),
+        ("link-up", "../outside".into()),
+        ("link-sibling", "../secrets-old".into()),
+        ("parent", "..".into()),
+        ("link-through", "parent/outside".into()),
+        ("link-self", ".".into()),
+        ("link-loop", "link-loop".into()),
+    ] {
+        symlink::<PathBuf, _>(target, folder.secrets().join(name)).unwrap();
+    }
     fs::create_dir(folder.secrets().join("folder")).unwrap();
     let _socket = std::os::unix::net::UnixListener::bind(folder.secrets().join("socket")).unwrap();
     let made = std::process::Command::new("mkfifo").arg(folder.secrets().join("pipe")).status().unwrap();
     assert!(made.success());
-    let files = folder.strategy("link-out,link-in,link-dangling,folder,socket,pipe");
-    for name in ["link-out", "link-in", "link-dangling", "folder", "socket", "pipe"] {
+    for name in ["link-in", "link-absolute"] {
+        assert_eq!(text(&folder.strategy(name), &format!("file:{name}")).await, "value");
+    }
+    for name in "link-out link-up link-sibling link-through link-self link-loop folder socket pipe".split(' ') {
+        let files = folder.strategy(name);
         assert_eq!(code(&files, &format!("file:{name}")).await, Code::PolicyDenied, "{name}");
     }
 }

@@ -145,6 +145,49 @@ async fn numbers_stay_as_they_were_typed() {
 }
 
 #[tokio::test]
+async fn scalars_have_their_yaml_1_2_types() {
+    let file = File::new(
+        "scalars",
+        "secret:\n  app:\n    text: [NO, n, y, on, Off, yes, tRuE, '!Xy7', !!str 12, !!binary YQ==]\n    \
+         booleans: [true, false, True, FALSE]\n    nulls: [null, ~, NULL]\n    unset: # later\n    pin: 0042\n",
+    );
+    let expected = json!({
+        "text": ["NO", "n", "y", "on", "Off", "yes", "tRuE", "!Xy7", "12", "a"],
+        "booleans": [true, false, true, false], "nulls": [null, null, null], "unset": null, "pin": "0042",
+    });
+    assert_eq!(value(&file.strategy(), "yaml://secret/app").await, expected);
+}
+
+#[tokio::test]
+async fn a_value_that_yaml_reads_as_syntax_is_refused_with_the_advice_to_quote_it() {
+    for password in [
+        "!canary",
+        "!canary more",
+        "!!canary",
+        "!canary!x",
+        "!",
+        "!null",
+        "!!str",
+        "!!str null",
+        "!canary {a: 1}",
+        "&canary",
+        "*canary",
+        "#canary",
+        "@canary",
+        "%canary",
+        "nUlL",
+        "1e999",
+    ] {
+        let file = File::new("syntax", format!("secret:\n  app:\n    pw: {password}\n    user: app\n"));
+        let error = file.strategy().read("yaml://secret/app#pw", None).await.expect_err(password).to_string();
+        assert!(
+            error.contains("quote") && error.contains("line 3") && !error.contains("canary"),
+            "{password}: {error}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn a_file_as_people_save_it_is_read_or_the_error_names_the_cause() {
     let text = "secret:\n  app:\n    token: canary\n";
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
@@ -214,12 +257,16 @@ async fn the_rules_of_a_policy_are_in_a_yaml_file_or_in_the_variable_itself() {
     assert_eq!(permits(path).await.unwrap(), [true, false]);
     let json = json!([{"client": "billing", "prefix": "openbao+kv2://secret/", "purposes": ["write"]}]);
     assert_eq!(permits(&json.to_string()).await.unwrap(), [false, true]);
-    let unknown = File::new("policy-unknown", text.replace("client", "canary"));
+    let unknown = File::new("policy-unknown", text.replace("client: billing", "user: canary"));
+    let tagged = File::new("policy-tagged", text.replace("client: billing", "client: !canary billing"));
+    let norway = File::new("policy-norway", format!("{text}{}", text.replace("client: billing", "client: NO")));
+    assert_eq!(permits(norway.0.to_str().unwrap()).await.unwrap(), [true, false]);
     let other = File::new("policy-other", text.replace("secret/billing", "other"));
     let broken = File::new("policy-broken", format!("{text}\tcanary"));
     for (policy, part) in [
         ("nowhere.yaml", "can't be read"),
-        (unknown.0.to_str().unwrap(), "rule 1"),
+        (unknown.0.to_str().unwrap(), "rule 1: unknown field user"),
+        (tagged.0.to_str().unwrap(), "quote"),
         (other.0.to_str().unwrap(), "TENANT_MOUNT_MISMATCH"),
         (broken.0.to_str().unwrap(), "line 5"),
         ("[{]", "the policy"),

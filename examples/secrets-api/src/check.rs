@@ -4,50 +4,63 @@ use std::fmt::Display;
 use std::io::ErrorKind;
 use std::process::ExitCode;
 
-use baokit::service::{Settings as Enforced, with_faults};
-use baokit::{Provider, Settings as ClientSettings};
+use baokit::Enforcer;
+use baokit::service::{ServerSettings, Validation, variable_names};
 use tokio::net::TcpListener;
 
 use crate::reload::Audit;
-use crate::settings::Settings;
-use crate::tls::Tls;
-use crate::{Error, enforcer, names_no_server, say, settings};
+use crate::{IN_MEMORY_MOUNT, enforcer, names_no_server, say, settings};
 
 /// Prints the mode, what it opens, and everything that would fail. Servers are asked once the settings are right.
-pub fn check(settings: Result<Settings, Error>) -> ExitCode {
-    let own = |key: &str| std::env::var_os(key).map(|value| value.to_string_lossy().into_owned());
-    let (enforced, of_service) = with_faults(own, |lookup| Enforced::from_lookup(lookup));
-    let (_, mut of_client) = with_faults(own, |lookup| ClientSettings::from_lookup(Provider::OpenBao, lookup));
-    // Development then has a server in memory.
-    if of_client.first().is_some_and(names_no_server) && enforced.as_ref().is_none_or(Enforced::is_development) {
-        of_client.clear();
-    }
-    let mut faults: Vec<_> = of_service.iter().chain(&of_client).map(ToString::to_string).collect();
+pub fn check() -> ExitCode {
+    let Validation { server, enforced, errors, misspelled, rule_warnings, .. } = validate();
     if let Some(enforced) = &enforced {
-        say(&settings::mode(enforced));
-        if of_service.is_empty() {
+        say(&settings::mode(&server, enforced));
+        if errors.is_empty() {
             enforced.warnings().iter().for_each(|warning| say(&format!("  {warning}")));
         }
     }
-    match settings {
-        Err(error) => faults.extend(error.to_string().lines().map(str::to_owned)),
-        Ok(settings) if faults.is_empty() => match tokio::runtime::Runtime::new() {
-            Ok(runtime) => faults = runtime.block_on(ask(settings)),
-            Err(error) => faults.push(error.to_string()),
-        },
-        Ok(_) => say("no server was asked, since settings are missing or wrong"),
-    }
+    misspelled.iter().for_each(|warning| say(&format!("  {warning}")));
+    let faults = if errors.is_empty() {
+        tokio::runtime::Runtime::new()
+            .map_or_else(|error| vec![error.to_string()], |runtime| runtime.block_on(ask(server)))
+    } else {
+        say("no server was asked, since settings are missing or wrong");
+        errors.iter().map(ToString::to_string).chain(rule_warnings).collect()
+    };
     faults.iter().for_each(|fault| say(&format!("fails: {fault}")));
     if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Opens what the settings name, and asks each server once.
-async fn ask(settings: Settings) -> Vec<String> {
+/// Logs the rules that grant nothing and that only OpenBao can identify. An outage must not delay serving.
+pub fn verify_rules_in_background(enforcer: Enforcer) {
+    tokio::spawn(async move {
+        let logged = enforcer.rule_warnings();
+        for warning in enforcer.verify_rules().await.iter().filter(|warning| !logged.contains(warning)) {
+            tracing::warn!(target: "baokit", "{warning}");
+        }
+    });
+}
+
+/// Validates the environment. In development without `OPENBAO_URL`, the client's settings are those of the server in memory.
+fn validate() -> Validation {
+    let validation = Validation::new(variable_names(), |key| std::env::var_os(key));
+    let is_development = validation.enforced.as_ref().is_none_or(|enforced| enforced.is_development());
+    if !is_development || !validation.errors.iter().any(names_no_server) {
+        return validation;
+    }
+    Validation::new(variable_names(), |key| match key {
+        "OPENBAO_URL" => Some("http://127.0.0.1".into()),
+        "OPENBAO_TOKEN" => Some("in-memory".into()),
+        "TENANT_ALLOWED_MOUNTS" => Some(IN_MEMORY_MOUNT.into()),
+        _ => std::env::var_os(key),
+    })
+}
+
+/// Opens the audit log and the port, and queries each server.
+async fn ask(settings: ServerSettings) -> Vec<String> {
     let mut faults = Vec::new();
     let mut note = |fault: &dyn Display| faults.push(fault.to_string());
-    if let Err(error) = settings.tls.clone().map(Tls::new).transpose() {
-        note(&error);
-    }
     if let Err(error) = Audit::open(settings.audit_file.clone()) {
         note(&error);
     }
@@ -64,6 +77,7 @@ async fn ask(settings: Settings) -> Vec<String> {
                     Err(error) => note(&format!("{name}: {error}")),
                 }
             }
+            enforcer.verify_rules().await.iter().for_each(|warning| note(warning));
         }
         Err(error) => note(&error),
     }

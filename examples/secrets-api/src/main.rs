@@ -15,7 +15,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use axum::middleware;
-use baokit::service::{AuditQueue, EnforcerBuilder};
+use baokit::config::FromSettings;
+use baokit::service::{AuditQueue, EnforcerBuilder, ServerSettings as Settings, variable_names};
 use baokit::{Builder, Client, Code, Enforcer, SecretsApi};
 use baokit_core::config::CacheConfig;
 use baokit_devserver::DevServer;
@@ -31,7 +32,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::places::Places;
 use crate::reload::Audit;
 use crate::serve::Server;
-use crate::settings::Settings;
 use crate::tls::Tls;
 
 const HELP: &str = "\
@@ -39,7 +39,8 @@ secrets-api: serves the Secrets API of baokit over HTTP
 
 usage: cargo run -p secrets-api [-- --check]
 
---check lists what would fail, and what is open. It asks OpenBao, the issuer and the PDP once each, and serves nobody.
+--check lists what would fail, what is open, and rules that grant nothing. It queries OpenBao, the issuer and the PDP, and
+serves no requests.
 
 Settings are environment variables. Without any, the program keeps secrets in memory until it ends, serves only
 programs on this machine, and checks neither tokens nor policies. It prints calls to try.
@@ -80,11 +81,13 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 /// How long the rest of the audit may take at the end.
 const LAST_EVENTS: Duration = Duration::from_secs(5);
 
+/// The mount of the server in memory.
+const IN_MEMORY_MOUNT: &str = "secret";
+
 fn main() -> ExitCode {
-    let (settings, argument) = (Settings::from_env(), std::env::args_os().nth(1).unwrap_or_default());
-    match argument.to_str() {
+    match std::env::args_os().nth(1).unwrap_or_default().to_str() {
         Some("") => {}
-        Some("--check") => return check::check(settings),
+        Some("--check") => return check::check(),
         Some("-h" | "--help") => {
             say(HELP);
             return ExitCode::SUCCESS;
@@ -94,6 +97,7 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     }
+    let settings = settings::from_env();
     // Writes the rest of the log when it is dropped.
     let (mut last_word, _log) = log(settings.as_ref().map_or(Level::INFO, |settings| settings.log_level));
     let Err(error) = settings.and_then(start) else { return ExitCode::SUCCESS };
@@ -129,9 +133,10 @@ fn start(settings: Settings) -> Result<(), Error> {
 /// What checks the callers, and the server in memory if there is one. It lives as long as this value.
 async fn enforcer(settings: &Settings, audit: Option<AuditQueue>) -> Result<(Enforcer, Option<DevServer>), Error> {
     let (client, server) = connect(settings.cache).await?;
-    let builder = Enforcer::builder_from_env(client)?;
+    let builder = Enforcer::builder_from_lookup(client, Client::variable)?;
+    let builder = builder.check_spelling(variable_names(), &settings.variables);
     let enforcer = audit.into_iter().fold(builder, EnforcerBuilder::sink).build()?;
-    settings.refuse_to_be_open(enforcer.settings())?;
+    settings.check_authentication(enforcer.settings())?;
     if server.is_some() {
         if !enforcer.settings().is_development() {
             return Err(
@@ -150,9 +155,10 @@ async fn run(settings: Settings, audit: Audit) -> Result<(), Error> {
     let tls = settings.tls.clone().map(Tls::new).transpose()?;
     let (enforcer, _server) = enforcer(&settings, Some(audit.queue.clone())).await?;
     let end = shutdown::signal(settings.shutdown_delay, settings.shutdown_timeout, audit.queue.clone())?;
+    check::verify_rules_in_background(enforcer.clone());
     reload::on_hang_up(hang_up, tls.clone(), audit, enforcer.clone());
-    let local = settings.is_open_to_this_machine(enforcer.settings());
-    let mode = settings::mode(enforcer.settings());
+    let local = settings::is_open_to_this_machine(&settings, enforcer.settings());
+    let mode = settings::mode(&settings, enforcer.settings());
     let places = Places::new(settings.max_connections);
     let api = SecretsApi::new(enforcer);
     let api = if local { api.only_local() } else { api };
@@ -196,7 +202,7 @@ async fn connect(cache: Option<CacheConfig>) -> Result<(Client, Option<DevServer
         client => return Ok((client?, None)),
     }
     let server = DevServer::start().await?;
-    let client = builder().url(server.url()).token(server.root_token()).allowed_mounts(["secret"]);
+    let client = builder().url(server.url()).token(server.root_token()).allowed_mounts([IN_MEMORY_MOUNT]);
     Ok((client.build()?, Some(server)))
 }
 

@@ -57,4 +57,5 @@ fn reload(tls: Option<&Tls>, audit: &Audit, enforcer: &Enforcer) {
     if errors.is_empty() {
         tracing::info!(target: "baokit", "SIGHUP: all files were read again");
     }
+    crate::check::verify_rules_in_background(enforcer.clone());
 }

@@ -233,7 +233,7 @@ fn a_check_asks_every_server_and_says_which_would_fail() {
         ("TENANT_ALLOWED_MOUNTS", "absent", "fails: openbao+kv2, mount absent: "),
         ("OIDC_ISSUER", &gone, &format!("fails: issuer {gone}: KEYS_UNREACHABLE")),
         ("PDP_URL", &gone, "fails: PDP: PDP_UNREACHABLE"),
-        ("AUDIT_FILE", "/nowhere/audit.jsonl", "fails: AUDIT_FILE"),
+        ("AUDIT_FILE", "/nowhere/audit.jsonl", "fails: INVALID_SETTING: AUDIT_FILE"),
         ("BIND", "192.0.2.1:1", "fails: BIND"),
     ] {
         let mut environment = good.to_vec();

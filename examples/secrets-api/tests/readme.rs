@@ -77,7 +77,8 @@ fn every_command_of_the_manual_works() {
 #[test]
 fn the_settings_that_help_tells_of_are_those_that_are_read() {
     let help = String::from_utf8(support::program(&[]).arg("--help").output().unwrap().stdout).unwrap();
-    let source = concat!(include_str!("../src/settings.rs"), include_str!("../src/main.rs"));
+    let source =
+        concat!(include_str!("../../../bindings/native/src/service/server.rs"), include_str!("../src/main.rs"));
     let own = help.lines().filter(|line| line.starts_with("  ") && line.len() > 27);
     let told: Vec<_> =
         own.flat_map(|line| line.get(..27).unwrap().split([',', ' ']).filter(|word| !word.is_empty())).collect();

@@ -1,7 +1,7 @@
 //! Judges the settings of CRUDService and the Secrets API. What they may be is decided by the readers that the programs
 //! themselves use.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -11,9 +11,9 @@ use zeroize::Zeroizing;
 use super::checks::*;
 use super::env_file::{self, Variables};
 use super::{Finding, word};
-use crate::service::{Settings as Enforced, with_faults};
+use crate::service::Validation;
 use crate::sys::Mount;
-use crate::{Provider, Settings, WarningCode};
+use crate::{Error, WarningCode};
 
 const MAX_FILE: u64 = 1024 * 1024;
 
@@ -62,13 +62,15 @@ fn is_open_to_others(_: &File) -> io::Result<bool> {
 pub(super) fn examine(name: &str, text: &str) -> Examined {
     let Variables { values, open, findings } = env_file::parse(name, text);
     let mut examined = Examined { findings, ..Examined::default() };
-    let lookup = |key: &str| values.get(key).map(|value| value.to_string());
-    let (client, of_client) = with_faults(lookup, |lookup| Settings::from_lookup(Provider::OpenBao, lookup));
-    let (service, of_service) = with_faults(lookup, |lookup| Enforced::from_lookup(lookup));
-    for error in of_client.iter().chain(&of_service) {
-        let key = error.subject().unwrap_or_default();
-        if open.contains(key) {
-            examined.left_out.push(format!("{key} in {name}, whose value comes from another place"));
+    let validation = Validation::new(values.keys(), |key| values.get(key).map(|value| value.as_str().into()));
+    for error in &validation.errors {
+        // A path may follow the name of the variable.
+        let key = error.subject().and_then(|subject| subject.split(' ').next()).unwrap_or("a setting");
+        if let Some(key) = unresolved_cause(key, error, &open) {
+            let left_out = format!("{key} in {name}, whose value comes from another place");
+            if !examined.left_out.contains(&left_out) {
+                examined.left_out.push(left_out);
+            }
         } else {
             let reason = error.reason().map_or_else(|| "it is missing".to_owned(), str::to_owned);
             let finding = SETTINGS_REFUSED.found(format!("{key} in {name}: {reason}"), error.code().advice());
@@ -78,11 +80,14 @@ pub(super) fn examine(name: &str, text: &str) -> Examined {
         }
     }
     let is_set = |key: &str| values.get(key).is_some_and(|value| !value.is_empty());
-    let is_right = |key: &str| !of_client.iter().chain(&of_service).any(|error| error.subject() == Some(key));
+    let is_right = |key: &str| !validation.has_error(key);
     let mut say = |check: Check, what: &str, fix: &str| {
         examined.findings.push(check.found(format!("{name}: {what}"), fix));
     };
-    if let Some(client) = client {
+    for warning in validation.misspelled.iter().chain(&validation.rule_warnings) {
+        say(SETTINGS_UNUSUAL, warning, "remove or correct it");
+    }
+    if let Some(client) = &validation.client {
         for warning in client.warnings() {
             let (check, fix) = match warning.code() {
                 WarningCode::TlsNotVerified => {
@@ -106,7 +111,7 @@ pub(super) fn examine(name: &str, text: &str) -> Examined {
         }
         examined.mounts = mounts.iter().map(|mount| mount.decoded().to_string()).collect();
     }
-    let Some(service) = service else { return examined };
+    let Some(service) = &validation.enforced else { return examined };
     let mut say = |check: Check, what: &str, fix: &str| {
         examined.findings.push(check.found(format!("{name}: {what}"), fix));
     };
@@ -114,7 +119,8 @@ pub(super) fn examine(name: &str, text: &str) -> Examined {
         let what = if is_set("ENVIRONMENT") { "ENVIRONMENT is dev or test" } else { "ENVIRONMENT is not set" };
         say(DEVELOPMENT_MODE, what, "ENVIRONMENT=production");
     }
-    if !service.require_auth && is_right("SECRETS_API_REQUIRE_AUTH") {
+    // An invalid value is replaced by one that switches authentication on.
+    if !service.require_auth {
         let fix = "SECRETS_API_REQUIRE_AUTH=true\nOIDC_ISSUER=https://ISSUER";
         say(AUTH_OFF, "SECRETS_API_REQUIRE_AUTH is off", fix);
     }
@@ -135,6 +141,14 @@ pub(super) fn examine(name: &str, text: &str) -> Examined {
         say(SALT_MISSING, "TENANT_SALT is not set", "TENANT_SALT=…   # openssl rand -hex 32, once for all instances");
     }
     examined
+}
+
+/// Returns the variable that may have caused an error only because its value is a reference, such as `${MOUNTS}`.
+fn unresolved_cause<'a>(key: &'a str, error: &Error, open: &BTreeSet<String>) -> Option<&'a str> {
+    const OF_RULES: [&str; 3] = ["TENANT_ALLOWED_MOUNTS", "TENANT_ID", "FILE_ALLOWED_NAMES"];
+    let is_about_prefix = key == "SECRETS_POLICY" && error.reason().is_some_and(|reason| reason.contains(": prefix: "));
+    let dependencies = OF_RULES.into_iter().filter(|_| is_about_prefix);
+    std::iter::once(key).chain(dependencies).find(|key| open.contains(*key))
 }
 
 /// Mounts of the tenant that the cluster doesn't have, or whose engine isn't KVv2.

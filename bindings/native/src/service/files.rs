@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use baokit_core::uri::{PointerTarget, SecretPointer};
@@ -13,20 +13,22 @@ use baokit_service::{Code, Error, Result};
 use rustix::fs::{CWD, Mode, OFlags, openat};
 use rustix::io::Errno;
 
-use super::{blocking, core_error, file_error, read_file};
+use super::{blocking, core_error, read_file, reason};
 
 /// The store of a pointer that names none.
 const PRIMARY: &str = "primary";
+/// How often a symlink is resolved. Kubernetes deletes the old target when it updates a secret volume.
+const ATTEMPTS: usize = 3;
+const NOT_REGULAR: &str = "it isn't a regular file";
 
 /// Serves file pointers, read-only and only those that the settings allow by name.
 ///
 /// - [`AllowedFiles`] says which files are allowed. All others are refused like a policy denial, whether the file
 ///   exists or not.
-/// - A name is one segment, opened relative to its store's folder and without following a link. What is a link, a
-///   folder or a pipe is refused. So the files of a Kubernetes secret volume, which are links, have to be mounted
-///   one by one (`subPath`) or copied.
-/// - A file has at most 1 MiB and is UTF-8. Its text is the value, without one line break (`\n` or `\r\n`) at its end,
-///   which editors and `echo` add. It is read each time, and has no versions.
+/// - A name is one segment in its store's folder. Symlinks are followed if they end inside that folder, as those of a
+///   Kubernetes secret volume do. Other symlinks, folders and pipes are refused.
+/// - A file has at most 1 MiB and is UTF-8. Its text is the value, without a byte-order mark. A file with a single line
+///   also loses its final `\n` or `\r\n`, which editors and `echo` add. It is read each time, and has no versions.
 ///
 /// ```
 /// use baokit::service::FileStrategy;
@@ -86,31 +88,63 @@ impl Strategy for FileStrategy {
     }
 }
 
-fn read(folder: &PathBuf, name: &str) -> Result<Found> {
-    let system = |error: Errno| file_error(&io::Error::from(error));
-    let folder = openat(CWD, folder, OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty())
-        .map_err(|_| Error::new(Code::ProviderFailed).because("the store's folder can't be opened"))?;
-    // NONBLOCK, since a pipe would wait for a writer; NOCTTY, so that a terminal doesn't become the process's own.
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
-    let file = match openat(&folder, name, flags, Mode::empty()) {
-        Ok(file) => File::from(file),
-        // The errors for a link or a socket, which differ between systems.
-        Err(Errno::LOOP | Errno::MLINK | Errno::NXIO) => return Err(not_regular()),
-        Err(error) => return Err(system(error)),
-    };
-    if !file.metadata().map_err(|error| file_error(&error))?.is_file() {
-        return Err(not_regular());
-    }
-    let mut text = read_file(file).map_err(|error| file_error(&error))?;
-    if text.ends_with('\n') {
-        text.pop();
-        if text.ends_with('\r') {
-            text.pop();
-        }
+fn read(folder: &Path, name: &str) -> Result<Found> {
+    let folder = folder.canonicalize().ok().filter(|folder| folder.is_dir()).ok_or_else(|| {
+        Error::new(Code::ProviderFailed).because("the store's folder can't be opened: check FILE_MOUNT_PATH")
+    })?;
+    let mut text = read_file(open(&folder, name)?).map_err(|error| failed(&error))?;
+    if let Some(line) = text.strip_suffix('\n').filter(|line| !line.contains('\n')) {
+        let length = line.strip_suffix('\r').unwrap_or(line).len();
+        text.truncate(length);
     }
     Ok(Found::new(std::mem::take(&mut *text)))
 }
 
-fn not_regular() -> Error {
-    Error::new(Code::PolicyDenied).because("it is a link, or isn't a regular file")
+/// Opens a regular file inside `folder`, which is a canonical path.
+fn open(folder: &Path, name: &str) -> Result<File> {
+    let path = folder.join(name);
+    for _ in 0..ATTEMPTS {
+        let opened = match path.canonicalize() {
+            Ok(target) => {
+                let outside = |_| denied("it is a symlink that leaves the store's folder");
+                open_without_symlinks(folder, target.strip_prefix(folder).map_err(outside)?)
+            }
+            Err(error) => Err(error),
+        };
+        return match opened {
+            Ok(file) if file.metadata().map_err(|error| failed(&error))?.is_file() => Ok(file),
+            Err(error) => match Errno::from_io_error(&error) {
+                Some(Errno::NOENT) => continue,
+                // The errors for a symlink or a socket, which differ between systems.
+                Some(Errno::LOOP | Errno::MLINK | Errno::NXIO | Errno::NOTDIR) => Err(denied(NOT_REGULAR)),
+                _ => Err(failed(&error)),
+            },
+            Ok(_) => Err(denied(NOT_REGULAR)),
+        };
+    }
+    let cause = if path.is_symlink() {
+        "the file is a symlink whose target doesn't exist"
+    } else {
+        "the store's folder has no file with this name: create or mount it, or correct FILE_MOUNT_PATH"
+    };
+    Err(core_error(baokit_core::Code::SecretNotFound).because(cause))
+}
+
+/// Opens a resolved path one segment at a time, so that a symlink created after it was resolved can't leave the folder.
+fn open_without_symlinks(folder: &Path, relative: &Path) -> io::Result<File> {
+    // NONBLOCK, since a pipe would wait for a writer; NOCTTY, so that a terminal doesn't become the process's own.
+    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
+    let mut opened = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
+    for segment in relative {
+        opened = openat(&opened, segment, flags, Mode::empty())?;
+    }
+    Ok(opened.into())
+}
+
+fn denied(reason: &'static str) -> Error {
+    Error::new(Code::PolicyDenied).because(reason)
+}
+
+fn failed(error: &io::Error) -> Error {
+    Error::new(Code::ProviderFailed).because(reason(error))
 }

@@ -12,7 +12,9 @@ use baokit_core::{SecretValue, Settings as ClientSettings};
 use baokit_service::audit::Sink;
 use baokit_service::policy::{AnyStore, MemoryStore};
 use baokit_service::providers::{Providers, Strategy};
+use baokit_service::settings::misspelled;
 use baokit_service::{Caller, Operation, Outcome, Result, Settings, Who};
+use zeroize::Zeroize;
 
 use super::yaml;
 use crate::client::Client;
@@ -58,7 +60,7 @@ impl Enforcer {
     /// # Errors
     /// As [`Enforcer::from_env`].
     pub fn builder_from_env(client: Client) -> crate::Result<EnforcerBuilder> {
-        Self::builder_from_lookup(client, Client::variable)
+        Ok(Self::builder_from_lookup(client, Client::variable)?.check_spelling(variable_names(), &[]))
     }
 
     /// The same with settings that come from elsewhere: `lookup` returns the value of a key.
@@ -69,12 +71,7 @@ impl Enforcer {
         client: Client,
         lookup: impl Fn(&str) -> Option<String>,
     ) -> crate::Result<EnforcerBuilder> {
-        let mut builder = Self::builder(client, Settings::from_lookup(&lookup)?);
-        // The client's own settings are for OpenBao alone.
-        let bundle = |key: &str| if BUNDLES.contains(&key) { lookup(key) } else { None };
-        builder.issuer_and_pdp = SettingsBuilder::from_lookup(Provider::OpenBao, bundle);
-        builder.store = AnyStore::from_lookup(&builder.client.core, &lookup)?;
-        Ok(builder)
+        Self::builder(client, Settings::from_lookup(&lookup)?).with_lookup(&lookup)
     }
 
     /// An enforcer with these settings.
@@ -96,10 +93,11 @@ impl Enforcer {
     /// # Errors
     /// [`Code::InvalidSetting`](crate::Code::InvalidSetting), which says what is wrong with the file or a rule.
     pub fn reload_rules(&self) -> crate::Result<()> {
-        match &self.settings().policy {
-            Some(policy) => self.replace_rules(rules(policy)?.expose()),
-            None => Ok(()),
+        if let Some(policy) = &self.settings().policy {
+            self.replace_rules(rules(policy)?.expose())?;
+            log(self.rule_warnings());
         }
+        Ok(())
     }
 
     /// The value behind a URI or a pointer, for a caller that the host has authenticated.
@@ -148,6 +146,23 @@ pub struct EnforcerBuilder {
 }
 
 impl EnforcerBuilder {
+    /// Reads the settings that belong to the host: the CA of the issuer and the PDP, and the store.
+    pub(super) fn with_lookup(mut self, lookup: &dyn Fn(&str) -> Option<String>) -> crate::Result<Self> {
+        // The client's own settings are for OpenBao alone.
+        let bundle = |key: &str| if BUNDLES.contains(&key) { lookup(key) } else { None };
+        self.issuer_and_pdp = SettingsBuilder::from_lookup(Provider::OpenBao, bundle);
+        self.store = AnyStore::from_lookup(&self.client.core, lookup)?;
+        Ok(self)
+    }
+
+    /// Logs a warning for each of these variables that looks like a typo of a setting, or of one of `host_settings`.
+    /// [`Enforcer::builder_from_env`] does this for the process's environment.
+    #[must_use]
+    pub fn check_spelling(self, variables: impl IntoIterator<Item = impl AsRef<str>>, host_settings: &[&str]) -> Self {
+        log(misspelled(variables, host_settings));
+        self
+    }
+
     /// A client of another provider, for the URIs of that provider: `hashicorp+kv2`. Each provider has one.
     #[must_use]
     pub fn client(mut self, client: Client) -> Self {
@@ -195,7 +210,7 @@ impl EnforcerBuilder {
         self
     }
 
-    /// Makes the enforcer. Warnings about its settings are logged.
+    /// Makes the enforcer. Warnings about its settings and rules are logged.
     ///
     /// # Errors
     /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) where the certificate of an authority can't be used, for two
@@ -203,14 +218,17 @@ impl EnforcerBuilder {
     /// or about a mount that the tenant may not use;
     /// [`Code::LocalIo`](crate::Code::LocalIo) on a system without randomness.
     pub fn build(self) -> crate::Result<Enforcer> {
+        log(self.settings.warnings());
+        self.assemble().inspect(|enforcer| log(enforcer.rule_warnings()))
+    }
+
+    /// Builds the enforcer without logging warnings.
+    pub(super) fn assemble(self) -> crate::Result<Enforcer> {
         let provider = |client: &Client| client.settings().provider();
         let mut served = BTreeSet::from([provider(&self.client)]);
         if !self.other_clients.iter().all(|client| served.insert(provider(client))) {
             let reason = "each provider can have only one client";
             return Err(crate::Error::new(crate::Code::InvalidSetting).about("client").because(reason));
-        }
-        for warning in self.settings.warnings() {
-            tracing::warn!("{warning}");
         }
         let host = issuer_and_pdp(&self.settings, self.issuer_and_pdp)?;
         let providers = providers(&self.settings, self.strategies)?;
@@ -226,6 +244,23 @@ impl EnforcerBuilder {
             enforcer = enforcer.sink(sink);
         }
         Ok(Enforcer(Arc::new(enforcer)))
+    }
+}
+
+/// Returns the names of the process's environment variables.
+#[must_use]
+pub fn variable_names() -> Vec<String> {
+    let names = std::env::vars_os().map(|(name, value)| {
+        // The copy may be a credential.
+        value.into_encoded_bytes().zeroize();
+        name.to_string_lossy().into_owned()
+    });
+    names.collect()
+}
+
+fn log(warnings: Vec<impl fmt::Display>) {
+    for warning in warnings {
+        tracing::warn!("{warning}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! `yaml://mount/path#fragment`: secrets in a file, for development only.
 
+mod syntax;
 mod typed;
 
 use std::path::{Path, PathBuf};
@@ -32,7 +33,8 @@ const MAX_ALIASED: usize = 10_000;
 ///     api: { token: hunter2 } # yaml://secret/app/api#token
 /// ```
 ///
-/// A number that JSON would write in another way, such as `0042` or `1.10`, is the text that was typed.
+/// A number that JSON would write in another way, such as `0042` or `1.10`, is the text that was typed. Booleans
+/// are those of YAML 1.2, so `no` and `on` are strings. An unknown tag is an error.
 ///
 /// The file has at most 1 MiB and is read each time. Duplicate keys, aliases that expand to too much, and nesting
 /// deeper than [`MAX_DEPTH`] are refused. Copies that the parser makes are not wiped.
@@ -108,6 +110,9 @@ fn text(path: &Path) -> Result<Zeroizing<String>, String> {
 
 /// The same of a YAML text.
 pub(super) fn parse(text: &str) -> Result<SecretValue, String> {
+    if let Some((problem, line)) = syntax::find_misread(text) {
+        return Err(format!("has {problem} (line {line})"));
+    }
     serde_saphyr::from_str_with_options(text, options()).map_err(|error| cause(text, &error))
 }
 
@@ -115,6 +120,7 @@ fn options() -> serde_saphyr::Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! { max_depth: MAX_DEPTH },
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MAX_ALIASED },
+        strict_booleans: true,
         with_snippet: false,
     }
 }
@@ -131,7 +137,7 @@ fn cause(text: &str, error: &serde_saphyr::Error) -> String {
         }
         (serde_saphyr::Error::DuplicateMappingKey { .. }, _) => ("the same key twice", line),
         (_, Some((line, _))) => ("a tab in the indentation, where YAML takes only spaces", line),
-        _ => ("unexpected content", line),
+        _ => ("unexpected content; check the indentation, and quote values with special characters", line),
     };
     format!("has {what} (line {line})")
 }

@@ -1,4 +1,4 @@
-//! Numbers of a YAML file as they were typed. `0042` and `1.10` look like numbers, and are a PIN and a version.
+//! Numbers and booleans of a YAML file as they were typed. `0042` and `1.10` look like numbers, and are a PIN and a version.
 
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
@@ -15,6 +15,14 @@ impl<'de> DeserializeSeed<'de> for AsTyped<'_> {
             Value::Number(number) => {
                 let typed = String::deserialize(deserializer)?;
                 if typed != number.to_string() {
+                    *self.0 = typed.into();
+                }
+                Ok(())
+            }
+            Value::Bool(_) => {
+                // The parser ignores case, but YAML 1.2 has only these spellings.
+                let typed = String::deserialize(deserializer)?;
+                if !matches!(typed.as_str(), "true" | "True" | "TRUE" | "false" | "False" | "FALSE") {
                     *self.0 = typed.into();
                 }
                 Ok(())

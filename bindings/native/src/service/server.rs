@@ -1,0 +1,168 @@
+//! The settings of the `secrets-api` server itself. They are in the library so that doctor validates them with the same
+//! code.
+
+mod tls;
+
+use std::ffi::OsString;
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use baokit_core::config::{CacheConfig, parse};
+use baokit_service::Settings;
+use tracing::Level;
+
+pub use self::tls::TlsFiles;
+use crate::{Code, Error, Result};
+
+/// The settings of the `secrets-api` server, besides those of its client and of policy enforcement.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ServerSettings {
+    /// The address to listen on.
+    pub bind: SocketAddr,
+    /// The maximum number of connections.
+    pub max_connections: usize,
+    /// The maximum number of requests in flight.
+    pub max_requests: usize,
+    /// How long a caller waits for a response.
+    pub request_timeout: Duration,
+    /// The cache that serves secrets during an outage of OpenBao.
+    pub cache: Option<CacheConfig>,
+    /// How long a connection may be idle, or take to send a request's headers.
+    pub idle_timeout: Duration,
+    /// How long the server keeps accepting connections after a signal, while it reports that it isn't ready.
+    pub shutdown_delay: Duration,
+    /// How long requests in flight then have to finish.
+    pub shutdown_timeout: Duration,
+    /// The TLS files, if TLS is on.
+    pub tls: Option<TlsFiles>,
+    /// The audit log; standard error if it is `None`.
+    pub audit_file: Option<PathBuf>,
+    /// The level of baokit's log.
+    pub log_level: Level,
+    /// Whether `ENVIRONMENT` is set explicitly.
+    pub is_environment_set: bool,
+    /// The variables that were looked up for these settings.
+    pub variables: Vec<&'static str>,
+}
+
+impl ServerSettings {
+    /// Reads the settings from a function that returns the value of a variable.
+    ///
+    /// # Errors
+    /// One error for each variable that is invalid or missing.
+    pub fn from_lookup(lookup: impl Fn(&str) -> Option<OsString>) -> Result<Self, Vec<Error>> {
+        let (settings, errors) = Self::read(&lookup);
+        if errors.is_empty() { Ok(settings) } else { Err(errors) }
+    }
+
+    /// Returns the settings, with defaults in place of invalid values, and the errors.
+    pub(super) fn read(lookup: &dyn Fn(&str) -> Option<OsString>) -> (Self, Vec<Error>) {
+        let mut from = Reader { lookup, variables: Vec::new(), errors: Vec::new() };
+        let local = SocketAddr::from(([127, 0, 0, 1], 8000));
+        let stale = from.seconds("CACHE_STALE_IF_ERROR", 0, 0..=86_400);
+        let settings = Self {
+            bind: from.parsed("BIND", local, "an address and a port, such as 127.0.0.1:8000", |text| text.parse().ok()),
+            max_connections: from.number("MAX_CONNECTIONS", 1024, 1..=100_000),
+            max_requests: from.number("MAX_CONCURRENT_REQUESTS", 256, 1..=100_000),
+            // Most proxies time out after 60 s, and their own response would not say what failed.
+            request_timeout: from.seconds("REQUEST_TIMEOUT", 55, 1..=3600),
+            // A secret is served from memory for a second, and during an outage for as long as the setting says.
+            cache: (!stale.is_zero()).then(|| CacheConfig::new(Duration::from_secs(1)).stale_if_error(stale)),
+            // Proxies keep connections for 60 to 90 s, and must not reuse one that is just being closed.
+            idle_timeout: from.seconds("IDLE_TIMEOUT", 95, 1..=3600),
+            shutdown_delay: from.seconds("SHUTDOWN_DELAY", 0, 0..=3600),
+            shutdown_timeout: from.seconds("SHUTDOWN_TIMEOUT", 10, 1..=3600),
+            tls: from.tls(),
+            audit_file: from.file("AUDIT_FILE"),
+            log_level: from
+                .parsed("LOG_LEVEL", Level::INFO, "error, warn, info, debug or trace", |text| text.parse().ok()),
+            is_environment_set: lookup("ENVIRONMENT").is_some_and(|value| !value.is_empty()),
+            variables: from.variables,
+        };
+        (settings, from.errors)
+    }
+
+    /// Checks that authentication is off only in development: on loopback, or on any address once `ENVIRONMENT` is set.
+    /// Outside development no address is safe, since a proxy may be in front of it.
+    ///
+    /// # Errors
+    /// [`Code::InvalidSetting`] for `SECRETS_API_REQUIRE_AUTH`.
+    pub fn check_authentication(&self, enforced: &Settings) -> Result<()> {
+        let reason = match (enforced.require_auth, enforced.is_development()) {
+            (true, _) => return Ok(()),
+            (false, true) if self.is_environment_set || self.bind.ip().is_loopback() => return Ok(()),
+            (false, true) => {
+                "it is off, and other machines can reach the address in BIND: switch authentication on, or set \
+                 ENVIRONMENT=dev to serve everybody"
+            }
+            (false, false) => "it must be on unless ENVIRONMENT is dev or test",
+        };
+        Err(invalid("SECRETS_API_REQUIRE_AUTH", reason))
+    }
+}
+
+pub(super) fn invalid(key: &'static str, reason: impl ToString) -> Error {
+    Error::new(Code::InvalidSetting).about(key).because(reason.to_string())
+}
+
+/// Reads variables and collects their errors.
+struct Reader<'a> {
+    lookup: &'a dyn Fn(&str) -> Option<OsString>,
+    variables: Vec<&'static str>,
+    errors: Vec<Error>,
+}
+
+impl Reader<'_> {
+    /// Returns a variable that is set and not empty, without surrounding quotes or a trailing newline.
+    fn variable(&mut self, key: &'static str) -> Option<OsString> {
+        self.variables.push(key);
+        // Some tools make a file's byte-order mark a part of its first variable's name.
+        let value = (self.lookup)(key).or_else(|| (self.lookup)(&format!("\u{feff}{key}")))?;
+        let plain = match value.to_str().map(parse::plain) {
+            Some(Ok(plain)) => plain.into(),
+            Some(Err(reason)) => {
+                self.errors.push(invalid(key, reason));
+                return None;
+            }
+            // A path need not be Unicode.
+            None => value,
+        };
+        Some(plain).filter(|value| !value.is_empty())
+    }
+
+    fn file(&mut self, key: &'static str) -> Option<PathBuf> {
+        self.variable(key).map(PathBuf::from)
+    }
+
+    fn parsed<T>(&mut self, key: &'static str, default: T, expected: &str, parse: impl Fn(&str) -> Option<T>) -> T {
+        let Some(value) = self.variable(key) else { return default };
+        value.to_str().and_then(parse).unwrap_or_else(|| {
+            self.errors.push(invalid(key, format!("it must be {expected}")));
+            default
+        })
+    }
+
+    fn number(&mut self, key: &'static str, default: usize, range: RangeInclusive<usize>) -> usize {
+        let expected = format!("a number from {} to {}", range.start(), range.end());
+        self.parsed(key, default, &expected, |text| text.parse().ok().filter(|number| range.contains(number)))
+    }
+
+    fn seconds(&mut self, key: &'static str, default: usize, range: RangeInclusive<usize>) -> Duration {
+        Duration::from_secs(self.number(key, default, range) as u64)
+    }
+
+    fn tls(&mut self) -> Option<TlsFiles> {
+        let missing = match (self.file("TLS_CERT"), self.file("TLS_KEY"), self.file("TLS_CLIENT_CA")) {
+            (Some(certificate), Some(key), client_ca) => return Some(TlsFiles { certificate, key, client_ca }),
+            (None, None, None) => return None,
+            (None, _, _) => "TLS_CERT",
+            (_, None, _) => "TLS_KEY",
+        };
+        self.errors
+            .push(Error::new(Code::MissingSetting).about(missing).because("TLS needs a certificate and its key"));
+        None
+    }
+}

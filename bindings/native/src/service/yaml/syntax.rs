@@ -1,0 +1,49 @@
+//! Finds unquoted values that YAML reads as syntax. The deserializer would silently turn `!Xy7pass`, `&Xy7pass` and
+//! `#Xy7pass` into null.
+
+use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
+
+/// Returns the first such value's problem and line. Stops at a syntax error, which the deserializer reports.
+pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
+    let (mut after_scalar, mut scalar_line) = ("", 0);
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        if event.tag().is_some_and(|tag| !is_known(tag)) {
+            let line = span.tag_start().unwrap_or(span.start).line();
+            return Some(("an unknown tag; quote a value that starts with !", line));
+        }
+        let Event::Scalar(value, style, anchor, tag) = &event else { continue };
+        if *style == ScalarStyle::Plain && is_read_as_null(value) {
+            let is_omitted = value.is_empty() || span.is_empty();
+            let line = if is_omitted { scalar_line } else { span.start.line() };
+            if tag.as_ref().is_some_and(|tag| !tag.is_yaml_core_schema_tag("null")) {
+                return Some(("a tag on an empty or null value; quote the value", line));
+            }
+            if is_omitted && *anchor != 0 {
+                return Some(("an anchor without a value; quote a value that starts with &", line));
+            }
+            if is_omitted && starts_with_tight_comment(after_scalar) {
+                return Some(("a comment in place of a value; quote a value that starts with #", line));
+            }
+            if !matches!(&**value, "" | "~" | "null" | "Null" | "NULL") {
+                return Some(("a value that would be read as null; quote it", line));
+            }
+        }
+        after_scalar = span.end.byte_offset().and_then(|end| text.get(end..)).unwrap_or_default();
+        scalar_line = span.end.line();
+    }
+    None
+}
+
+fn is_known(tag: &Tag) -> bool {
+    tag.is_yaml_core_schema() || tag.suffix_in_namespace("tag:yaml.org,2002:").is_some_and(|name| name == "binary")
+}
+
+fn is_read_as_null(value: &str) -> bool {
+    matches!(value, "" | "~") || value.eq_ignore_ascii_case("null")
+}
+
+/// Checks if the text after a key is `: #word`. With a space after the `#`, it is taken for a real comment.
+fn starts_with_tight_comment(after_key: &str) -> bool {
+    let value = after_key.trim_start_matches(' ').strip_prefix(':').map(|value| value.trim_start_matches([' ', '\t']));
+    value.and_then(|value| value.strip_prefix('#')).is_some_and(|rest| rest.starts_with(|c: char| !c.is_whitespace()))
+}

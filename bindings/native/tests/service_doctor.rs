@@ -1,0 +1,129 @@
+//! `doctor --env-file` reports what would stop the service, and likely mistakes.
+
+#![cfg(feature = "doctor")]
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::path::PathBuf;
+
+use baokit::doctor::{Facts, Report, Severity};
+
+const GOOD: &str = "\
+OPENBAO_URL=https://openbao.internal:8200
+OPENBAO_AUTH_METHOD=kubernetes
+OPENBAO_AUTH_ROLE=app
+TENANT_ALLOWED_MOUNTS=secret
+ENVIRONMENT=production
+SECRETS_API_REQUIRE_AUTH=true
+SECRETS_ENFORCE_SCOPES=true
+OIDC_ISSUER=https://issuer.internal
+TENANT_SALT=0123456789abcdef
+";
+const RULE: &str = "- {client: billing, prefix: openbao+kv2://secret/billing/, purposes: [execute]}\n";
+
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(name: &str) -> Self {
+        let path = std::env::temp_dir().join(format!("baokit-doctor-{name}-{}", std::process::id()));
+        fs::create_dir_all(&path).unwrap();
+        fs::write(path.join("good.yaml"), RULE).unwrap();
+        fs::write(path.join("wildcard.yaml"), RULE.replace("client: billing", "client: '*'")).unwrap();
+        fs::write(path.join("other.yaml"), RULE.replace("//secret/", "//other/")).unwrap();
+        Self(path)
+    }
+
+    /// Examines the good settings, with `lines` added or in place of those of the same name. `DIR` is this folder.
+    fn examine(&self, lines: &str) -> Report {
+        let kept = GOOD.lines().filter(|line| !lines.contains(line.split_inclusive('=').next().unwrap()));
+        let text = kept.chain(lines.lines()).collect::<Vec<_>>().join("\n");
+        let path = self.0.join("app.env");
+        fs::write(&path, text.replace("DIR", self.0.to_str().unwrap())).unwrap();
+        #[cfg(unix)]
+        fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+        let mut facts = Facts::new();
+        facts.add_env_file(path).unwrap();
+        facts.report()
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// The errors and warnings of a report.
+fn problems(report: &Report) -> Vec<String> {
+    let findings = report.findings.iter().filter(|finding| finding.severity < Severity::Note);
+    findings.map(|finding| format!("{} {}", finding.code, finding.what)).collect()
+}
+
+#[test]
+fn valid_settings_pass_and_no_file_is_created() {
+    let folder = Folder::new("valid");
+    let report =
+        folder.examine("BIND=\"0.0.0.0:8000\"\nSECRETS_POLICY=DIR/good.yaml\nAUDIT_FILE=DIR/audit.jsonl\nTZ=UTC");
+    assert_eq!(report.exit_status(), 0, "{report}");
+    assert!(!folder.0.join("audit.jsonl").exists());
+}
+
+#[test]
+fn each_setting_that_stops_the_service_is_an_error() {
+    let folder = Folder::new("refused");
+    for (lines, key) in [
+        ("BIND=8000", "BIND"),
+        ("REQUEST_TIMEOUT=canary", "REQUEST_TIMEOUT"),
+        ("LOG_LEVEL=canary", "LOG_LEVEL"),
+        ("SECRETS_POLICY=DIR/canary.yaml", "SECRETS_POLICY"),
+        ("SECRETS_POLICY=DIR/other.yaml", "SECRETS_POLICY"),
+        ("SECRETS_STORE=openbao+kv2://secret/state", "SECRETS_STORE"),
+        ("ANTI_REPLAY_TTL_S=60", "SECRETS_STORE"),
+        ("TLS_CERT=DIR/good.yaml", "TLS_KEY"),
+        ("TLS_CERT=DIR/good.yaml\nTLS_KEY=DIR/canary.key", "TLS_KEY"),
+        ("OPENBAO_CACERT=DIR/canary.crt", "OPENBAO_CACERT"),
+        ("AUDIT_FILE=DIR/canary/audit.jsonl", "AUDIT_FILE"),
+        ("AUDIT_FILE=DIR", "AUDIT_FILE"),
+    ] {
+        let report = folder.examine(lines);
+        let found = problems(&report);
+        let is_named = matches!(&found[..], [one] if one.starts_with(&format!("SETTINGS_REFUSED {key} in ")));
+        assert!(is_named && report.exit_status() == 1, "{lines}: {report}");
+        assert!(!report.to_json().contains("canary"), "{report}");
+    }
+}
+
+#[test]
+fn one_error_does_not_hide_another() {
+    let lines =
+        "BIND=8000\nVAULT_POOL_SIZE=ten\nOPENBAO_CACERT=DIR/no.crt\nSECRETS_STORE=x\nSECRETS_POLICY=DIR/no.yaml";
+    let report = Folder::new("all").examine(lines);
+    assert_eq!(problems(&report).len(), 5, "{report}");
+}
+
+#[test]
+fn values_that_come_from_elsewhere_cause_no_errors() {
+    let folder = Folder::new("elsewhere");
+    for lines in [
+        "BIND=${BIND}\nSECRETS_POLICY=${POLICY}\nOPENBAO_CACERT=${CA}",
+        "TENANT_ALLOWED_MOUNTS=${MOUNTS}\nSECRETS_POLICY=DIR/good.yaml",
+    ] {
+        let report = folder.examine(lines);
+        assert!(report.exit_status() == 0 && !report.left_out.is_empty(), "{report}");
+    }
+}
+
+#[test]
+fn a_misspelled_variable_and_a_rule_that_grants_nothing_are_warnings() {
+    let folder = Folder::new("warnings");
+    for (lines, part) in [
+        ("SECRET_POLICY=DIR/good.yaml", "did you mean SECRETS_POLICY?"),
+        ("REQUEST_TIMOUT=5", "did you mean REQUEST_TIMEOUT?"),
+        ("SECRETS_POLICY=DIR/wildcard.yaml", "rule 1: client"),
+    ] {
+        let report = folder.examine(lines);
+        let is_named =
+            matches!(&problems(&report)[..], [one] if one.starts_with("SETTINGS_UNUSUAL") && one.contains(part));
+        assert!(is_named && report.exit_status() == 1, "{lines}: {report}");
+    }
+}

@@ -1,0 +1,102 @@
+//! Mistakes that don't stop the service: rules that grant nothing, and misspelled variables.
+
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
+
+mod support;
+
+use baokit_devserver::DevServer;
+use serde_json::json;
+use support::issuer::Issuer;
+use support::{Folder, Service};
+
+/// Rules that were meant to let `billing` read `secret/app/api`, each with the field that is wrong.
+const USELESS: [(&str, &str); 13] = [
+    ("client", "client: '*', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
+    ("client", "client: 'billing, web', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
+    ("subject", "subject: svc-*, prefix: openbao+kv2://secret/app/, purposes: [execute]"),
+    ("client", "client: 'billing ', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
+    ("role", "role: '${ROLE}', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
+    ("issuer", "issuer: 'https://other.example', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
+    ("prefix", "client: billing, prefix: openbao+kv2://secret/app, purposes: [execute, write]"),
+    ("prefix", "client: billing, prefix: openbao+kv2://secret/absent, purposes: [execute]"),
+    ("prefix", "client: billing, prefix: openbao+kv2://secret/data/app/, purposes: [execute]"),
+    ("prefix", "client: billing, prefix: openbao+kv2://secret/+/api, purposes: [execute]"),
+    ("prefix", "client: billing, prefix: hashicorp+kv2://secret/app/, purposes: [execute]"),
+    ("purposes", "client: billing, prefix: openbao+kv2://secret/app/, purposes: [decrypt]"),
+    ("purposes", "client: billing, prefix: 'tenant:dev', purposes: [execute]"),
+];
+
+/// Rules that resemble those above, and are right.
+const USEFUL: [&str; 5] = [
+    "client: billing, prefix: openbao+kv2://secret/app/api, purposes: [execute]",
+    "client: billing, prefix: openbao+kv2://secret/created-later, purposes: [execute, write]",
+    "client: billing, prefix: openbao+kv2://secret/empty/, purposes: [execute, decrypt]",
+    "client: billing, prefix: openbao+kv2://secret/data/lake/, purposes: [execute]",
+    "subject: 'CN=billing, O=Example', prefix: 'tenant:dev', purposes: [read_metadata]",
+];
+
+/// Returns what `--check` prints, and its exit status.
+fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
+    let output = support::program(environment).arg("--check").output().unwrap();
+    (String::from_utf8(output.stdout).unwrap(), output.status.code())
+}
+
+#[test]
+fn rules_that_grant_nothing_are_logged_at_startup_and_fail_the_check() {
+    let (server, issuer, folder) = (DevServer::start_blocking().unwrap(), Issuer::start(), Folder::new());
+    let bao =
+        [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];
+    let open = Service::start(&bao);
+    for path in ["app/api", "data/lake/key"] {
+        let body = json!({"uri": format!("openbao+kv2://secret/{path}#token"), "value": "v"});
+        assert_eq!(open.send("POST", "/api/secrets", &[], &body.to_string()).status, 200);
+    }
+    let write = |rules: &[&str]| {
+        folder.write("policy.yaml", &rules.iter().map(|rule| format!("- {{{rule}}}\n")).collect::<String>())
+    };
+    let (policy, url) = (write(&USEFUL), issuer.url());
+    let more = [("SECRETS_POLICY", policy.as_str()), ("OIDC_ISSUER", &url), ("SECRETS_API_REQUIRE_AUTH", "true")];
+    let environment = [bao, more].concat();
+    let (text, status) = check(&environment);
+    assert_eq!(status, Some(0), "{text}");
+
+    write(&USELESS.map(|(_, rule)| rule));
+    let (text, status) = check(&environment);
+    assert_eq!((status, text.matches("fails: ").count()), (Some(1), USELESS.len()), "{text}");
+    let service = Service::start(&environment);
+    for ((field, _), number) in USELESS.iter().zip(1..) {
+        let named = format!("rule {number}: {field} ");
+        assert!(text.contains(&named), "{named}: {text}");
+        assert_eq!(service.log_with(&named).matches(&named).count(), 1, "{named}");
+    }
+    let bearer = issuer.bearer(json!({"client_id": "billing"}));
+    assert_eq!(service.value(&[("Authorization", &bearer)]).status, 403);
+}
+
+#[test]
+fn a_misspelled_variable_is_reported_without_its_value() {
+    let environment = [("SECRET_POLICY", support::CANARY), ("IDLE_TIMOUT", "5"), ("BAO_FORMAT", "json"), ("KIND", "x")];
+    let (text, status) = check(&environment);
+    assert_eq!(status, Some(0), "{text}");
+    let log = Service::start(&environment).log_with("OPENBAO_URL is not set");
+    for output in [text, log] {
+        assert!(
+            output.contains("SECRET_POLICY is not a setting and is ignored: did you mean SECRETS_POLICY?"),
+            "{output}"
+        );
+        assert!(output.contains("did you mean IDLE_TIMEOUT?") && !output.contains(support::CANARY), "{output}");
+        assert_eq!(output.matches("did you mean").count(), 2, "{output}");
+    }
+}
+
+#[test]
+fn tls_files_may_start_with_a_byte_order_mark() {
+    let folder = Folder::new();
+    let (certificate, key) = folder.certificate("localhost");
+    for path in [&certificate, &key] {
+        let text = std::fs::read_to_string(path).unwrap();
+        std::fs::write(path, format!("\u{feff}{}", text.replace('\n', "\r\n"))).unwrap();
+    }
+    let (text, status) = check(&[("TLS_CERT", &certificate), ("TLS_KEY", &key), ("TLS_CLIENT_CA", &certificate)]);
+    assert_eq!(status, Some(0), "{text}");
+}
