@@ -60,6 +60,7 @@ impl Enforcer {
             return Err(error);
         }
         let builder = builder.map_err(|error| errors::raise(py, error))?.sink(AuditLog);
+        let builder = builder.check_spelling(variable_names(&env)?, &[]);
         let enforcer = providers.into_iter().fold(builder, |builder, name| builder.provider(name, Elsewhere)).build();
         let enforcer = errors::logged(py, enforcer)?;
         if enforcer.settings().audit_required {
@@ -109,6 +110,13 @@ impl Enforcer {
     fn denial(py: Python<'_>) -> Py<PyBaseException> {
         raise(py, &Error::new(Code::PolicyDenied)).into_value(py)
     }
+}
+
+/// Returns the string keys of an environment. An object that only supports lookups has none.
+fn variable_names(env: &Bound<'_, PyAny>) -> PyResult<Vec<String>> {
+    let Some(keys) = env.getattr_opt("keys")? else { return Ok(Vec::new()) };
+    let keys = keys.call0()?.try_iter()?.collect::<PyResult<Vec<_>>>()?;
+    Ok(keys.iter().filter_map(|key| key.extract().ok()).collect())
 }
 
 async fn rotate(

@@ -141,3 +141,11 @@ def test_uvicorn_streams_events_until_the_caller_hangs_up(port: int) -> None:
     # The server waits for all requests before it ends, but not for this one.
     events.close()
     other.close()
+
+
+def test_a_misspelled_variable_and_a_rule_that_grants_nothing_are_logged(caplog: pytest.LogCaptureFixture) -> None:
+    rules = [{"client": "*", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]
+    with DevServer() as server:
+        SecretsApi.from_env({**server.env, "ENVIRONMENT": "dev", "SECRET_AUDIENCE": "api", "SECRETS_POLICY": json.dumps(rules)})
+    assert "SECRET_AUDIENCE is not a setting and is ignored: did you mean SECRETS_AUDIENCE?" in caplog.text
+    assert "SECRETS_POLICY: rule 1: client contains *" in caplog.text

@@ -84,7 +84,7 @@ export class SecretsApi {
       const settings = new Map();
       /** @param {string} key */
       const note = (key) => settings.set(key, text(key)).get(key);
-      this.#newest = new Service({ text: note }, fetch, token, { record, answer, stream, verifier });
+      this.#newest = new Service({ text: note }, variableNames(env), fetch, token, { record, answer, stream, verifier });
       this.#settings = settings;
     }
     this.#services.set(env, this.#newest);
@@ -99,6 +99,19 @@ export class SecretsApi {
     if (!body) return service.tooLarge(headers.get("origin") ?? undefined);
     const response = await service.handle(method, pathname, search.slice(1), [...headers].flat(), body, peer);
     return method === "HEAD" ? new Response(null, response) : response;
+  }
+}
+
+/**
+ * Returns the names of an environment's variables.
+ * @param {Environment} env @returns {string[]}
+ */
+function variableNames(env) {
+  try {
+    return Object.keys(env);
+  } catch {
+    // Deno may be allowed to read single variables, but not to list them.
+    return [];
   }
 }
 

@@ -133,6 +133,16 @@ test("an audit function that fails later is reported, and ends nothing", async (
   assert.ok(warn.mock.calls.some(({ arguments: [text] }) => text.includes("an audit event was lost: Error: the queue is full")));
 });
 
+test("a misspelled variable and a rule that grants nothing are logged", async (t) => {
+  const warn = t.mock.method(console, "warn");
+  const rules = [{ client: "*", prefix: "openbao+kv2://secret/", purposes: ["execute"] }];
+  const { ask } = start({ ...OPEN, SECRET_AUDIENCE: "api", SECRETS_POLICY: JSON.stringify(rules) });
+  assert.equal((await ask(`/value?uri=${encodeURIComponent(URI)}`)).status, 403);
+  const logged = warn.mock.calls.map(({ arguments: [text] }) => text).join("\n");
+  assert.match(logged, /SECRET_AUDIENCE is not a setting and is ignored: did you mean SECRETS_AUDIENCE/);
+  assert.match(logged, /SECRETS_POLICY: rule 1: client contains/);
+});
+
 test("a program's own end point reads for those who may", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);

@@ -12,6 +12,7 @@ use baokit_core::Client;
 use baokit_service::api::{self, Body};
 use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
+use baokit_service::settings::misspelled;
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
 use baokit_wasm_host::{ErrorTemplate, FetchHost, Lookup, Promise, js_error, pairs, secret_value, start, warn};
 use wasm_bindgen::prelude::*;
@@ -50,9 +51,16 @@ pub struct Service {
 
 #[wasm_bindgen]
 impl Service {
-    /// With these settings. `token` is a function that returns OpenBao's token, or undefined.
+    /// With these settings. `names` are all variables of `env`. `token` is a function that returns OpenBao's token, or undefined.
     #[wasm_bindgen(constructor)]
-    pub fn new(env: &Lookup, fetch: JsValue, token: JsValue, platform: Platform) -> Result<Service, JsValue> {
+    pub fn new(
+        env: &Lookup,
+        names: Vec<String>,
+        fetch: JsValue,
+        token: JsValue,
+        platform: Platform,
+    ) -> Result<Service, JsValue> {
+        misspelled(names, &[]).iter().for_each(|warning| warn(warning));
         let host = FetchHost::new(fetch, token.clone());
         let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), !token.is_undefined())?;
         let enforced = settings::read(env)?;
@@ -68,6 +76,7 @@ impl Service {
         let mut enforcer = Enforcer::try_with_store(client, host.clone(), enforced, store).map_err(js_error)?;
         if let Some(rules) = rules {
             enforcer = enforcer.rules(&rules).map_err(js_error)?;
+            enforcer.rule_warnings().iter().for_each(|warning| warn(warning));
         }
         let enforcer = enforcer.sink(Log(platform.clone())).signatures(WebCrypto(platform.clone()));
         let api = SecretsApi::new(Arc::new(enforcer));

@@ -74,7 +74,6 @@ fn token(policy: &str, ttl: i64, period: i64) -> Value {
 /// Settings without a fault.
 const GOOD: &str = "\
 OPENBAO_URL=https://openbao.internal:8200
-OPENBAO_CACERT=/etc/openbao/ca.crt
 OPENBAO_ROLE_ID=6d1f
 OPENBAO_SECRET_ID=marker-secret-id
 TENANT_ALLOWED_MOUNTS=secret
