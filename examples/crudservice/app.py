@@ -12,6 +12,8 @@ from importlib import import_module
 import uvicorn
 from fastapi import FastAPI
 from fastapi.middleware.trustedhost import TrustedHostMiddleware
+from fastapi.openapi.docs import get_swagger_ui_html
+from fastapi.responses import HTMLResponse
 
 from baokit.asgi import SecretsApi
 from baokit.testing import DevServer
@@ -40,7 +42,13 @@ def make_app() -> FastAPI:
             yield
             await api.finished()
 
-        app = FastAPI(lifespan=lifespan)
+        # FastAPI's own /openapi.json doesn't list a mounted application, and would hide the one that the API serves.
+        app = FastAPI(lifespan=lifespan, openapi_url=None)
+
+        @app.get("/docs")
+        def docs() -> HTMLResponse:
+            return get_swagger_ui_html(openapi_url="/openapi.json", title="Secrets API")
+
         app.mount("/", api)
     if not authenticates():
         # A web page could have its own name lead here, and ask as if it were a program of this machine.

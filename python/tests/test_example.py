@@ -11,7 +11,7 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import urlencode, urljoin
 
 import pytest
 from conftest import ROOT, free_port, serving
@@ -31,10 +31,12 @@ def ask(request: pytest.FixtureRequest, baokit_server: DevServer) -> Iterator[As
 
     def ask(path: str, body: object = None, **query: str) -> tuple[int, dict[str, Any]]:
         data, headers = body and json.dumps(body).encode(), {"Content-Type": "application/json"}
-        call = urllib.request.Request(f"http://127.0.0.1:{port}/api/secrets/{path}?{urlencode(query)}", data, headers)
+        url = urljoin(f"http://127.0.0.1:{port}/api/secrets/", path)
+        call = urllib.request.Request(f"{url}?{urlencode(query)}", data, headers)
         try:
             with urllib.request.urlopen(call, timeout=10) as answer:
-                return answer.status, json.load(answer)
+                is_page = answer.headers.get_content_type() == "text/html"
+                return answer.status, {"html": answer.read().decode()} if is_page else json.load(answer)
         except urllib.error.HTTPError as error:
             return error.code, json.load(error)
 
@@ -56,6 +58,11 @@ def test_a_secret_is_rotated_read_and_listed(ask: Ask) -> None:
     assert ask("value", uri="openbao+kv2://other/app")[0] == 400
     # As curl sends it: `+` is a space, and the key is missing.
     assert ask("value", uri=uri.replace("+", " "))[1]["value"] == {"token": "two"}
+
+
+def test_the_docs_page_describes_the_api(ask: Ask) -> None:
+    assert "url: '/openapi.json'" in ask("/docs")[1]["html"]
+    assert {"/api/secrets/value", "/api/secrets/rotate"} <= ask("/openapi.json")[1]["paths"].keys()
 
 
 def test_the_environment_that_the_readme_shows(baokit_server: DevServer) -> None:
