@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import copy
 import os
+import pickle
 import socket
+import traceback
 from pathlib import Path
 from typing import Any
 
@@ -123,8 +126,8 @@ def test_a_given_session_keeps_its_own_connections(baokit_server: DevServer) -> 
 
 
 def test_settings_of_requests_are_those_of_the_client(tmp_path: Path) -> None:
-    def settings(**given: Any) -> dict[str, Any]:  # noqa: ANN401
-        usual = {"timeout": 30, "verify": True, "cert": None, "proxy": None}
+    def settings(verify: bool | str = True, **given: Any) -> dict[str, Any]:  # noqa: ANN401
+        usual = {"timeout": 30, "tls": baokit.hvac.Tls.of(verify, None), "proxy": None}
         return baokit.hvac._client(os.getpid(), "https://openbao.example", **{**usual, **given}).settings
 
     assert settings(timeout=(2, 3))["timeout"] == settings(timeout=5)["timeout"]
@@ -147,3 +150,46 @@ def test_a_client_works_after_a_fork(baokit_server: DevServer) -> None:
         finally:
             os._exit(1)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
+
+
+def test_a_client_can_be_pickled_and_copied(baokit_server: DevServer) -> None:
+    client = connect(f"{baokit_server.url},{baokit_server.url.replace('127.0.0.1', 'localhost')}")
+    client.session.headers["X-Correlation-Id"] = "7"
+    client.sys.list_policies()
+    for other in (pickle.loads(pickle.dumps(client)), copy.deepcopy(client)):
+        assert isinstance(other.adapter, baokit.hvac.Adapter)
+        assert "default" in other.sys.list_policies()["data"]["policies"]
+        assert "x-correlation-id" in [name.lower() for name in baokit_server.requests[-1].headers]
+        # take_raft_snapshot() sends its request this way.
+        assert hvac.adapters.RawAdapter.from_adapter(other.adapter).get("/v1/sys/policy").ok
+
+
+@pytest.mark.parametrize(
+    ("token", "hvac_sends_it"), [("canary\n", False), (" canary", False), ("canary\x1b", True), ("canary é", True)]
+)
+def test_an_illegal_token_is_an_invalid_header(baokit_server: DevServer, token: str, hvac_sends_it: bool) -> None:
+    client = connect(baokit_server.url, token=token)
+    with pytest.raises(requests.exceptions.InvalidHeader) as caught:
+        client.sys.list_policies()
+    if hvac_sends_it:
+        assert client.is_authenticated() is False
+    else:
+        with pytest.raises(ValueError, match="Invalid header value"):
+            client.is_authenticated()
+    assert "canary" not in "".join(traceback.format_exception(caught.value))
+    assert baokit_server.requests == []
+
+
+def test_install_changes_the_default_adapter(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(hvac.Client.__init__, "__defaults__", hvac.Client.__init__.__defaults__)
+
+    class Subclass(hvac.Client):
+        pass
+
+    for _ in range(2):
+        baokit.hvac.install()
+        for cls in (hvac.Client, Subclass):
+            client = cls(url=baokit_server.url, token="root")
+            assert type(client.adapter) is baokit.hvac.Adapter
+            assert client.is_authenticated()
+    assert type(hvac.Client(adapter=hvac.adapters.JSONAdapter).adapter) is hvac.adapters.JSONAdapter

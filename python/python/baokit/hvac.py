@@ -7,35 +7,62 @@
 
 hvac builds its requests and reads the answers as before, so results and exceptions stay the same. Only what carries a request
 to the server is another: `Client.send`.
+
+For libraries that create their own `hvac.Client`, call `install()` first.
 """
 
 from __future__ import annotations
 
 import copy
 import functools
+import inspect
 import io
 import os
+import re
 from collections.abc import Iterable, Mapping
-from pathlib import Path
+from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 import hvac.adapters
+import hvac.exceptions
 import requests
+from hvac.constants.client import DEFAULT_URL
 from requests.adapters import BaseAdapter
 from requests.structures import CaseInsensitiveDict
 from requests.utils import get_encoding_from_headers, select_proxy
 
 from . import BaokitError, Client
+from ._hvac_tls import Cert, Tls, Verify, check_mounted, is_path
 
-__all__ = ["Adapter", "RawAdapter"]
+__all__ = ["Adapter", "RawAdapter", "install"]
 
 # baokit's own connections decide on these.
 _OF_CONNECTIONS = {"accept-encoding", "connection", "content-length", "host", "transfer-encoding"}
+_TOKEN_ADVICE = "a token has only visible ASCII characters; remove line breaks, spaces and other characters from it"
 _ERRORS = {"DEADLINE_EXCEEDED": requests.Timeout, "TLS_FAILED": requests.exceptions.SSLError}
 
 
 class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
     """In the place of `hvac.adapters.RawAdapter`: calls return a `requests.Response`."""
+
+    def __init__(
+        self,
+        base_uri: str = DEFAULT_URL,
+        token: str | None = None,
+        cert: Cert = None,
+        verify: Verify = True,
+        *args: object,
+        **kwargs: object,
+    ) -> None:
+        super().__init__(base_uri, token, cert, verify, *args, **kwargs)
+        # hvac lets a session's default, verify=True, override the CA, and would trust the system's CAs instead.
+        if verify and is_path(verify) and self._kwargs["verify"] is True:
+            self._kwargs["verify"] = verify
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        self.__dict__.update(state)
+        # A pickled session keeps only the attributes that requests knows.
+        self._attach(self._session)
 
     @property
     def session(self) -> requests.Session:
@@ -44,9 +71,27 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
 
     @session.setter
     def session(self, session: requests.Session) -> None:
+        transport = session.adapters.get("")
+        # from_adapter() passes the session of another adapter.
+        self._original: requests.Session = transport.adapter._original if isinstance(transport, _Transport) else session
+        self._attach(session)
+
+    def _attach(self, session: requests.Session) -> None:
         # A copy, since the program may use its own session for other servers too.
         self._session = copy.copy(session)
         self._session.adapters = {"": _Transport(self)}
+        self._session.prepare_request = self._prepare
+
+    def _prepare(self, request: requests.Request) -> requests.PreparedRequest:
+        # take_raft_snapshot() uses this session with hvac's own adapter, whose URL starts with all nodes.
+        nodes = self.base_uri.strip("/")
+        if request.url.startswith(f"{nodes}/"):
+            request.url = self.urljoin(self.base_uri) + request.url.removeprefix(nodes)
+        token = request.headers.get("X-Vault-Token")
+        # requests rejects these too, but its message quotes the token.
+        if isinstance(token, str | bytes) and re.search(r"^\s|[\r\n]", _text(token)):
+            raise requests.exceptions.InvalidHeader(f"Invalid header value in X-Vault-Token: {_TOKEN_ADVICE}")
+        return type(self._session).prepare_request(self._session, request)
 
     def urljoin(self, *parts: object) -> str:
         """Joins parts of an address. Of several nodes, the first stands for all."""
@@ -59,29 +104,55 @@ class Adapter(RawAdapter, hvac.adapters.JSONAdapter):  # type: ignore[misc]
     """In the place of `hvac.adapters.JSONAdapter`, which is hvac's default: calls return the JSON document as a dict."""
 
 
+def install() -> None:
+    """Makes `Adapter` the default of every `hvac.Client` that is created from now on. An explicit `adapter=` still wins."""
+    init = inspect.unwrap(hvac.Client.__init__)
+    names = inspect.getfullargspec(init).args[-len(init.__defaults__) :]
+    defaults = list(init.__defaults__)
+    defaults[names.index("adapter")] = Adapter
+    init.__defaults__ = tuple(defaults)
+
+
+class _RejectedToken(requests.exceptions.InvalidHeader, hvac.exceptions.InvalidRequest):  # type: ignore[misc]
+    """A token that hvac would send and the server would reject. As an `InvalidRequest`, it makes `is_authenticated()` False."""
+
+    def __str__(self) -> str:
+        return f"invalid header value in X-Vault-Token: {_TOKEN_ADVICE}"
+
+
 class _Transport(BaseAdapter):  # type: ignore[misc]
     """Carries the requests of a `requests.Session` out."""
 
     def __init__(self, adapter: RawAdapter) -> None:
         super().__init__()
-        self._adapter = adapter
+        self.adapter = adapter
         self._client = functools.lru_cache(maxsize=16)(_client)
+
+    def __reduce__(self) -> tuple[type[_Transport], tuple[RawAdapter]]:
+        # Clients hold connections and can't be pickled. The copy creates its own.
+        return _Transport, (self.adapter,)
 
     def send(
         self,
         request: requests.PreparedRequest,
         stream: bool = False,
         timeout: float | tuple[float | None, float | None] | None = None,
-        verify: bool | str = True,
-        cert: str | tuple[str, str] | None = None,
+        verify: Verify = True,
+        cert: Cert = None,
         proxies: Mapping[str, str] | None = None,
     ) -> requests.Response:
-        nodes = self._adapter.base_uri
+        nodes, original = self.adapter.base_uri, self.adapter._original
+        for node in nodes.split(","):
+            check_mounted(original, f"{node.strip().rstrip('/')}/v1/")
+        # Both may have been set on a session after the client was created.
+        if verify is True:
+            verify = next((it.verify for it in (self.adapter.session, original) if it.verify and is_path(it.verify)), True)
+        tls = Tls.of(verify, cert or original.cert)
         target = urlsplit(request.url)
         headers = {name: _text(value) for name, value in request.headers.items() if name.lower() not in _OF_CONNECTIONS}
         try:
             # A client belongs to the process that made it, and hvac's may be used after a fork.
-            client = self._client(os.getpid(), nodes, timeout, verify, cert, select_proxy(request.url, proxies))
+            client = self._client(os.getpid(), nodes, timeout, tls, select_proxy(request.url, proxies))
             answer = client.send(
                 request.method,
                 target.path.removeprefix(urlsplit(nodes.split(",")[0]).path.rstrip("/")),
@@ -92,6 +163,8 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
                 checked=False,
             )
         except BaokitError as error:
+            if (error.code, error.subject) == ("INVALID_SETTING", "the token"):
+                raise _RejectedToken(request=request) from error
             other = requests.RequestException if error.family == "caller" else requests.ConnectionError
             raise _ERRORS.get(error.code, other)(str(error), request=request) from error
         if 300 <= answer.status < 400:
@@ -113,23 +186,15 @@ def _client(
     _process: int,
     nodes: str,
     timeout: float | tuple[float | None, float | None] | None,
-    verify: bool | str,
-    cert: str | tuple[str, str] | None,
+    tls: Tls,
     proxy: str | None,
 ) -> Client:
     """A client with the settings that requests has for one request. It has no token: each request brings its own."""
-    certificate, key = (cert, cert) if isinstance(cert, str) else cert or (None, None)
-    return Client(
-        urls=nodes.split(","),
-        auth_method="none",
-        # requests has limits for connecting and for reading; here there is one for the whole call.
-        timeout=sum(limit or 0 for limit in timeout) or None if isinstance(timeout, tuple) else timeout,
-        verify_tls=bool(verify),
-        ca_path=verify if isinstance(verify, str) else None,
-        client_certificate_pem=certificate and Path(certificate).read_text(),
-        client_key_pem=key and Path(key).read_text(),
-        proxy=proxy,
-    )
+    settings = tls.settings()
+    settings["urls"], settings["auth_method"], settings["proxy"] = nodes.split(","), "none", proxy
+    # requests has limits for connecting and for reading; here there is one for the whole call.
+    settings["timeout"] = sum(limit or 0 for limit in timeout) or None if isinstance(timeout, tuple) else timeout
+    return Client(**settings)
 
 
 def _text(value: str | bytes) -> str:

@@ -1,0 +1,81 @@
+"""Converts the TLS arguments of requests to baokit's settings, and refuses those that have no equivalent."""
+
+from __future__ import annotations
+
+import os
+import warnings
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
+
+import requests
+from requests.adapters import HTTPAdapter
+
+if TYPE_CHECKING:
+    from . import Settings
+
+FilePath: TypeAlias = "str | bytes | os.PathLike[str] | os.PathLike[bytes]"
+Verify: TypeAlias = "bool | FilePath | None"
+Cert: TypeAlias = "FilePath | Sequence[FilePath | None] | None"
+
+# The options of urllib3's connection pools that have no effect on TLS.
+_POOL_OPTIONS = {"block", "blocksize", "headers", "maxsize", "retries", "socket_options", "source_address", "strict", "timeout"}
+# The methods that a subclass of HTTPAdapter overrides to configure TLS.
+_TLS_METHODS = ("build_connection_pool_key_attributes", "cert_verify", "get_connection", "get_connection_with_tls_context")
+
+
+class Tls(NamedTuple):
+    """The TLS arguments of one request, as a cache key."""
+
+    verify: bool | str = True
+    files: tuple[Path, ...] = ()
+    """The client certificate, followed by its key if that is a separate file."""
+    revisions: tuple[tuple[int, ...], ...] = ()
+    """Changes when one of these files is replaced."""
+
+    @classmethod
+    def of(cls, verify: Verify, cert: Cert) -> Tls:
+        """Checks and normalizes requests' `verify` and `cert`."""
+        if not (is_path(verify) or isinstance(verify, int | None)):
+            raise TypeError(f"verify must be a bool or a path, not {type(verify).__name__}: pass the CA's PEM file")
+        certificate, key = cert if cert and isinstance(cert, tuple | list) else (cert, None)
+        if (key and not certificate) or not all(is_path(file) for file in (certificate, key) if file):
+            raise TypeError("cert must be the path of a PEM file, or a pair of paths: (certificate, key)")
+        files = tuple(Path(os.fsdecode(file)) for file in (certificate, key) if file)
+        revisions = tuple((status.st_ino, status.st_ctime_ns, status.st_size) for status in map(os.stat, files))
+        return cls(os.fsdecode(verify) if verify and not isinstance(verify, int) else bool(verify), files, revisions)
+
+    def settings(self) -> Settings:
+        """Reads the files, and returns the keyword arguments of a client."""
+        return {
+            "verify_tls": bool(self.verify),
+            "ca_path": self.verify if isinstance(self.verify, str) else None,
+            "client_certificate_pem": self.files[0].read_text() if self.files else None,
+            "client_key_pem": self.files[-1].read_text() if self.files else None,
+        }
+
+
+def is_path(value: object) -> bool:
+    """Returns `True` if the value can name a file."""
+    return isinstance(value, str | bytes | os.PathLike)
+
+
+def check_mounted(session: requests.Session, url: str) -> None:
+    """Refuses an HTTPS request if the adapter that baokit replaces has TLS settings of its own."""
+    if not url.lower().startswith("https:"):
+        return
+    mounted = session.get_adapter(url)
+    name = type(mounted).__name__
+
+    def overrides(method: str) -> bool:
+        return getattr(type(mounted), method, None) not in (None, getattr(HTTPAdapter, method, None))
+
+    options = getattr(getattr(mounted, "poolmanager", None), "connection_pool_kw", {})
+    if found := [*sorted(options.keys() - _POOL_OPTIONS), *filter(overrides, _TLS_METHODS)]:
+        raise requests.exceptions.SSLError(
+            f"the session's {name} configures TLS ({', '.join(found)}), which baokit can't apply: "
+            "use verify= and cert= instead, or pass adapter=hvac.adapters.JSONAdapter"
+        )
+    if overrides("send"):
+        message = f"baokit doesn't call the session's {name}.send(): move any TLS settings in it to verify= and cert="
+        warnings.warn(message, RuntimeWarning, stacklevel=1)

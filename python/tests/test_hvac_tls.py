@@ -1,0 +1,119 @@
+"""The hvac adapter applies each TLS argument, or refuses it."""
+
+from __future__ import annotations
+
+import os
+import ssl
+from pathlib import Path
+from typing import Any
+
+import hvac
+import pytest
+import requests
+from requests.adapters import HTTPAdapter
+from test_tls import Server, server
+
+import baokit.hvac
+
+__all__ = ["server"]
+
+
+def read(server: Server, **options: Any) -> object:  # noqa: ANN401
+    return connect(server, **options).read("secret/data/app")["data"]["data"]
+
+
+def connect(server: Server, **options: Any) -> hvac.Client:  # noqa: ANN401
+    return hvac.Client(url=f"https://127.0.0.1:{server.server_port}", token="t", adapter=baokit.hvac.Adapter, **options)
+
+
+def session(**settings: object) -> requests.Session:
+    session = requests.Session()
+    vars(session).update(settings)
+    return session
+
+
+@pytest.fixture
+def ca(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """The server's certificate. `other.crt` and `other.key` are next to it."""
+    for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
+        monkeypatch.delenv(name, raising=False)
+    server.certify("other")
+    server.certify("server")
+    return tmp_path / "server.crt"
+
+
+def test_verify_replaces_the_system_cas(server: Server, ca: Path) -> None:
+    other = ca.with_name("other.crt")
+    for options in (
+        lambda path: {"verify": path},
+        lambda path: {"verify": os.fsencode(path)},
+        lambda path: {"session": session(verify=path)},
+        lambda path: {"verify": str(path), "session": session()},
+    ):
+        assert read(server, **options(ca)) == {"token": "v"}
+        with pytest.raises(requests.exceptions.SSLError):
+            read(server, **options(other))
+    client = connect(server)
+    client.session.verify = ca
+    assert client.read("secret/data/app")
+
+
+def test_client_certificates_in_each_form(server: Server, ca: Path) -> None:
+    certificate, key, both = (ca.with_name(name) for name in ("other.crt", "other.key", "both.pem"))
+    both.write_text(certificate.read_text() + key.read_text())
+    server.tls.verify_mode = ssl.CERT_REQUIRED
+    server.tls.load_verify_locations(certificate)
+    for cert in ((certificate, key), [str(certificate), str(key)], both, (both, None), (str(both), "")):
+        assert read(server, verify=str(ca), cert=cert) == {"token": "v"}
+    given = session(verify=str(ca))
+    client = connect(server, session=given)
+    given.cert = (certificate, key)
+    assert client.read("secret/data/app")
+
+
+def test_a_replaced_client_certificate_is_used(server: Server, ca: Path) -> None:
+    certificate, key = ca.with_name("client.crt"), ca.with_name("client.key")
+    server.tls.verify_mode = ssl.CERT_REQUIRED
+    server.tls.load_verify_locations(ca)
+    client = connect(server, verify=str(ca), cert=(str(certificate), str(key)), timeout=2)
+
+    def install(name: str) -> None:
+        for file in (certificate, key):
+            file.write_text(file.with_stem(name).read_text())
+
+    install("other")
+    with pytest.raises(requests.RequestException):
+        client.read("secret/data/app")
+    install("server")
+    assert client.read("secret/data/app")
+
+
+def test_unsupported_tls_settings_are_refused(server: Server, ca: Path) -> None:
+    with pytest.raises(TypeError, match="verify must be a bool or a path"):
+        read(server, verify=ssl.create_default_context())
+
+    class Checking(HTTPAdapter):
+        def cert_verify(self, *arguments: object) -> None:
+            raise requests.exceptions.SSLError
+
+    pinning = HTTPAdapter()
+    pinning.init_poolmanager(1, 1, assert_fingerprint="00" * 32)
+    for adapter, setting in ((pinning, "assert_fingerprint"), (Checking(), "cert_verify")):
+        given = session(verify=str(ca))
+        given.mount("https://", adapter)
+        with pytest.raises(requests.exceptions.SSLError, match=setting):
+            read(server, session=given)
+
+
+def test_other_mounted_adapters_are_replaced(server: Server, ca: Path, recwarn: pytest.WarningsRecorder) -> None:
+    class Custom(HTTPAdapter):
+        def send(self, *arguments: object, **options: object) -> None:
+            raise AssertionError
+
+    given = session(verify=str(ca))
+    given.mount("https://", HTTPAdapter(max_retries=3))
+    assert read(server, session=given) == {"token": "v"}
+    assert not [it for it in recwarn if it.category is RuntimeWarning]
+    given.mount("https://", Custom())
+    with pytest.warns(RuntimeWarning, match="Custom"):
+        assert read(server, session=given) == {"token": "v"}
