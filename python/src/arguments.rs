@@ -8,14 +8,15 @@ use baokit::{Code, Kv2Config};
 use pyo3::exceptions::{PyOverflowError, PyTypeError};
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyBytes, PyInt, PyString};
+use pyo3::types::{PyBool, PyBytes, PyDict, PyInt, PyString};
 use pyo3::{PyTypeInfo, type_hint_identifier, type_hint_subscript, type_hint_union};
 use serde::de::DeserializeOwned;
 
 use crate::answers::Shown;
+use crate::durations::{seconds, timedelta, whole_seconds};
 use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
 use crate::rotation::Rotation;
-use crate::values::{SecretValue, secret_value};
+use crate::values::{SecretValue, from_json, secret_value};
 
 /// Converts the argument of this name. The code is for errors.
 pub type Read<T> = fn(&str, &Bound<'_, PyAny>, Code) -> PyResult<T>;
@@ -28,6 +29,19 @@ pub fn text(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Strin
         .to_cow()
         .map_err(|_| wrong_value(value.py(), place, "it contains a lone surrogate, which UTF-8 can't encode", code))?;
     Ok(text.into_owned())
+}
+
+/// Returns `true` for an `os.PathLike`.
+pub fn is_path_like(value: &Bound<'_, PyAny>) -> PyResult<bool> {
+    value.get_type().hasattr("__fspath__")
+}
+
+/// The name of a file or directory: a str or an `os.PathLike`.
+pub fn file_path(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
+    if !value.is_instance_of::<PyString>() && !is_path_like(value)? {
+        return Err(wrong_type(place, "str or os.PathLike", value, code));
+    }
+    text(place, &value.py().import("os")?.call_method1("fsdecode", (value,))?, code)
 }
 
 /// A list of texts.
@@ -57,7 +71,7 @@ pub fn count(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64>
 }
 
 /// A version, or a number of seconds: an int, or what Python takes for an index, but no bool.
-fn unsigned(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
+pub fn unsigned(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
     let py = value.py();
     match value.extract() {
         Ok(number) if !value.is_instance_of::<PyBool>() => Ok(number),
@@ -124,13 +138,6 @@ pub fn custom_metadata(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyR
     )
 }
 
-/// A time in seconds.
-pub fn seconds(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Duration> {
-    let seconds = number(place, value, code)?;
-    let wrong = || wrong_value(value.py(), place, "it must be a number of seconds from 0 on", code);
-    Duration::try_from_secs_f64(seconds).map_err(|_| wrong())
-}
-
 fn recorded(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::Rotation> {
     let rotation = value.cast::<Rotation>().map_err(|_| wrong_type(place, "a Rotation", value, code))?;
     Ok(rotation.get().0.clone())
@@ -143,14 +150,41 @@ fn kv2_config(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Kv2
     config.max_versions = unsigned("max_versions", &field("max_versions")?, code)?;
     config.cas_required = flag("cas_required", &field("cas_required")?, code)?;
     config.metadata_cas_required = flag("metadata_cas_required", &field("metadata_cas_required")?, code)?;
-    config.delete_version_after = count("delete_version_after", &field("delete_version_after")?, code)? as i64;
+    let after = field("delete_version_after")?;
+    config.delete_version_after = match timedelta(&after)? {
+        // Rounded away from 0, which has a meaning of its own.
+        Some(seconds) => seconds.abs().ceil().copysign(seconds),
+        None => count("delete_version_after", &after, code)?,
+    } as i64;
     Ok(config)
 }
 
-/// Settings that were read before, or made anew, as an object of their class.
-fn object<T: Shown + DeserializeOwned>(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<T> {
-    let wrong = |_| wrong_type(place, &format!("a {}", T::TYPE), value, code);
-    let fields = secret_value(place, &value.call_method0("_asdict").map_err(wrong)?, code)?;
+fn role(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Role> {
+    object(place, value, code, |name, seconds| name.ends_with("_ttl").then(|| seconds.into()))
+}
+
+fn autopilot(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<AutopilotConfiguration> {
+    object(place, value, code, |_, seconds| Some(format!("{seconds}s").into()))
+}
+
+/// Converts a named tuple of settings. `duration` gives the JSON for a `timedelta` in the named field, if one is allowed.
+fn object<T: Shown + DeserializeOwned>(
+    place: &str,
+    value: &Bound<'_, PyAny>,
+    code: Code,
+    duration: fn(&str, u64) -> Option<serde_json::Value>,
+) -> PyResult<T> {
+    let wrong = || wrong_type(place, &format!("a {}", T::TYPE), value, code);
+    let fields = value.call_method0("_asdict").map_err(|_| wrong())?.cast_into::<PyDict>().map_err(|_| wrong())?;
+    for (name, field) in fields.copy()? {
+        if timedelta(&field)?.is_some() {
+            let name = text(place, &name, code)?;
+            if let Some(json) = duration(&name, whole_seconds(&name, &field, code)?) {
+                fields.set_item(name, from_json(value.py(), &json)?)?;
+            }
+        }
+    }
+    let fields = secret_value(place, &fields, code)?;
     let read = serde_json::from_value(fields.expose().clone());
     read.map_err(|_| wrong_value(value.py(), place, "a field has a value of another type", code))
 }
@@ -190,6 +224,7 @@ fn content(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Conten
 
 const STR: PyStaticExpr = type_hint_identifier!("builtins", "str");
 const INT: PyStaticExpr = type_hint_identifier!("builtins", "int");
+const TIMEDELTA: PyStaticExpr = type_hint_identifier!("datetime", "timedelta");
 const BYTES: PyStaticExpr = type_hint_identifier!("builtins", "bytes");
 const FILE: PyStaticExpr = type_hint_subscript!(type_hint_identifier!("typing", "IO"), BYTES);
 const VALUE: PyStaticExpr = type_hint_identifier!("baokit._settings", "Value");
@@ -217,7 +252,10 @@ macro_rules! hint {
         type_hint_subscript!(ITERABLE, INT)
     };
     (seconds $inner:ty) => {
-        type_hint_identifier!("builtins", "float")
+        type_hint_union!(type_hint_identifier!("builtins", "float"), TIMEDELTA)
+    };
+    (whole_seconds $inner:ty) => {
+        type_hint_union!(INT, TIMEDELTA)
     };
     (pairs $inner:ty) => {
         type_hint_subscript!(MAPPING, STR, type_hint_union!(STR, INT))
@@ -289,7 +327,7 @@ arguments! {
     NonVoter(bool) = flag("non_voter", InvalidValue);
     Retry(bool) = flag("retry", InvalidValue);
     Id(String) = text("id", InvalidValue);
-    Autopilot(AutopilotConfiguration) = object("configuration", InvalidValue);
+    Autopilot(AutopilotConfiguration) = autopilot("configuration", InvalidValue);
     File(Py<PyAny>) = file("file", InvalidValue);
     Snapshot(Py<PyAny>) = file_or_bytes("snapshot", InvalidValue);
     Shares(u8) = small("shares", InvalidValue);
@@ -303,11 +341,11 @@ arguments! {
     Policy(String) = text("policy", InvalidValue);
     Ttl(Duration) = seconds("ttl", InvalidValue);
     WrappingToken(baokit::SecretValue) = secret_text("token", InvalidValue);
-    RoleSettings(Role) = object("role", InvalidValue);
+    RoleSettings(Role) = role("role", InvalidValue);
     Accessor(String) = text("accessor", InvalidValue);
     Nonce(String) = text("nonce", InvalidValue);
     Cas(u64) = unsigned("cas", InvalidVersion);
-    Increment(u64) = unsigned("increment", InvalidValue);
+    Increment(u64) = whole_seconds("increment", InvalidValue);
     MustExist(bool) = flag("must_exist", InvalidValue);
     Length(u64) = unsigned("length", InvalidValue);
     Alphabet(String) = text("alphabet", InvalidValue);

@@ -37,15 +37,16 @@ fn copy_options(overwrite: Option<Overwrite>, all_versions: Option<AllVersions>)
 macro_rules! client {
     ($(#[$about:meta])* $client:ident, $kv2:ident, $sys:ident, $watch:ident, $of:ident; $($methods:tt)*) => {
         $(#[$about])*
-        #[pyclass(module = "baokit", frozen)]
+        #[pyclass(module = "baokit", frozen, dict)]
         pub struct $client(pub ProcessClient);
 
         #[pymethods]
         impl $client {
             /// Makes a client with these settings, such as url="https://openbao.internal:8200" and token="…".
             #[new]
-            #[pyo3(signature = (**settings: "Unpack[Settings]"))]
-            fn new(py: Python<'_>, settings: Option<Keywords<'_>>) -> PyResult<Self> {
+            #[pyo3(signature = (*positional, **settings: "Unpack[Settings]"), text_signature = "(**settings)")]
+            fn new(py: Python<'_>, positional: &Bound<'_, PyTuple>, settings: Option<Keywords<'_>>) -> PyResult<Self> {
+                settings::reject_positional(stringify!($client), positional)?;
                 ProcessClient::new(py, settings::from_keywords(py, None, settings)?).map(Self)
             }
 

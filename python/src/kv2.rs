@@ -7,8 +7,9 @@ use pyo3::types::PyDict;
 use crate::answers::{Coroutine, Entries, Made, Names, names};
 use crate::arguments::{
     Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Timeout, Version, Versions, count, custom_metadata,
-    flag, seconds,
+    flag,
 };
+use crate::durations::seconds;
 use crate::errors::raise;
 use crate::process::ProcessClient;
 use crate::settings::Keywords;
@@ -47,7 +48,7 @@ fn change(py: Python<'_>, keywords: Option<Bound<'_, PyDict>>) -> PyResult<Metad
 macro_rules! kv2 {
     ($kv2:ident, $of:ident) => {
         /// The KVv2 engine at one mount.
-        #[pyclass(module = "baokit", frozen)]
+        #[pyclass(module = "baokit", frozen, dict)]
         pub struct $kv2(ProcessClient, String);
 
         #[pymethods]

@@ -3,7 +3,7 @@
 //! A shell around the crate `baokit`: it turns Python's values into Rust's and back, waits with the
 //! interpreter lock released, and decides nothing. `client` has the two clients, `kv2` their KVv2 engines, `sys` their
 //! operations for operators, `watch` and `rotation` what else they make, `process` what they share, `run` how their
-//! calls are waited for (by threads in `blocked`, by event loops in `inbox`), `arguments` what they take, `answers` what
+//! calls are waited for (by threads in `blocked`, by event loops in `inbox`), `arguments` and `durations` what they take, `answers` what
 //! they return, `send` requests of any kind, `settings` what they are made with, `token` a program's function that
 //! returns the token, `values` JSON and secrets, `uris` URIs, `errors` exceptions, `enforcer` policy enforcement, `asgi`
 //! the Secrets API, `doctor` the examination of a cluster. What needs no Rust, such as the classes of exceptions and answers, is in the package's Python files.
@@ -14,6 +14,7 @@ mod asgi;
 mod blocked;
 mod client;
 mod doctor;
+mod durations;
 mod enforcer;
 mod errors;
 mod inbox;

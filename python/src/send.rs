@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use baokit::Request;
 use baokit_core::http::Response;
+use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::arguments::{Body, Checked, Content, Headers, Namespace, Query, Token};
 use crate::errors::raise;
-use crate::values::{from_json, unpicklable};
+use crate::values::{NoKey, from_json, unpicklable};
 
 /// The request with all that was given for it.
 pub fn complete(
@@ -44,7 +45,7 @@ pub fn complete(
 }
 
 /// An answer of OpenBao. Only expose() and expose_bytes() return its content; printing shows [redacted].
-#[pyclass(module = "baokit", frozen)]
+#[pyclass(module = "baokit", frozen, mapping)]
 pub struct ApiResponse(Response);
 
 impl From<Response> for ApiResponse {
@@ -75,6 +76,10 @@ impl ApiResponse {
     /// Returns the body, unchanged.
     fn expose_bytes<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
         PyBytes::new(py, self.0.body())
+    }
+
+    fn __getitem__(&self, _key: NoKey) -> PyResult<()> {
+        Err(PyTypeError::new_err("a response can't be indexed: use response.expose()[key]"))
     }
 
     fn __repr__(&self) -> String {

@@ -1,16 +1,36 @@
 //! Makes core's settings of keyword arguments and an environment. Core checks all values.
 
+use std::cell::RefCell;
+
 use baokit::{Code, Settings, SettingsBuilder};
 use baokit_core::config::{MORE_OPTIONS, Options};
 use pyo3::exceptions::{PyKeyError, PyTypeError};
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString};
+use pyo3::types::{PyDict, PyString, PyTuple};
 
-use crate::arguments::{Read, count, flag, number, text, texts};
+use crate::arguments::{Read, count, file_path, flag, is_path_like, text, texts};
+use crate::durations::float_seconds;
 use crate::errors::{raise, with_cause, with_code, wrong_type};
 use crate::token;
 
 const CODE: Code = Code::InvalidSetting;
+
+/// Arguments of hvac and requests, and what replaces them.
+const FOREIGN_NAMES: [(&str, &str); 3] = [
+    ("verify", "ca_path= for a private CA, or verify_tls= for a bool"),
+    ("cert", "client_certificate_pem= and client_key_pem="),
+    ("proxies", "proxy="),
+];
+
+/// Rejects `Client(url)`. The message omits the arguments, which may include a token.
+pub fn reject_positional(class: &str, positional: &Bound<'_, PyTuple>) -> PyResult<()> {
+    if positional.is_empty() {
+        return Ok(());
+    }
+    let message =
+        format!("{class} takes keyword arguments only: write {class}(url=..., token=...) or {class}.from_env()");
+    Err(with_code::<PyTypeError>(positional.py(), message, CODE))
+}
 
 /// The settings of keyword arguments, which complete or overrule those of an environment, and whether closing the
 /// client revokes its token.
@@ -26,6 +46,7 @@ pub fn from_keywords(
         let read = match *name {
             "inline" => switch,
             "cache_ttl" | "cache_stale_if_error" => seconds,
+            "ca_path" | "token_file" => file_path,
             _ => text,
         };
         Ok((*name, keywords.take(name, read)?))
@@ -53,7 +74,7 @@ fn switch(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String>
 
 /// A time, as core reads it.
 fn seconds(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
-    number(place, value, code).map(|seconds| seconds.to_string())
+    float_seconds(place, value, code).map(|seconds| seconds.to_string())
 }
 
 /// A mapping, or the process's environment as Python sees it: reading it past Python, while another
@@ -68,6 +89,7 @@ pub fn value_of(env: &Bound<'_, PyAny>, key: &str) -> PyResult<Option<String>> {
         // unset.
         Ok(value) => match value.cast::<PyString>() {
             Ok(value) => Ok(Some(value.to_string_lossy().into_owned())),
+            Err(_) if is_path_like(&value)? => file_path(key, &value, CODE).map(Some),
             Err(_) => Err(wrong_type(key, "str", &value, CODE)),
         },
         Err(error) if error.is_instance_of::<PyKeyError>(env.py()) => Ok(None),
@@ -81,30 +103,48 @@ pub fn value_of(env: &Bound<'_, PyAny>, key: &str) -> PyResult<Option<String>> {
 
 /// Keyword arguments, which are taken out one by one. What is left at the end is an unknown setting. None means not
 /// given.
-pub struct Keywords<'py>(Bound<'py, PyDict>);
+pub struct Keywords<'py> {
+    remaining: Bound<'py, PyDict>,
+    /// The names that were looked up, from which one is suggested for an unknown name.
+    known: RefCell<Vec<&'static str>>,
+}
 
 impl<'py> Keywords<'py> {
     pub fn new(py: Python<'py>, keywords: Option<Bound<'py, PyDict>>) -> Self {
-        Self(keywords.unwrap_or_else(|| PyDict::new(py)))
+        Self { remaining: keywords.unwrap_or_else(|| PyDict::new(py)), known: RefCell::default() }
     }
 
-    pub fn take<T>(&self, name: &str, read: Read<T>) -> PyResult<Option<T>> {
-        let Some(value) = self.0.get_item(name)? else { return Ok(None) };
-        self.0.del_item(name)?;
+    pub fn take<T>(&self, name: &'static str, read: Read<T>) -> PyResult<Option<T>> {
+        self.known.borrow_mut().push(name);
+        let Some(value) = self.remaining.get_item(name)? else { return Ok(None) };
+        self.remaining.del_item(name)?;
         if value.is_none() { Ok(None) } else { read(name, &value, CODE).map(Some) }
     }
 
     /// A function that is given in place of a value.
     fn take_function(&self, name: &str) -> PyResult<Option<Py<PyAny>>> {
-        let Some(function) = self.0.get_item(name)?.filter(|value| value.is_callable()) else { return Ok(None) };
-        self.0.del_item(name)?;
+        let Some(function) = self.remaining.get_item(name)?.filter(|value| value.is_callable()) else {
+            return Ok(None);
+        };
+        self.remaining.del_item(name)?;
         Ok(Some(function.unbind()))
     }
 
     pub fn require_end(&self) -> PyResult<()> {
-        let Some(name) = self.0.keys().iter().next() else { return Ok(()) };
-        let message = format!("unknown setting {:?}", name.cast::<PyString>()?.to_string_lossy());
-        Err(with_code::<PyTypeError>(name.py(), message, CODE))
+        let Some(name) = self.remaining.keys().iter().next() else { return Ok(()) };
+        let name = name.cast::<PyString>()?.to_string_lossy();
+        let message = format!("unknown setting {name:?}{}", self.suggestion(&name)?.unwrap_or_default());
+        Err(with_code::<PyTypeError>(self.remaining.py(), message, CODE))
+    }
+
+    fn suggestion(&self, unknown: &str) -> PyResult<Option<String>> {
+        let known = self.known.borrow().clone();
+        let applies = |advice: &str| advice.split('=').next().is_some_and(|name| known.contains(&name));
+        if let Some((_, advice)) = FOREIGN_NAMES.iter().find(|(name, advice)| *name == unknown && applies(advice)) {
+            return Ok(Some(format!(": use {advice}")));
+        }
+        let close = self.remaining.py().import("difflib")?.call_method1("get_close_matches", (unknown, known, 1))?;
+        Ok(close.extract::<Vec<String>>()?.first().map(|name| format!(": did you mean {name}=?")))
     }
 }
 
@@ -120,7 +160,7 @@ fn options(keywords: &Keywords<'_>) -> PyResult<Options> {
         text: provider url token role_id secret_id namespace ca_pem client_certificate_pem client_key_pem tenant_id;
         texts: urls allowed_mounts;
         flag: verify_tls accept_legacy;
-        number: timeout renewal_threshold;
+        float_seconds: timeout renewal_threshold;
         count: pool_size max_concurrent;
     })
 }

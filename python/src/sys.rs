@@ -146,7 +146,7 @@ macro_rules! operations {
             -> $answer:ty = $call:expr;)*
     ) => {
         $(#[$about])*
-        #[pyclass(module = "baokit", frozen)]
+        #[pyclass(module = "baokit", frozen, dict)]
         pub struct $class(Place);
 
         impl From<Place> for $class {

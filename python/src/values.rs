@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use baokit::Code;
-use pyo3::IntoPyObjectExt;
-use pyo3::exceptions::PyTypeError;
+use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
+use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyBool, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
+use pyo3::types::{PyBool, PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
+use pyo3::{IntoPyObjectExt, type_hint_identifier};
 use serde_json::{Map, Number, Value};
 
 use crate::arguments::text;
@@ -100,7 +101,7 @@ pub fn from_json<'py>(py: Python<'py>, value: &Value) -> PyResult<Bound<'py, PyA
 }
 
 /// A secret JSON value. Only expose() and expose_str() return it; printing shows [redacted].
-#[pyclass(module = "baokit", frozen, subclass)]
+#[pyclass(module = "baokit", frozen, subclass, mapping)]
 pub struct SecretValue(baokit::SecretValue);
 
 impl From<baokit::SecretValue> for SecretValue {
@@ -125,6 +126,28 @@ impl SecretValue {
         "SecretValue([redacted])"
     }
 
+    fn __getitem__(&self, _key: NoKey) -> PyResult<()> {
+        let advice =
+            "a secret can't be indexed: use secret.expose()[key], or read one key with a URI that ends in #key";
+        Err(PyTypeError::new_err(advice))
+    }
+
+    // Secrets compare by identity, so `assert secret != "old"` would always pass.
+    fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
+        let py = this.py();
+        if !this.is(other) && is_comparable_content(other) {
+            let message = c"comparing a secret doesn't compare its value, so == is always False and != always True: \
+                compare secret.expose() or secret.expose_str()";
+            PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
+        }
+        Ok(py.NotImplemented())
+    }
+
+    // Python removes the default hash from a class that defines __eq__.
+    fn __hash__(this: &Bound<'_, Self>) -> usize {
+        this.as_ptr().addr()
+    }
+
     // It can't be changed, so a copy is the same object: a data class that holds one stays copyable.
     fn __copy__(this: Py<Self>) -> Py<Self> {
         this
@@ -139,8 +162,32 @@ impl SecretValue {
     }
 }
 
+/// Returns `true` for the types that a caller could expect to equal a secret's value.
+fn is_comparable_content(value: &Bound<'_, PyAny>) -> bool {
+    value.is_instance_of::<PyString>()
+        || value.is_instance_of::<PyBytes>()
+        || value.is_instance_of::<PyByteArray>()
+        || value.is_instance_of::<PyInt>()
+        || value.is_instance_of::<PyFloat>()
+        || value.is_instance_of::<PyDict>()
+        || value.is_instance_of::<PyList>()
+        || value.is_instance_of::<SecretValue>()
+}
+
+/// The key of a `__getitem__` that only raises a helpful error. Type checkers reject every key.
+pub struct NoKey;
+
+impl FromPyObject<'_, '_> for NoKey {
+    type Error = PyErr;
+    const INPUT_TYPE: PyStaticExpr = type_hint_identifier!("typing", "NoReturn");
+
+    fn extract(_: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
+        Ok(Self)
+    }
+}
+
 /// A secret: the whole dict, or one value if the URI had a fragment.
-#[pyclass(module = "baokit", frozen, get_all, extends = SecretValue)]
+#[pyclass(module = "baokit", frozen, get_all, mapping, extends = SecretValue)]
 pub struct Secret {
     /// The version, counted from 1.
     version: u64,

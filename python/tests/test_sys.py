@@ -11,6 +11,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -242,6 +243,9 @@ def test_raft(canned: Server, operate: Operate) -> None:
     assert settings == AutopilotConfiguration(**AUTOPILOT)
     operate(canned.url, lambda sys: sys.raft.set_autopilot_configuration(settings._replace(min_quorum=3)))
     assert json.loads(canned.asked[-1][2]) == {**AUTOPILOT, "min_quorum": 3}
+    slower = settings._replace(last_contact_threshold=timedelta(minutes=1))
+    operate(canned.url, lambda sys: sys.raft.set_autopilot_configuration(slower))
+    assert json.loads(canned.asked[-1][2]) == {**AUTOPILOT, "last_contact_threshold": "60s"}
     for name in ("promote", "demote", "remove_peer"):
         operate(canned.url, lambda sys, name=name: getattr(sys.raft, name)("n3"))
         assert json.loads(canned.asked[-1][2]) == {"server_id": "n3"}

@@ -15,6 +15,8 @@ from baokit import _answers, _baokit, _errors, _uris
 PROGRAM = '''
 import asyncio
 from dataclasses import dataclass
+from datetime import timedelta
+from pathlib import Path
 from typing import TypedDict
 from typing_extensions import Unpack
 from baokit import AsyncClient, BaokitError, Client, Secret, SecretUri, Settings
@@ -32,13 +34,13 @@ def connect(env: dict[str, str], **settings: Unpack[Settings]) -> Client:
     return Client.from_env(env, **settings)
 
 def blocking() -> str:
-    with DevServer() as server, connect(server.env, timeout=5) as client:
+    with DevServer() as server, connect(server.env, timeout=timedelta(seconds=5), ca_path=Path("ca.pem")) as client:
         old, version = client.write(SecretUri.parse("openbao+kv2://secret/a"), {"b": "c", "d": [1, None]})
         secret: Secret = client.read("openbao+kv2://secret/a#b")
         for value in (Typed(user="app"), Plain("app")):
             client.patch("openbao+kv2://secret/a", value)
         for uri in client.search("openbao+kv2://secret/", "a"):
-            print(uri.path, next(client.watch(uri, every=5)).version)
+            print(uri.path, next(client.watch(uri, every=timedelta(seconds=5))).version)
         client.kv2("secret").patch_metadata("a", max_versions=5, custom_metadata={"owner": None})
         role: Role = client.sys.app_role("approle").role("app")
         client.sys.app_role("approle").put_role("app", role._replace(token_ttl=role.token_ttl + 1))
@@ -54,7 +56,7 @@ async def main() -> None:
             async for version in client.watch("openbao+kv2://secret/a"):
                 print(version.is_deleted)
         except BaokitError as error:
-            print(error.code.lower(), error.tries + 1)
+            print(error.code.lower(), error.tries + 1, error.code == "SECRET_NOT_FOUND")
 '''
 WRONG = '''
 from baokit import Client
@@ -63,6 +65,11 @@ Client(tokn="x")
 Client().read(1).expose()
 Client().write("x", object())
 from baokit import DevServer
+from baokit import BaokitError
+BaokitError().code == "SECRET_NOT_FUOND"
+Client("http://127.0.0.1:1")
+Client().read("x")["token"]
+Client().read("x") == "right"
 '''
 
 
@@ -97,7 +104,7 @@ def test_editors_show_the_text_of_help():
         it = getattr(_baokit, node.name)
         compare(node, it, node.name)
         for member in node.body if isinstance(node, ast.ClassDef) else ():
-            if isinstance(member, ast.FunctionDef) and not member.name.startswith("_"):
+            if isinstance(member, (ast.FunctionDef, ast.AsyncFunctionDef)) and not member.name.startswith("_"):
                 compare(member, getattr(it, member.name), f"{node.name}.{member.name}")
 
 
@@ -122,7 +129,7 @@ def test_mypy_takes_a_program(tmp_path):
 
     good, wrong = mypy("good.py"), mypy("wrong.py")
     assert good.returncode == 0, good.stdout
-    assert wrong.stdout.count("error:") == 5, wrong.stdout
+    assert wrong.stdout.count("error:") == 10, wrong.stdout
 
 
 def test_stubtest_takes_the_stubs():

@@ -9,7 +9,9 @@
 `AsyncClient` is the same for asyncio.
 """
 
-from . import _answers, _baokit, _errors, _uris
+from . import _answers, _baokit, _errors, _methods, _uris
+
+_methods.set_up()
 
 if "DevServer" in _baokit.__all__:  # It isn't there any more when the package is loaded again.
     _baokit.__all__.remove("DevServer")  # baokit.testing has it.
@@ -27,6 +29,7 @@ __all__ = sorted(name for name in _NAMES if name[0] != "_")
 
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
 if TYPE_CHECKING:
+    from ._codes import *
     from ._lists import *
     from ._settings import *
 else:
@@ -37,6 +40,8 @@ else:
             from . import _lists as module
         elif name in ("MetadataChange", "Settings"):
             from . import _settings as module
+        elif name == "Code":
+            from . import _codes as module
         else:
             raise AttributeError(f"module 'baokit' has no attribute {name!r}")
         return getattr(module, name)

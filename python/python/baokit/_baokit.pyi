@@ -13,7 +13,8 @@ from baokit._lists import Entries, Names, Search
 from baokit._settings import Value
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo
 from collections.abc import Coroutine, Iterable, Mapping
-from typing import Any, Final, IO, SupportsFloat, SupportsIndex, final
+from datetime import timedelta
+from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
 __all__ = ["__version__", "ApiResponse", "AppRole", "AsyncAppRole", "AsyncClient", "AsyncKv2", "AsyncRaft", "AsyncSys", "AsyncWatch", "Client", "Kv2", "Raft", "Rotation", "Secret", "SecretValue", "Sys", "Watch", "_Enforcer", "_Exchange", "_SecretsApi", "_doctor", "_error_codes", "_parse_pointer", "_parse_prefix", "_parse_ref", "_parse_uri", "escape"]
@@ -25,6 +26,7 @@ class ApiResponse:
     """
     An answer of OpenBao. Only expose() and expose_bytes() return its content; printing shows [redacted].
     """
+    def __getitem__(self, _key: NoReturn, /) -> None: ...
     def expose(self, /) -> Any:
         """
         Returns the JSON document as plain Python. Other text, such as PEM, is a str; an empty body is None.
@@ -49,43 +51,43 @@ class AppRole:
     """
     The operations on AppRole at one mount.
     """
-    def delete_role(self, /, name: str, *, timeout: float | None = None) -> None:
+    def delete_role(self, /, name: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes a role with its secret ids. A missing role is no error.
         """
-    def destroy_secret_id(self, /, name: str, accessor: str, *, timeout: float | None = None) -> None:
+    def destroy_secret_id(self, /, name: str, accessor: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Destroys a secret id, by its accessor.
         """
-    def put_role(self, /, name: str, role: Role, *, timeout: float | None = None) -> None:
+    def put_role(self, /, name: str, role: Role, *, timeout: float | timedelta | None = None) -> None:
         """
         Creates or changes a role: put_role("app", baokit.sys.Role(["default"], token_ttl=1200)).
         """
-    def role(self, /, name: str, *, timeout: float | None = None) -> Role:
+    def role(self, /, name: str, *, timeout: float | timedelta | None = None) -> Role:
         """
         Reads a role.
         """
-    def role_id(self, /, name: str, *, timeout: float | None = None) -> SecretValue:
+    def role_id(self, /, name: str, *, timeout: float | timedelta | None = None) -> SecretValue:
         """
         Reads a role's id.
         """
-    def roles(self, /, *, timeout: float | None = None) -> list[str]:
+    def roles(self, /, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the names of the roles.
         """
-    def secret_id(self, /, name: str, *, timeout: float | None = None) -> SecretId:
+    def secret_id(self, /, name: str, *, timeout: float | timedelta | None = None) -> SecretId:
         """
         Creates a secret id.
         """
-    def secret_id_accessors(self, /, name: str, *, timeout: float | None = None) -> list[str]:
+    def secret_id_accessors(self, /, name: str, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the accessors of a role's secret ids.
         """
-    def secret_id_info(self, /, name: str, accessor: str, *, timeout: float | None = None) -> SecretIdInfo:
+    def secret_id_info(self, /, name: str, accessor: str, *, timeout: float | timedelta | None = None) -> SecretIdInfo:
         """
         Reads how long a secret id is valid, by its accessor.
         """
-    def wrapped_secret_id(self, /, name: str, ttl: float, *, timeout: float | None = None) -> Wrapped:
+    def wrapped_secret_id(self, /, name: str, ttl: float | timedelta, *, timeout: float | timedelta | None = None) -> Wrapped:
         """
         Creates a secret id and wraps it for so many seconds, to be passed on to the program that unwraps it.
         """
@@ -95,43 +97,43 @@ class AsyncAppRole:
     """
     The operations on AppRole at one mount.
     """
-    def delete_role(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def delete_role(self, /, name: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes a role with its secret ids. A missing role is no error.
         """
-    def destroy_secret_id(self, /, name: str, accessor: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def destroy_secret_id(self, /, name: str, accessor: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Destroys a secret id, by its accessor.
         """
-    def put_role(self, /, name: str, role: Role, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def put_role(self, /, name: str, role: Role, *, timeout: float | timedelta | None = None) -> None:
         """
         Creates or changes a role: put_role("app", baokit.sys.Role(["default"], token_ttl=1200)).
         """
-    def role(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Role]:
+    async def role(self, /, name: str, *, timeout: float | timedelta | None = None) -> Role:
         """
         Reads a role.
         """
-    def role_id(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, SecretValue]:
+    async def role_id(self, /, name: str, *, timeout: float | timedelta | None = None) -> SecretValue:
         """
         Reads a role's id.
         """
-    def roles(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, list[str]]:
+    async def roles(self, /, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the names of the roles.
         """
-    def secret_id(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, SecretId]:
+    async def secret_id(self, /, name: str, *, timeout: float | timedelta | None = None) -> SecretId:
         """
         Creates a secret id.
         """
-    def secret_id_accessors(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, list[str]]:
+    async def secret_id_accessors(self, /, name: str, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the accessors of a role's secret ids.
         """
-    def secret_id_info(self, /, name: str, accessor: str, *, timeout: float | None = None) -> Coroutine[Any, Any, SecretIdInfo]:
+    async def secret_id_info(self, /, name: str, accessor: str, *, timeout: float | timedelta | None = None) -> SecretIdInfo:
         """
         Reads how long a secret id is valid, by its accessor.
         """
-    def wrapped_secret_id(self, /, name: str, ttl: float, *, timeout: float | None = None) -> Coroutine[Any, Any, Wrapped]:
+    async def wrapped_secret_id(self, /, name: str, ttl: float | timedelta, *, timeout: float | timedelta | None = None) -> Wrapped:
         """
         Creates a secret id and wraps it for so many seconds, to be passed on to the program that unwraps it.
         """
@@ -142,8 +144,8 @@ class AsyncClient:
     A client of one OpenBao cluster for asyncio. Each call takes timeout: the seconds that it may last, instead of the
     client's own.
     """
-    def __aenter__(self, /) -> Coroutine[Any, Any, AsyncClient]: ...
-    def __aexit__(self, /, *_exception: object) -> Coroutine[Any, Any, None]: ...
+    async def __aenter__(self, /) -> AsyncClient: ...
+    async def __aexit__(self, /, *_exception: object) -> None: ...
     def __new__(cls, /, **settings: Unpack[Settings]) -> AsyncClient:
         """
         Makes a client with these settings, such as url="https://openbao.internal:8200" and token="…".
@@ -160,13 +162,13 @@ class AsyncClient:
         Calls under way send nothing more. They return their answer if it still arrives; else they fail with
         CLIENT_CLOSED, or with INDETERMINATE if a change may have happened.
         """
-    def copy(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | None = None) -> Coroutine[Any, Any, Copied]:
+    async def copy(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | timedelta | None = None) -> Copied:
         """
         Copies the data of a secret to another path, as a new version there. Without overwrite it fails with
         CAS_CONFLICT if anything was ever written there. With all_versions, the older ones that can be read are copied
         too. Metadata isn't copied.
         """
-    def delete(self, /, uri: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def delete(self, /, uri: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes the newest version, or the one that ?version= names. It can be undeleted.
         """
@@ -175,7 +177,7 @@ class AsyncClient:
         """
         Returns the settings that from_env would use, without the credential.
         """
-    def destroy(self, /, uri: str, versions: Iterable[int], *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def destroy(self, /, uri: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Destroys the data of these versions for good.
         """
@@ -191,54 +193,54 @@ class AsyncClient:
         Returns the KVv2 engine at a mount. It takes paths instead of URIs, and the tenant's allowed mounts don't
         limit it.
         """
-    def list(self, /, prefix: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Names]:
+    async def list(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> Names:
         """
         Lists the names in a folder, such as openbao+kv2://secret/app/.
         """
-    def log_out(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def log_out(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Closes the client like close, and first revokes the token if the client obtained it by a log-in.
         """
-    def lookup_self(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, TokenInfo]:
+    async def lookup_self(self, /, *, timeout: float | timedelta | None = None) -> TokenInfo:
         """
         Looks up the client's own token. This takes one use from a token with limited uses.
         """
-    def metadata(self, /, uri: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Metadata]:
+    async def metadata(self, /, uri: str, *, timeout: float | timedelta | None = None) -> Metadata:
         """
         Returns the versions, settings and custom_metadata of a secret, without its data.
         """
-    def move(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | None = None) -> Coroutine[Any, Any, Copied]:
+    async def move(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | timedelta | None = None) -> Copied:
         """
         Copies a secret as copy does, and then deletes what it copied. That can be undeleted.
         """
-    def patch(self, /, uri: str, changes: Value, *, timeout: float | None = None) -> Coroutine[Any, Any, Change]:
+    async def patch(self, /, uri: str, changes: Value, *, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the newest version: a key that is None is removed, and a dict is merged into the one that
         is there (RFC 7396). With a fragment, only that key changes.
         """
-    def read(self, /, uri: str, *, min_version: int | None = None, timeout: float | None = None) -> Coroutine[Any, Any, Secret]:
+    async def read(self, /, uri: str, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the secret has
         that version or a later one: pass on what another process wrote, and this one sees it.
         """
-    def renew_self(self, /, increment: int | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Renewal]:
+    async def renew_self(self, /, increment: int | timedelta | None = None, *, timeout: float | timedelta | None = None) -> Renewal:
         """
         Renews the client's own token. increment is its new time to live in seconds; without it, OpenBao decides.
         """
-    def request(self, /, method: str, path: str, body: Value | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, SecretValue]:
+    async def request(self, /, method: str, path: str, body: Value | None = None, *, timeout: float | timedelta | None = None) -> SecretValue:
         """
         Sends a request to any end point, and returns the JSON answer.
         """
-    def revoke_self(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def revoke_self(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Revokes the client's own token, and closes the client.
         """
-    def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | None = None) -> Coroutine[Any, Any, Change]:
+    async def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret meanwhile. With must_exist,
         it doesn't create a missing key, and the error names the nearest one.
         """
-    def rotate_with(self, /, uri: str, rotation: Rotation | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Rotated]:
+    async def rotate_with(self, /, uri: str, rotation: Rotation | None = None, *, timeout: float | timedelta | None = None) -> Rotated:
         """
         Carries a rotation out, by default one to 32 new letters and digits. It is recorded in the secret's
         custom_metadata: however often it is cut off and resumed, it makes one new version.
@@ -249,18 +251,18 @@ class AsyncClient:
         to a generated text: of so many characters (32) from an alphabet (letters and digits). With operation_id, it is
         the one that was begun under that id; say again what it rotates to.
         """
-    def search(self, /, prefix: str, text: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Search]:
+    async def search(self, /, prefix: str, text: str, *, timeout: float | timedelta | None = None) -> Search:
         """
         Finds the secrets below a prefix that have this text in their path or in owner of their custom_metadata. Upper
         and lower case are the same, and an empty text finds all.
         """
-    def send(self, /, method: str, path: str, *, query: Mapping[str, str | int] | None = None, headers: Mapping[str, str | int] | None = None, body: Value | bytes | None = None, token: str | None = None, namespace: str | None = None, checked: bool | None = None, timeout: float | None = None) -> Coroutine[Any, Any, ApiResponse]:
+    async def send(self, /, method: str, path: str, *, query: Mapping[str, str | int] | None = None, headers: Mapping[str, str | int] | None = None, body: Value | bytes | None = None, token: str | None = None, namespace: str | None = None, checked: bool | None = None, timeout: float | timedelta | None = None) -> ApiResponse:
         """
         Sends any request, with the failover, retries, deadline and redaction of the other calls. body is a JSON
         value, or bytes. An empty token sends none, as for a log-in. checked=False returns error statuses instead
         of raising.
         """
-    def set_owner(self, /, uri: str, owner: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def set_owner(self, /, uri: str, owner: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Sets the owner of a secret: the key owner of its custom_metadata, whose other keys stay as they are.
         """
@@ -274,21 +276,21 @@ class AsyncClient:
         """
         The operations for operators: the nodes' state, seals, Raft, mounts, policies, AppRole, wrapping and leases.
         """
-    def undelete(self, /, uri: str, versions: Iterable[int], *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def undelete(self, /, uri: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Brings these deleted versions back.
         """
-    def versions(self, /, uri: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Versions]:
+    async def versions(self, /, uri: str, *, timeout: float | timedelta | None = None) -> Versions:
         """
         Lists the versions of a secret, oldest first, without their data.
         """
-    def watch(self, /, uri: str, *, every: float | None = None) -> AsyncWatch:
+    def watch(self, /, uri: str, *, every: float | timedelta | None = None) -> AsyncWatch:
         """
         Iterates over the changes of a secret, without an end: its newest version, then each new one and each deletion.
         It looks for them every 30 seconds, or as often as every says, and shares these requests with other watches of
         the secret.
         """
-    def write(self, /, uri: str, value: Value, *, timeout: float | None = None) -> Coroutine[Any, Any, Change]:
+    async def write(self, /, uri: str, value: Value, *, timeout: float | timedelta | None = None) -> Change:
         """
         Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a dict.
         """
@@ -298,73 +300,73 @@ class AsyncKv2:
     """
     The KVv2 engine at one mount.
     """
-    def config(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, Kv2Config]:
+    async def config(self, /, *, timeout: float | timedelta | None = None) -> Kv2Config:
         """
         Returns the settings of the mount.
         """
-    def delete(self, /, path: str, versions: Iterable[int] | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def delete(self, /, path: str, versions: Iterable[int] | None = None, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes these versions, or the newest if there is no list. An empty list fails with INVALID_VERSION.
         """
-    def delete_key(self, /, path: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def delete_key(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes a secret with all its versions and its metadata, for good.
         """
-    def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Destroys the data of these versions for good.
         """
-    def list(self, /, folder: str | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Names]:
+    async def list(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """
         Lists the names in a folder, or at the top of the mount.
         """
-    def list_detailed(self, /, folder: str | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Entries]:
+    async def list_detailed(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Entries:
         """
         Lists a folder, or the top of the mount, with the metadata of each secret.
         """
-    def metadata(self, /, path: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Metadata]:
+    async def metadata(self, /, path: str, *, timeout: float | timedelta | None = None) -> Metadata:
         """
         Returns the versions, settings and custom_metadata of a secret, without its data.
         """
-    def patch(self, /, path: str, changes: Value, cas: int | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Change]:
+    async def patch(self, /, path: str, changes: Value, cas: int | None = None, *, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the newest version: a key that is None is removed, and a dict is merged into the one that
         is there (RFC 7396). With cas, only if that is the current version.
         """
-    def patch_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | None = None, **change: Unpack[MetadataChange]) -> Coroutine[Any, Any, None]:
+    async def patch_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | timedelta | None = None, **change: Unpack[MetadataChange]) -> None:
         """
         Changes metadata as write_metadata does, but merges custom_metadata: other keys stay, and None removes one.
         """
-    def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, timeout: float | None = None) -> Coroutine[Any, Any, Secret]:
+    async def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads the newest version of a secret, or this one. With min_version, the secret has that version or a later
         one.
         """
-    def scan(self, /, folder: str | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Names]:
+    async def scan(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """
         Lists the paths of all secrets below a folder, or in the whole mount, at any depth.
         """
-    def subkeys(self, /, path: str, *, version: int | None = None, depth: int | None = None, timeout: float | None = None) -> Coroutine[Any, Any, Secret]:
+    async def subkeys(self, /, path: str, *, version: int | None = None, depth: int | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads the keys of a secret without their values: each is None, or a dict down to this depth.
         """
-    def undelete(self, /, path: str, versions: Iterable[int], *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def undelete(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Brings these deleted versions back.
         """
-    def versions(self, /, path: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Versions]:
+    async def versions(self, /, path: str, *, timeout: float | timedelta | None = None) -> Versions:
         """
         Lists the versions of a secret, oldest first, without their data.
         """
-    def write(self, /, path: str, data: Value, cas: int | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Written]:
+    async def write(self, /, path: str, data: Value, cas: int | None = None, *, timeout: float | timedelta | None = None) -> Written:
         """
         Writes a whole secret. With cas, only if that is the current version (0 for a new secret).
         """
-    def write_config(self, /, config: Kv2Config, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def write_config(self, /, config: Kv2Config, *, timeout: float | timedelta | None = None) -> None:
         """
         Writes the settings of the mount, all of them: kv2.write_config(kv2.config()._replace(max_versions=5)).
         """
-    def write_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | None = None, **change: Unpack[MetadataChange]) -> Coroutine[Any, Any, None]:
+    async def write_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | timedelta | None = None, **change: Unpack[MetadataChange]) -> None:
         """
         Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after (in
         seconds) and custom_metadata, which replaces the one that is there. What isn't named stays as it is. With
@@ -377,48 +379,48 @@ class AsyncRaft:
     """
     The operations on the Raft cluster.
     """
-    def autopilot_configuration(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, AutopilotConfiguration]:
+    async def autopilot_configuration(self, /, *, timeout: float | timedelta | None = None) -> AutopilotConfiguration:
         """
         Reads the settings of autopilot.
         """
-    def autopilot_state(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, AutopilotState]:
+    async def autopilot_state(self, /, *, timeout: float | timedelta | None = None) -> AutopilotState:
         """
         Reads the state of the cluster, as autopilot sees it.
         """
-    def configuration(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, RaftConfiguration]:
+    async def configuration(self, /, *, timeout: float | timedelta | None = None) -> RaftConfiguration:
         """
         Lists the members of the cluster.
         """
-    def demote(self, /, id: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def demote(self, /, id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Takes a member's vote away.
         """
-    def join(self, /, leader: str, *, ca_pem: str | None = None, non_voter: bool | None = None, retry: bool | None = None, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def join(self, /, leader: str, *, ca_pem: str | None = None, non_voter: bool | None = None, retry: bool | None = None, timeout: float | timedelta | None = None) -> None:
         """
         Joins one node to a cluster, through any node of that cluster, whose address is leader. With retry, the node tries
         until it has joined.
         """
-    def promote(self, /, id: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def promote(self, /, id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Allows a member to vote.
         """
-    def remove_peer(self, /, id: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def remove_peer(self, /, id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Removes a member by its id. A missing member is no error. Stop the node first.
         """
-    def restore(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def restore(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | timedelta | None = None) -> None:
         """
         Replaces the cluster's whole storage by one of its snapshots: a binary file, or bytes. Later writes are lost.
         """
-    def restore_force(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def restore_force(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | timedelta | None = None) -> None:
         """
         Replaces the cluster's whole storage by a snapshot of another cluster, whose unseal key is valid from then on.
         """
-    def set_autopilot_configuration(self, /, configuration: AutopilotConfiguration, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def set_autopilot_configuration(self, /, configuration: AutopilotConfiguration, *, timeout: float | timedelta | None = None) -> None:
         """
         Writes the settings of autopilot. Read them first, and change some of them: configuration._replace(min_quorum=3).
         """
-    def snapshot(self, /, file: IO[bytes] | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, bytes]:
+    async def snapshot(self, /, file: IO[bytes] | None = None, *, timeout: float | timedelta | None = None) -> bytes:
         """
         Returns a snapshot of the cluster's whole storage. With a binary file, it is written into that instead, and b""
         is returned.
@@ -437,76 +439,76 @@ class AsyncSys:
         """
         Returns the same operations for one node, which must be one of the client's: sys.at(url).health().
         """
-    def audit_devices(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, dict[str, AuditDevice]]:
+    async def audit_devices(self, /, *, timeout: float | timedelta | None = None) -> dict[str, AuditDevice]:
         """
         Lists the audit devices by their paths, which end in a slash.
         """
-    def auths(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, dict[str, Mount]]:
+    async def auths(self, /, *, timeout: float | timedelta | None = None) -> dict[str, Mount]:
         """
         Lists the auth methods by their mounts, which end in a slash.
         """
-    def cancel_rekey(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def cancel_rekey(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Cancels a rekeying, if one is under way. Today's key stays valid.
         """
-    def delete_policy(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def delete_policy(self, /, name: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes a policy. A missing policy is no error.
         """
-    def disable_auth(self, /, path: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def disable_auth(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Unmounts an auth method and revokes the tokens that it issued.
         """
-    def disable_mount(self, /, path: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def disable_mount(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Unmounts a secrets engine and deletes all its data. A missing mount is no error.
         """
-    def enable_auth(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def enable_auth(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | timedelta | None = None) -> None:
         """
         Mounts an auth method of this kind, such as "approle", below auth/.
         """
-    def enable_mount(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def enable_mount(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | timedelta | None = None) -> None:
         """
         Mounts a secrets engine of this kind, such as "kv-v2" or "database".
         """
-    def encryption_key(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, EncryptionKey]:
+    async def encryption_key(self, /, *, timeout: float | timedelta | None = None) -> EncryptionKey:
         """
         Reads the age and use of the key that encrypts what the server stores.
         """
-    def ha_status(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, list[HaNode]]:
+    async def ha_status(self, /, *, timeout: float | timedelta | None = None) -> list[HaNode]:
         """
         Lists the unsealed nodes, as the leader sees them.
         """
-    def health(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, Health]:
+    async def health(self, /, *, timeout: float | timedelta | None = None) -> Health:
         """
         Reads the state of a node, even if it is sealed.
         """
-    def init(self, /, shares: int, threshold: int, *, timeout: float | None = None) -> Coroutine[Any, Any, Initialization]:
+    async def init(self, /, shares: int, threshold: int, *, timeout: float | timedelta | None = None) -> Initialization:
         """
         Initialises a new cluster at one node: makes an unseal key in so many shares, of which threshold unseal a node, and
         a root token. Both are told once, and without them the cluster is lost.
         """
-    def leader(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, Leader]:
+    async def leader(self, /, *, timeout: float | timedelta | None = None) -> Leader:
         """
         Reads which node is the leader, as one node sees it.
         """
-    def lookup_lease(self, /, lease_id: str, *, timeout: float | None = None) -> Coroutine[Any, Any, LeaseInfo]:
+    async def lookup_lease(self, /, lease_id: str, *, timeout: float | timedelta | None = None) -> LeaseInfo:
         """
         Reads what the server knows about a lease.
         """
-    def mounts(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, dict[str, Mount]]:
+    async def mounts(self, /, *, timeout: float | timedelta | None = None) -> dict[str, Mount]:
         """
         Lists the secrets engines by their mounts, which end in a slash.
         """
-    def policies(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, list[str]]:
+    async def policies(self, /, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the names of the ACL policies.
         """
-    def policy(self, /, name: str, *, timeout: float | None = None) -> Coroutine[Any, Any, str]:
+    async def policy(self, /, name: str, *, timeout: float | timedelta | None = None) -> str:
         """
         Reads the text of a policy, in HCL or JSON as it was written.
         """
-    def put_policy(self, /, name: str, policy: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def put_policy(self, /, name: str, policy: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Creates or replaces a policy. Standbys apply it up to 100 ms later.
         """
@@ -515,77 +517,77 @@ class AsyncSys:
         """
         The operations on the Raft cluster: members, autopilot and snapshots.
         """
-    def rekey(self, /, share: str | SecretValue, nonce: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Rekey]:
+    async def rekey(self, /, share: str | SecretValue, nonce: str, *, timeout: float | timedelta | None = None) -> Rekey:
         """
         Gives one share to a rekeying: first those of today's key, then the new ones, which count from then on. Each answer
         has the nonce for the next share.
         """
-    def rekey_status(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, Rekey]:
+    async def rekey_status(self, /, *, timeout: float | timedelta | None = None) -> Rekey:
         """
         Reads how far a rekeying is.
         """
-    def renew_lease(self, /, lease_id: str, increment: float | None = None, *, timeout: float | None = None) -> Coroutine[Any, Any, Lease]:
+    async def renew_lease(self, /, lease_id: str, increment: float | timedelta | None = None, *, timeout: float | timedelta | None = None) -> Lease:
         """
         Renews a lease for so many seconds from now, up to the engine's limit, or for its original length.
         """
-    def reset_unseal(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, SealStatus]:
+    async def reset_unseal(self, /, *, timeout: float | timedelta | None = None) -> SealStatus:
         """
         Discards the unseal keys that a sealed node has received so far.
         """
-    def revoke_lease(self, /, lease_id: str, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def revoke_lease(self, /, lease_id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Revokes a lease and what belongs to it, such as a database user. A missing lease is no error.
         """
-    def rewrap(self, /, token: str | SecretValue, *, timeout: float | None = None) -> Coroutine[Any, Any, Wrapped]:
+    async def rewrap(self, /, token: str | SecretValue, *, timeout: float | timedelta | None = None) -> Wrapped:
         """
         Exchanges a wrapping token for a new one with the same time to live.
         """
-    def rotate_encryption_key(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def rotate_encryption_key(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Rotates the encryption key. Nobody needs a share for it, and nothing is interrupted.
         """
-    def seal(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def seal(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Seals one node. It serves no secrets until it is unsealed.
         """
-    def seal_status(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, SealStatus]:
+    async def seal_status(self, /, *, timeout: float | timedelta | None = None) -> SealStatus:
         """
         Reads whether a node is sealed, and how many unseal keys are missing.
         """
-    def start_rekey(self, /, shares: int, threshold: int, *, timeout: float | None = None) -> Coroutine[Any, Any, Rekey]:
+    async def start_rekey(self, /, shares: int, threshold: int, *, timeout: float | timedelta | None = None) -> Rekey:
         """
         Starts to replace the unseal key by a new one in so many shares, of which threshold unseal a node. With auto-unseal
         it replaces the recovery key. Give the shares to rekey().
         """
-    def step_down(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, None]:
+    async def step_down(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Makes the leader step down, so that another one is elected.
         """
-    def token(self, /, accessor: str, *, timeout: float | None = None) -> Coroutine[Any, Any, Token]:
+    async def token(self, /, accessor: str, *, timeout: float | timedelta | None = None) -> Token:
         """
         Reads what the server knows about a token, by its accessor.
         """
-    def token_accessors(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, list[str]]:
+    async def token_accessors(self, /, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the accessors of all tokens.
         """
-    def unseal(self, /, share: str | SecretValue, *, timeout: float | None = None) -> Coroutine[Any, Any, SealStatus]:
+    async def unseal(self, /, share: str | SecretValue, *, timeout: float | timedelta | None = None) -> SealStatus:
         """
         Gives a node one share of the unseal key. The last one unseals it; a share that comes twice counts once.
         """
-    def unwrap(self, /, token: str | SecretValue, *, timeout: float | None = None) -> Coroutine[Any, Any, SecretValue]:
+    async def unwrap(self, /, token: str | SecretValue, *, timeout: float | timedelta | None = None) -> SecretValue:
         """
         Unwraps the answer behind a wrapping token, once, as the whole JSON document. A wrapped dict is its "data".
         """
-    def version_history(self, /, *, timeout: float | None = None) -> Coroutine[Any, Any, list[InstalledVersion]]:
+    async def version_history(self, /, *, timeout: float | timedelta | None = None) -> list[InstalledVersion]:
         """
         Lists the versions of OpenBao that the cluster has run, oldest first.
         """
-    def wrap(self, /, value: Value, ttl: float, *, timeout: float | None = None) -> Coroutine[Any, Any, Wrapped]:
+    async def wrap(self, /, value: Value, ttl: float | timedelta, *, timeout: float | timedelta | None = None) -> Wrapped:
         """
         Wraps a dict for so many seconds: whoever has the token can read it once.
         """
-    def wrapping_lookup(self, /, token: str | SecretValue, *, timeout: float | None = None) -> Coroutine[Any, Any, WrappingInfo]:
+    async def wrapping_lookup(self, /, token: str | SecretValue, *, timeout: float | timedelta | None = None) -> WrappingInfo:
         """
         Reads what the server knows about a wrapping token, without using it up.
         """
@@ -622,13 +624,13 @@ class Client:
         Calls under way send nothing more. They return their answer if it still arrives; else they fail with
         CLIENT_CLOSED, or with INDETERMINATE if a change may have happened.
         """
-    def copy(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | None = None) -> Copied:
+    def copy(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | timedelta | None = None) -> Copied:
         """
         Copies the data of a secret to another path, as a new version there. Without overwrite it fails with
         CAS_CONFLICT if anything was ever written there. With all_versions, the older ones that can be read are copied
         too. Metadata isn't copied.
         """
-    def delete(self, /, uri: str, *, timeout: float | None = None) -> None:
+    def delete(self, /, uri: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes the newest version, or the one that ?version= names. It can be undeleted.
         """
@@ -637,7 +639,7 @@ class Client:
         """
         Returns the settings that from_env would use, without the credential.
         """
-    def destroy(self, /, uri: str, versions: Iterable[int], *, timeout: float | None = None) -> None:
+    def destroy(self, /, uri: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Destroys the data of these versions for good.
         """
@@ -653,54 +655,54 @@ class Client:
         Returns the KVv2 engine at a mount. It takes paths instead of URIs, and the tenant's allowed mounts don't
         limit it.
         """
-    def list(self, /, prefix: str, *, timeout: float | None = None) -> Names:
+    def list(self, /, prefix: str, *, timeout: float | timedelta | None = None) -> Names:
         """
         Lists the names in a folder, such as openbao+kv2://secret/app/.
         """
-    def log_out(self, /, *, timeout: float | None = None) -> None:
+    def log_out(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Closes the client like close, and first revokes the token if the client obtained it by a log-in.
         """
-    def lookup_self(self, /, *, timeout: float | None = None) -> TokenInfo:
+    def lookup_self(self, /, *, timeout: float | timedelta | None = None) -> TokenInfo:
         """
         Looks up the client's own token. This takes one use from a token with limited uses.
         """
-    def metadata(self, /, uri: str, *, timeout: float | None = None) -> Metadata:
+    def metadata(self, /, uri: str, *, timeout: float | timedelta | None = None) -> Metadata:
         """
         Returns the versions, settings and custom_metadata of a secret, without its data.
         """
-    def move(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | None = None) -> Copied:
+    def move(self, /, from_uri: str, to_uri: str, *, overwrite: bool | None = None, all_versions: bool | None = None, timeout: float | timedelta | None = None) -> Copied:
         """
         Copies a secret as copy does, and then deletes what it copied. That can be undeleted.
         """
-    def patch(self, /, uri: str, changes: Value, *, timeout: float | None = None) -> Change:
+    def patch(self, /, uri: str, changes: Value, *, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the newest version: a key that is None is removed, and a dict is merged into the one that
         is there (RFC 7396). With a fragment, only that key changes.
         """
-    def read(self, /, uri: str, *, min_version: int | None = None, timeout: float | None = None) -> Secret:
+    def read(self, /, uri: str, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the secret has
         that version or a later one: pass on what another process wrote, and this one sees it.
         """
-    def renew_self(self, /, increment: int | None = None, *, timeout: float | None = None) -> Renewal:
+    def renew_self(self, /, increment: int | timedelta | None = None, *, timeout: float | timedelta | None = None) -> Renewal:
         """
         Renews the client's own token. increment is its new time to live in seconds; without it, OpenBao decides.
         """
-    def request(self, /, method: str, path: str, body: Value | None = None, *, timeout: float | None = None) -> SecretValue:
+    def request(self, /, method: str, path: str, body: Value | None = None, *, timeout: float | timedelta | None = None) -> SecretValue:
         """
         Sends a request to any end point, and returns the JSON answer.
         """
-    def revoke_self(self, /, *, timeout: float | None = None) -> None:
+    def revoke_self(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Revokes the client's own token, and closes the client.
         """
-    def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | None = None) -> Change:
+    def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret meanwhile. With must_exist,
         it doesn't create a missing key, and the error names the nearest one.
         """
-    def rotate_with(self, /, uri: str, rotation: Rotation | None = None, *, timeout: float | None = None) -> Rotated:
+    def rotate_with(self, /, uri: str, rotation: Rotation | None = None, *, timeout: float | timedelta | None = None) -> Rotated:
         """
         Carries a rotation out, by default one to 32 new letters and digits. It is recorded in the secret's
         custom_metadata: however often it is cut off and resumed, it makes one new version.
@@ -711,18 +713,18 @@ class Client:
         to a generated text: of so many characters (32) from an alphabet (letters and digits). With operation_id, it is
         the one that was begun under that id; say again what it rotates to.
         """
-    def search(self, /, prefix: str, text: str, *, timeout: float | None = None) -> Search:
+    def search(self, /, prefix: str, text: str, *, timeout: float | timedelta | None = None) -> Search:
         """
         Finds the secrets below a prefix that have this text in their path or in owner of their custom_metadata. Upper
         and lower case are the same, and an empty text finds all.
         """
-    def send(self, /, method: str, path: str, *, query: Mapping[str, str | int] | None = None, headers: Mapping[str, str | int] | None = None, body: Value | bytes | None = None, token: str | None = None, namespace: str | None = None, checked: bool | None = None, timeout: float | None = None) -> ApiResponse:
+    def send(self, /, method: str, path: str, *, query: Mapping[str, str | int] | None = None, headers: Mapping[str, str | int] | None = None, body: Value | bytes | None = None, token: str | None = None, namespace: str | None = None, checked: bool | None = None, timeout: float | timedelta | None = None) -> ApiResponse:
         """
         Sends any request, with the failover, retries, deadline and redaction of the other calls. body is a JSON
         value, or bytes. An empty token sends none, as for a log-in. checked=False returns error statuses instead
         of raising.
         """
-    def set_owner(self, /, uri: str, owner: str, *, timeout: float | None = None) -> None:
+    def set_owner(self, /, uri: str, owner: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Sets the owner of a secret: the key owner of its custom_metadata, whose other keys stay as they are.
         """
@@ -736,21 +738,21 @@ class Client:
         """
         The operations for operators: the nodes' state, seals, Raft, mounts, policies, AppRole, wrapping and leases.
         """
-    def undelete(self, /, uri: str, versions: Iterable[int], *, timeout: float | None = None) -> None:
+    def undelete(self, /, uri: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Brings these deleted versions back.
         """
-    def versions(self, /, uri: str, *, timeout: float | None = None) -> Versions:
+    def versions(self, /, uri: str, *, timeout: float | timedelta | None = None) -> Versions:
         """
         Lists the versions of a secret, oldest first, without their data.
         """
-    def watch(self, /, uri: str, *, every: float | None = None) -> Watch:
+    def watch(self, /, uri: str, *, every: float | timedelta | None = None) -> Watch:
         """
         Iterates over the changes of a secret, without an end: its newest version, then each new one and each deletion.
         It looks for them every 30 seconds, or as often as every says, and shares these requests with other watches of
         the secret.
         """
-    def write(self, /, uri: str, value: Value, *, timeout: float | None = None) -> Change:
+    def write(self, /, uri: str, value: Value, *, timeout: float | timedelta | None = None) -> Change:
         """
         Writes a new version. With a fragment, value replaces that key; without one, it is the whole secret, a dict.
         """
@@ -766,9 +768,9 @@ class DevServer:
         """
         Starts the server. It runs until close() or the end of the with block.
         """
-    def advance(self, /, seconds: SupportsFloat | SupportsIndex) -> None:
+    def advance(self, /, seconds: SupportsFloat | SupportsIndex | timedelta) -> None:
         """
-        Moves the server's clock forward by this many seconds: tokens and secret ids expire earlier.
+        Moves the server's clock forward by a number of seconds or a timedelta: tokens and secret ids expire earlier.
         """
     def clear_requests(self, /) -> None:
         """
@@ -812,73 +814,73 @@ class Kv2:
     """
     The KVv2 engine at one mount.
     """
-    def config(self, /, *, timeout: float | None = None) -> Kv2Config:
+    def config(self, /, *, timeout: float | timedelta | None = None) -> Kv2Config:
         """
         Returns the settings of the mount.
         """
-    def delete(self, /, path: str, versions: Iterable[int] | None = None, *, timeout: float | None = None) -> None:
+    def delete(self, /, path: str, versions: Iterable[int] | None = None, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes these versions, or the newest if there is no list. An empty list fails with INVALID_VERSION.
         """
-    def delete_key(self, /, path: str, *, timeout: float | None = None) -> None:
+    def delete_key(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes a secret with all its versions and its metadata, for good.
         """
-    def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | None = None) -> None:
+    def destroy(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Destroys the data of these versions for good.
         """
-    def list(self, /, folder: str | None = None, *, timeout: float | None = None) -> Names:
+    def list(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """
         Lists the names in a folder, or at the top of the mount.
         """
-    def list_detailed(self, /, folder: str | None = None, *, timeout: float | None = None) -> Entries:
+    def list_detailed(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Entries:
         """
         Lists a folder, or the top of the mount, with the metadata of each secret.
         """
-    def metadata(self, /, path: str, *, timeout: float | None = None) -> Metadata:
+    def metadata(self, /, path: str, *, timeout: float | timedelta | None = None) -> Metadata:
         """
         Returns the versions, settings and custom_metadata of a secret, without its data.
         """
-    def patch(self, /, path: str, changes: Value, cas: int | None = None, *, timeout: float | None = None) -> Change:
+    def patch(self, /, path: str, changes: Value, cas: int | None = None, *, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the newest version: a key that is None is removed, and a dict is merged into the one that
         is there (RFC 7396). With cas, only if that is the current version.
         """
-    def patch_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | None = None, **change: Unpack[MetadataChange]) -> None:
+    def patch_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | timedelta | None = None, **change: Unpack[MetadataChange]) -> None:
         """
         Changes metadata as write_metadata does, but merges custom_metadata: other keys stay, and None removes one.
         """
-    def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, timeout: float | None = None) -> Secret:
+    def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads the newest version of a secret, or this one. With min_version, the secret has that version or a later
         one.
         """
-    def scan(self, /, folder: str | None = None, *, timeout: float | None = None) -> Names:
+    def scan(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """
         Lists the paths of all secrets below a folder, or in the whole mount, at any depth.
         """
-    def subkeys(self, /, path: str, *, version: int | None = None, depth: int | None = None, timeout: float | None = None) -> Secret:
+    def subkeys(self, /, path: str, *, version: int | None = None, depth: int | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads the keys of a secret without their values: each is None, or a dict down to this depth.
         """
-    def undelete(self, /, path: str, versions: Iterable[int], *, timeout: float | None = None) -> None:
+    def undelete(self, /, path: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
         Brings these deleted versions back.
         """
-    def versions(self, /, path: str, *, timeout: float | None = None) -> Versions:
+    def versions(self, /, path: str, *, timeout: float | timedelta | None = None) -> Versions:
         """
         Lists the versions of a secret, oldest first, without their data.
         """
-    def write(self, /, path: str, data: Value, cas: int | None = None, *, timeout: float | None = None) -> Written:
+    def write(self, /, path: str, data: Value, cas: int | None = None, *, timeout: float | timedelta | None = None) -> Written:
         """
         Writes a whole secret. With cas, only if that is the current version (0 for a new secret).
         """
-    def write_config(self, /, config: Kv2Config, *, timeout: float | None = None) -> None:
+    def write_config(self, /, config: Kv2Config, *, timeout: float | timedelta | None = None) -> None:
         """
         Writes the settings of the mount, all of them: kv2.write_config(kv2.config()._replace(max_versions=5)).
         """
-    def write_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | None = None, **change: Unpack[MetadataChange]) -> None:
+    def write_metadata(self, /, path: str, *, cas: int | None = None, timeout: float | timedelta | None = None, **change: Unpack[MetadataChange]) -> None:
         """
         Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after (in
         seconds) and custom_metadata, which replaces the one that is there. What isn't named stays as it is. With
@@ -891,48 +893,48 @@ class Raft:
     """
     The operations on the Raft cluster.
     """
-    def autopilot_configuration(self, /, *, timeout: float | None = None) -> AutopilotConfiguration:
+    def autopilot_configuration(self, /, *, timeout: float | timedelta | None = None) -> AutopilotConfiguration:
         """
         Reads the settings of autopilot.
         """
-    def autopilot_state(self, /, *, timeout: float | None = None) -> AutopilotState:
+    def autopilot_state(self, /, *, timeout: float | timedelta | None = None) -> AutopilotState:
         """
         Reads the state of the cluster, as autopilot sees it.
         """
-    def configuration(self, /, *, timeout: float | None = None) -> RaftConfiguration:
+    def configuration(self, /, *, timeout: float | timedelta | None = None) -> RaftConfiguration:
         """
         Lists the members of the cluster.
         """
-    def demote(self, /, id: str, *, timeout: float | None = None) -> None:
+    def demote(self, /, id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Takes a member's vote away.
         """
-    def join(self, /, leader: str, *, ca_pem: str | None = None, non_voter: bool | None = None, retry: bool | None = None, timeout: float | None = None) -> None:
+    def join(self, /, leader: str, *, ca_pem: str | None = None, non_voter: bool | None = None, retry: bool | None = None, timeout: float | timedelta | None = None) -> None:
         """
         Joins one node to a cluster, through any node of that cluster, whose address is leader. With retry, the node tries
         until it has joined.
         """
-    def promote(self, /, id: str, *, timeout: float | None = None) -> None:
+    def promote(self, /, id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Allows a member to vote.
         """
-    def remove_peer(self, /, id: str, *, timeout: float | None = None) -> None:
+    def remove_peer(self, /, id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Removes a member by its id. A missing member is no error. Stop the node first.
         """
-    def restore(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | None = None) -> None:
+    def restore(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | timedelta | None = None) -> None:
         """
         Replaces the cluster's whole storage by one of its snapshots: a binary file, or bytes. Later writes are lost.
         """
-    def restore_force(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | None = None) -> None:
+    def restore_force(self, /, snapshot: IO[bytes] | bytes, *, timeout: float | timedelta | None = None) -> None:
         """
         Replaces the cluster's whole storage by a snapshot of another cluster, whose unseal key is valid from then on.
         """
-    def set_autopilot_configuration(self, /, configuration: AutopilotConfiguration, *, timeout: float | None = None) -> None:
+    def set_autopilot_configuration(self, /, configuration: AutopilotConfiguration, *, timeout: float | timedelta | None = None) -> None:
         """
         Writes the settings of autopilot. Read them first, and change some of them: configuration._replace(min_quorum=3).
         """
-    def snapshot(self, /, file: IO[bytes] | None = None, *, timeout: float | None = None) -> bytes:
+    def snapshot(self, /, file: IO[bytes] | None = None, *, timeout: float | timedelta | None = None) -> bytes:
         """
         Returns a snapshot of the cluster's whole storage. With a binary file, it is written into that instead, and b""
         is returned.
@@ -977,6 +979,7 @@ class SecretValue:
     """
     def __copy__(self, /) -> SecretValue: ...
     def __deepcopy__(self, /, _memo: Any) -> SecretValue: ...
+    def __getitem__(self, _key: NoReturn, /) -> None: ...
     def expose(self, /) -> Any:
         """
         Returns the value: a str, int, float, bool, None, dict or list.
@@ -999,76 +1002,76 @@ class Sys:
         """
         Returns the same operations for one node, which must be one of the client's: sys.at(url).health().
         """
-    def audit_devices(self, /, *, timeout: float | None = None) -> dict[str, AuditDevice]:
+    def audit_devices(self, /, *, timeout: float | timedelta | None = None) -> dict[str, AuditDevice]:
         """
         Lists the audit devices by their paths, which end in a slash.
         """
-    def auths(self, /, *, timeout: float | None = None) -> dict[str, Mount]:
+    def auths(self, /, *, timeout: float | timedelta | None = None) -> dict[str, Mount]:
         """
         Lists the auth methods by their mounts, which end in a slash.
         """
-    def cancel_rekey(self, /, *, timeout: float | None = None) -> None:
+    def cancel_rekey(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Cancels a rekeying, if one is under way. Today's key stays valid.
         """
-    def delete_policy(self, /, name: str, *, timeout: float | None = None) -> None:
+    def delete_policy(self, /, name: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Deletes a policy. A missing policy is no error.
         """
-    def disable_auth(self, /, path: str, *, timeout: float | None = None) -> None:
+    def disable_auth(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Unmounts an auth method and revokes the tokens that it issued.
         """
-    def disable_mount(self, /, path: str, *, timeout: float | None = None) -> None:
+    def disable_mount(self, /, path: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Unmounts a secrets engine and deletes all its data. A missing mount is no error.
         """
-    def enable_auth(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | None = None) -> None:
+    def enable_auth(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | timedelta | None = None) -> None:
         """
         Mounts an auth method of this kind, such as "approle", below auth/.
         """
-    def enable_mount(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | None = None) -> None:
+    def enable_mount(self, /, path: str, kind: str, *, description: str | None = None, options: Mapping[str, str | int] | None = None, timeout: float | timedelta | None = None) -> None:
         """
         Mounts a secrets engine of this kind, such as "kv-v2" or "database".
         """
-    def encryption_key(self, /, *, timeout: float | None = None) -> EncryptionKey:
+    def encryption_key(self, /, *, timeout: float | timedelta | None = None) -> EncryptionKey:
         """
         Reads the age and use of the key that encrypts what the server stores.
         """
-    def ha_status(self, /, *, timeout: float | None = None) -> list[HaNode]:
+    def ha_status(self, /, *, timeout: float | timedelta | None = None) -> list[HaNode]:
         """
         Lists the unsealed nodes, as the leader sees them.
         """
-    def health(self, /, *, timeout: float | None = None) -> Health:
+    def health(self, /, *, timeout: float | timedelta | None = None) -> Health:
         """
         Reads the state of a node, even if it is sealed.
         """
-    def init(self, /, shares: int, threshold: int, *, timeout: float | None = None) -> Initialization:
+    def init(self, /, shares: int, threshold: int, *, timeout: float | timedelta | None = None) -> Initialization:
         """
         Initialises a new cluster at one node: makes an unseal key in so many shares, of which threshold unseal a node, and
         a root token. Both are told once, and without them the cluster is lost.
         """
-    def leader(self, /, *, timeout: float | None = None) -> Leader:
+    def leader(self, /, *, timeout: float | timedelta | None = None) -> Leader:
         """
         Reads which node is the leader, as one node sees it.
         """
-    def lookup_lease(self, /, lease_id: str, *, timeout: float | None = None) -> LeaseInfo:
+    def lookup_lease(self, /, lease_id: str, *, timeout: float | timedelta | None = None) -> LeaseInfo:
         """
         Reads what the server knows about a lease.
         """
-    def mounts(self, /, *, timeout: float | None = None) -> dict[str, Mount]:
+    def mounts(self, /, *, timeout: float | timedelta | None = None) -> dict[str, Mount]:
         """
         Lists the secrets engines by their mounts, which end in a slash.
         """
-    def policies(self, /, *, timeout: float | None = None) -> list[str]:
+    def policies(self, /, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the names of the ACL policies.
         """
-    def policy(self, /, name: str, *, timeout: float | None = None) -> str:
+    def policy(self, /, name: str, *, timeout: float | timedelta | None = None) -> str:
         """
         Reads the text of a policy, in HCL or JSON as it was written.
         """
-    def put_policy(self, /, name: str, policy: str, *, timeout: float | None = None) -> None:
+    def put_policy(self, /, name: str, policy: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Creates or replaces a policy. Standbys apply it up to 100 ms later.
         """
@@ -1077,77 +1080,77 @@ class Sys:
         """
         The operations on the Raft cluster: members, autopilot and snapshots.
         """
-    def rekey(self, /, share: str | SecretValue, nonce: str, *, timeout: float | None = None) -> Rekey:
+    def rekey(self, /, share: str | SecretValue, nonce: str, *, timeout: float | timedelta | None = None) -> Rekey:
         """
         Gives one share to a rekeying: first those of today's key, then the new ones, which count from then on. Each answer
         has the nonce for the next share.
         """
-    def rekey_status(self, /, *, timeout: float | None = None) -> Rekey:
+    def rekey_status(self, /, *, timeout: float | timedelta | None = None) -> Rekey:
         """
         Reads how far a rekeying is.
         """
-    def renew_lease(self, /, lease_id: str, increment: float | None = None, *, timeout: float | None = None) -> Lease:
+    def renew_lease(self, /, lease_id: str, increment: float | timedelta | None = None, *, timeout: float | timedelta | None = None) -> Lease:
         """
         Renews a lease for so many seconds from now, up to the engine's limit, or for its original length.
         """
-    def reset_unseal(self, /, *, timeout: float | None = None) -> SealStatus:
+    def reset_unseal(self, /, *, timeout: float | timedelta | None = None) -> SealStatus:
         """
         Discards the unseal keys that a sealed node has received so far.
         """
-    def revoke_lease(self, /, lease_id: str, *, timeout: float | None = None) -> None:
+    def revoke_lease(self, /, lease_id: str, *, timeout: float | timedelta | None = None) -> None:
         """
         Revokes a lease and what belongs to it, such as a database user. A missing lease is no error.
         """
-    def rewrap(self, /, token: str | SecretValue, *, timeout: float | None = None) -> Wrapped:
+    def rewrap(self, /, token: str | SecretValue, *, timeout: float | timedelta | None = None) -> Wrapped:
         """
         Exchanges a wrapping token for a new one with the same time to live.
         """
-    def rotate_encryption_key(self, /, *, timeout: float | None = None) -> None:
+    def rotate_encryption_key(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Rotates the encryption key. Nobody needs a share for it, and nothing is interrupted.
         """
-    def seal(self, /, *, timeout: float | None = None) -> None:
+    def seal(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Seals one node. It serves no secrets until it is unsealed.
         """
-    def seal_status(self, /, *, timeout: float | None = None) -> SealStatus:
+    def seal_status(self, /, *, timeout: float | timedelta | None = None) -> SealStatus:
         """
         Reads whether a node is sealed, and how many unseal keys are missing.
         """
-    def start_rekey(self, /, shares: int, threshold: int, *, timeout: float | None = None) -> Rekey:
+    def start_rekey(self, /, shares: int, threshold: int, *, timeout: float | timedelta | None = None) -> Rekey:
         """
         Starts to replace the unseal key by a new one in so many shares, of which threshold unseal a node. With auto-unseal
         it replaces the recovery key. Give the shares to rekey().
         """
-    def step_down(self, /, *, timeout: float | None = None) -> None:
+    def step_down(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
         Makes the leader step down, so that another one is elected.
         """
-    def token(self, /, accessor: str, *, timeout: float | None = None) -> Token:
+    def token(self, /, accessor: str, *, timeout: float | timedelta | None = None) -> Token:
         """
         Reads what the server knows about a token, by its accessor.
         """
-    def token_accessors(self, /, *, timeout: float | None = None) -> list[str]:
+    def token_accessors(self, /, *, timeout: float | timedelta | None = None) -> list[str]:
         """
         Lists the accessors of all tokens.
         """
-    def unseal(self, /, share: str | SecretValue, *, timeout: float | None = None) -> SealStatus:
+    def unseal(self, /, share: str | SecretValue, *, timeout: float | timedelta | None = None) -> SealStatus:
         """
         Gives a node one share of the unseal key. The last one unseals it; a share that comes twice counts once.
         """
-    def unwrap(self, /, token: str | SecretValue, *, timeout: float | None = None) -> SecretValue:
+    def unwrap(self, /, token: str | SecretValue, *, timeout: float | timedelta | None = None) -> SecretValue:
         """
         Unwraps the answer behind a wrapping token, once, as the whole JSON document. A wrapped dict is its "data".
         """
-    def version_history(self, /, *, timeout: float | None = None) -> list[InstalledVersion]:
+    def version_history(self, /, *, timeout: float | timedelta | None = None) -> list[InstalledVersion]:
         """
         Lists the versions of OpenBao that the cluster has run, oldest first.
         """
-    def wrap(self, /, value: Value, ttl: float, *, timeout: float | None = None) -> Wrapped:
+    def wrap(self, /, value: Value, ttl: float | timedelta, *, timeout: float | timedelta | None = None) -> Wrapped:
         """
         Wraps a dict for so many seconds: whoever has the token can read it once.
         """
-    def wrapping_lookup(self, /, token: str | SecretValue, *, timeout: float | None = None) -> WrappingInfo:
+    def wrapping_lookup(self, /, token: str | SecretValue, *, timeout: float | timedelta | None = None) -> WrappingInfo:
         """
         Reads what the server knows about a wrapping token, without using it up.
         """

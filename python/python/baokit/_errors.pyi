@@ -2,6 +2,8 @@
 
 from typing import Final, TypedDict
 
+from ._codes import Code
+
 __all__ = ["ERROR_CODES", "BaokitError", "CallerError", "PolicyError", "ServerError", "TransportError", "InternalError"]
 
 class ErrorCode(TypedDict):
@@ -15,7 +17,7 @@ class ErrorCode(TypedDict):
 ERROR_CODES: Final[dict[str, ErrorCode]]
 
 class BaokitError(Exception):
-    code: str
+    code: Code
     family: str
     http_status: int
     retryable: bool

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from datetime import timedelta
+from os import PathLike
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypedDict
 
 if TYPE_CHECKING:
@@ -40,29 +42,29 @@ class Settings(TypedDict, total=False):
     client_certificate_pem: str | None
     client_key_pem: str | None
     verify_tls: bool | None
-    timeout: float | None
-    renewal_threshold: float | None
+    timeout: float | timedelta | None
+    renewal_threshold: float | timedelta | None
     pool_size: int | None
     max_concurrent: int | None
     tenant_id: str | None
     allowed_mounts: Iterable[str] | None
     accept_legacy: bool | None
     provider: str | None
-    ca_path: str | None
+    ca_path: str | PathLike[str] | None
     tls_server_name: str | None
     proxy: str | None
     auth_method: str | None
     auth_role: str | None
     auth_mount: str | None
     auth_namespace: str | None
-    token_file: str | None
+    token_file: str | PathLike[str] | None
     id_token: str | None
     username: str | None
     password: str | None
     wrapped_secret_id: str | None
     inline: bool | None
-    cache_ttl: float | None
-    cache_stale_if_error: float | None
+    cache_ttl: float | timedelta | None
+    cache_stale_if_error: float | timedelta | None
     revoke_on_close: bool | None
 
 
@@ -72,6 +74,6 @@ class MetadataChange(TypedDict, total=False):
     max_versions: int | None
     cas_required: bool | None
     metadata_cas_required: bool | None
-    delete_version_after: float | None
+    delete_version_after: float | timedelta | None
     custom_metadata: Mapping[str, str | None] | None
     allow_unguarded: bool | None

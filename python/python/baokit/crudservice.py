@@ -22,9 +22,11 @@ caller is anonymous. With ANTI_REPLAY_TTL_S, each call uses the token_jti up, so
 from __future__ import annotations
 
 import functools
+import math
 import os
 import re
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from datetime import timedelta
 from typing import Any, ParamSpec, Protocol, TypeVar
 
 from . import AsyncClient, BaokitError, Change, SecretUri
@@ -223,11 +225,13 @@ class OpenBaoVaultStrategy(_OnClient):
             raise
 
     @_operation
-    async def get_credentials_wrapped(self, ref: str, wrap_ttl: int | str) -> dict[str, Any]:
+    async def get_credentials_wrapped(self, ref: str, wrap_ttl: int | str | timedelta) -> dict[str, Any]:
         """Reads a whole secret into a wrapping token, which unwrap_token takes once. Returns token, ttl and others."""
         uri = self._admit(ref)
         if uri.fragment:
             raise VaultOperationError("only a whole secret can be wrapped: leave the key out")
+        if isinstance(wrap_ttl, timedelta):
+            wrap_ttl = math.ceil(wrap_ttl.total_seconds())
         answer = await self._client.send(
             "GET",
             f"{uri.mount}/data/{uri.path}",
@@ -277,7 +281,7 @@ class VaultService:
     has no effect: each call asks the server, so that a rotated value is seen at once.
     """
 
-    def __init__(self, ttl: float = 60, strategies: Mapping[str, Strategy] | None = None) -> None:
+    def __init__(self, ttl: float | timedelta = 60, strategies: Mapping[str, Strategy] | None = None) -> None:
         self._strategies = strategies
 
     @_operation

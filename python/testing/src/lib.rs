@@ -14,6 +14,14 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::type_hint_identifier;
 
+#[derive(FromPyObject)]
+enum Elapsed {
+    #[pyo3(annotation = "float")]
+    Seconds(f64),
+    #[pyo3(annotation = "timedelta")]
+    Delta(Duration),
+}
+
 /// An OpenBao-compatible server in memory, on 127.0.0.1 and a free port. For tests only.
 #[pyclass(module = "baokit.testing", frozen)]
 pub struct DevServer(Mutex<Option<baokit_devserver::DevServer>>);
@@ -92,8 +100,12 @@ impl DevServer {
         self.with(baokit_devserver::DevServer::clear_requests)
     }
 
-    /// Moves the server's clock forward by this many seconds: tokens and secret ids expire earlier.
-    fn advance(&self, seconds: f64) -> PyResult<()> {
+    /// Moves the server's clock forward by a number of seconds or a timedelta: tokens and secret ids expire earlier.
+    fn advance(&self, seconds: Elapsed) -> PyResult<()> {
+        let seconds = match seconds {
+            Elapsed::Seconds(seconds) => seconds,
+            Elapsed::Delta(delta) => delta.as_secs_f64(),
+        };
         let by = Duration::try_from_secs_f64(seconds).map_err(|error| PyValueError::new_err(error.to_string()))?;
         self.with(|server| server.advance(by))
     }
