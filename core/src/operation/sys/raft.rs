@@ -311,7 +311,7 @@ impl<H: Host> Raft<'_, H> {
 
 impl<H: Host> Sys<'_, H> {
     /// The same operations at the leader alone. An address behind which several nodes take turns is refused.
-    pub(super) async fn at_leader(self) -> Result<Self> {
+    pub(in crate::operation) async fn at_leader(self) -> Result<Self> {
         let leader = Self { node: Some(self.leading().await?), ..self };
         // Each question closes its connection. The last one leaves it open for what comes next.
         for left in (0..CONNECTIONS).rev() {
