@@ -1,11 +1,38 @@
 //! Requests that baokit does not model: as a document in one call, or as HTTP in [`Client::send`].
 
 use super::Client;
+use super::sys::Sys;
 use crate::call::{Answer, Bearer, Call, RequestSpec};
 use crate::drive::Host;
 use crate::error::Result;
 use crate::http::{ApiRequest, Response};
 use crate::secret::SecretValue;
+
+/// The node that must receive a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Destination {
+    Any,
+    /// The first configured node: the endpoint reads or changes the node that receives the request.
+    First,
+    /// The same, for an endpoint that needs no token and works while the node is sealed.
+    FirstWithoutLogin,
+    /// The leader: standbys don't forward snapshots.
+    Leader,
+}
+
+impl Destination {
+    fn of(path: &str) -> Self {
+        let Some(path) = path.strip_prefix("sys/") else { return Self::Any };
+        match path {
+            "health" | "init" | "leader" | "seal-status" | "unseal" => Self::FirstWithoutLogin,
+            "storage/raft/bootstrap" | "storage/raft/join" => Self::FirstWithoutLogin,
+            "storage/raft/snapshot" | "storage/raft/snapshot-force" => Self::Leader,
+            "host-info" | "in-flight-req" | "monitor" | "seal" => Self::First,
+            _ if matches!(path.split('/').next(), Some("loggers" | "pprof")) => Self::First,
+            _ => Self::Any,
+        }
+    }
+}
 
 impl<H: Host> Client<H> {
     /// Sends any request to OpenBao's API, such as `request("GET", "sys/mounts", None)`, with the same failover,
@@ -17,6 +44,9 @@ impl<H: Host> Client<H> {
     ///
     /// One try may take until the deadline if it makes credentials or a certificate, as `GET database/creds/app` and
     /// `POST pki/issue/web` do: another try would make others.
+    ///
+    /// Requests about one node, such as `sys/health`, `sys/init`, `sys/unseal`, `sys/seal` and `sys/storage/raft/join`,
+    /// go to the first configured node and don't fail over. Snapshots and restores go to the leader.
     ///
     /// What this client wrote is there when it reads, from OpenBao 2.7 on. Older servers don't say how far a node is:
     /// for a moment after a change, some 0.1 s, a standby may answer as if it had not been made. The operations on
@@ -57,20 +87,40 @@ impl<H: Host> Client<H> {
         let is_checked = !request.is_as_received();
         let read = if is_checked { Answer::checked } else { |_: &RequestSpec, answer: Answer| Ok(answer.response) };
         let call = request.call(read)?;
-        let spec = call.spec.clone();
+        let path = call.spec.path().to_owned();
         match self.carry(call).await {
             // Of a request that was given up, the last answer is what the error is about; unless the log-in failed before
             // it.
-            Err(error) if !is_checked && error.subject() == Some(spec.path()) => error.into_answer(),
+            Err(error) if !is_checked && error.subject() == Some(path.as_str()) => error.into_answer(),
             answer => answer,
         }
     }
 
-    async fn carry<T>(&self, call: Call<T>) -> Result<T> {
-        // A sealed node tells its state and refuses each log-in.
-        let would_log_in = call.spec.about_node
+    async fn carry<T>(&self, mut call: Call<T>) -> Result<T> {
+        let destination = Destination::of(call.spec.path());
+        let is_read = call.spec.method.is_read();
+        // A sealed node refuses every login.
+        if destination == Destination::FirstWithoutLogin
             && matches!(call.spec.bearer, Bearer::Client)
-            && self.shared.with(|session| session.tokens.logs_in());
-        self.sys().run(if would_log_in { call.unauthenticated() } else { call }).await
+            && self.shared.with(|session| session.tokens.logs_in())
+        {
+            call = call.unauthenticated();
+        }
+        // Both can outlast the limit of one attempt, and the response to `sys/init` has the only copy of the keys.
+        if destination == Destination::Leader || (call.spec.path() == "sys/init" && !is_read) {
+            call = call.with(|spec| spec.takes_long = true);
+        }
+        self.route(destination, is_read).await?.run(call).await
+    }
+
+    async fn route(&self, destination: Destination, is_read: bool) -> Result<Sys<'_, H>> {
+        let any = self.sys();
+        match (destination, self.settings.nodes()) {
+            (Destination::First | Destination::FirstWithoutLogin, [first, ..]) => any.at(first.as_str()),
+            // A standby's snapshot is better than none.
+            (Destination::Leader, [_, _, ..]) if is_read => Ok(any.at_leader().await.unwrap_or(any)),
+            (Destination::Leader, [_, _, ..]) => any.at_leader().await,
+            _ => Ok(any),
+        }
     }
 }

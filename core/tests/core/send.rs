@@ -4,7 +4,10 @@
 
 use crate::scenario;
 
-use baokit_core::http::{ApiRequest, Method};
+use std::time::Duration;
+
+use baokit_core::config::SettingsBuilder;
+use baokit_core::http::{ApiRequest, FailureKind, Method};
 use baokit_core::{Client, Code};
 use scenario::{CANARY_TOKEN, CANARY_VALUE, Reply, SECOND, World, errors, gone, json, no_right, nothing, raw};
 use serde_json::json as value;
@@ -199,4 +202,79 @@ fn what_the_server_said_is_behind_an_accessor_and_in_no_text() {
     let error = world.run(client.request("GET", "sys/mounts", None)).unwrap_err();
     assert_eq!(error.server_messages().expose(), &value!([]));
     assert!(!error.to_string().contains(CANARY_TOKEN));
+}
+
+/// Three nodes, of which the last is the leader. The client has already failed over from the first to the second.
+fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<World>) {
+    let world = World::slow(|seen| match (seen.target.as_str(), seen.place()) {
+        ("/v1/sys/mounts", 1) => (Duration::ZERO, errors(503, "Vault is sealed")),
+        ("/v1/sys/leader", place) => {
+            let leader = value!({"ha_enabled": true, "is_self": place == 3, "leader_address": ""});
+            (Duration::ZERO, json(200, leader.to_string()))
+        }
+        // Longer than an ordinary attempt may take.
+        ("/v1/sys/init", _) if seen.method == Method::Put => (8 * SECOND, json(200, "{}")),
+        ("/v1/sys/storage/raft/snapshot", _) => (8 * SECOND, json(200, "{}")),
+        _ => (Duration::ZERO, json(200, "{}")),
+    });
+    let client = world.client(settings(3).deadline(20 * SECOND));
+    world.run(client.send(&ApiRequest::new("GET", "sys/mounts").without_token())).unwrap();
+    assert_eq!(world.places(), [1, 2]);
+    world.forget();
+    (world, client)
+}
+
+#[test]
+fn node_specific_requests_go_to_the_first_node() {
+    let reads = ["health", "init", "leader", "seal-status", "host-info", "pprof/heap"].map(|path| ("GET", path));
+    let writes = ["init", "unseal", "seal", "storage/raft/join", "loggers/core"].map(|path| ("PUT", path));
+    for (method, path) in reads.into_iter().chain(writes) {
+        let (world, client) = after_failover(World::settings);
+        let path = format!("sys/{path}");
+        world.run(client.request(method, &path, None)).unwrap();
+        world.run(client.send(&ApiRequest::new(method, format!("/v1/{path}")))).unwrap();
+        // Other requests stay with the node that works, even if their path begins the same way.
+        world.run(client.request("GET", "sys/sealwrap/rewrap", None)).unwrap();
+        assert_eq!(world.places(), [1, 1, 2], "{method} {path}");
+    }
+}
+
+#[test]
+fn node_specific_requests_do_not_fail_over() {
+    for (method, path) in [("GET", "sys/seal-status"), ("PUT", "sys/unseal")] {
+        let world =
+            World::new(|seen| if seen.place() == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, "{}") });
+        let client = world.client(World::settings(3).deadline(2 * SECOND));
+        assert_eq!(world.run(client.request(method, path, None)).unwrap_err().code(), Code::ServerUnreachable);
+        assert!(world.places().iter().all(|place| *place == 1), "{path}");
+    }
+}
+
+#[test]
+fn requests_for_a_sealed_node_need_no_login() {
+    for (method, path) in [("GET", "health"), ("PUT", "init"), ("PUT", "unseal"), ("POST", "storage/raft/join")] {
+        let (world, client) = after_failover(World::app_role);
+        world.run(client.send(&ApiRequest::new(method, format!("sys/{path}")))).unwrap();
+        assert_eq!(world.targets(), [format!("/v1/sys/{path}")]);
+    }
+}
+
+#[test]
+fn snapshots_and_restores_go_to_the_leader() {
+    for (method, path) in [("GET", "snapshot"), ("POST", "snapshot"), ("POST", "snapshot-force")] {
+        let (world, client) = after_failover(World::settings);
+        world.run(client.send(&ApiRequest::new(method, format!("sys/storage/raft/{path}")))).unwrap();
+        let sent = world.seen().into_iter().filter(|seen| seen.target.ends_with(path));
+        assert_eq!(sent.map(|seen| seen.place()).collect::<Vec<_>>(), [3], "{method} {path}");
+    }
+}
+
+#[test]
+fn without_a_leader_a_snapshot_is_taken_but_not_restored() {
+    let world = World::new(|_| json(200, r#"{"ha_enabled":true,"is_self":false,"leader_address":""}"#));
+    let client = world.client(World::settings(3));
+    let send = |method| world.run(client.send(&ApiRequest::new(method, "sys/storage/raft/snapshot").as_received()));
+    assert_eq!(send("POST").unwrap_err().code(), Code::NoLeader);
+    assert!(world.targets().iter().all(|target| target == "/v1/sys/leader"));
+    assert_eq!(send("GET").unwrap().status(), 200);
 }
