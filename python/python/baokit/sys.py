@@ -251,7 +251,7 @@ class Lease(NamedTuple):
     """Its id, by which it is renewed and revoked. It is no secret, and tells what it was made for."""
 
     lease_duration: int
-    """Seconds that it lives from the answer on."""
+    """Seconds until it expires. It is revoked earlier if the token that created it expires."""
 
     renewable: bool
     """Whether a renewal can lengthen it."""
