@@ -39,7 +39,7 @@ use crate::pages::Pages;
 /// assert_eq!((secret.version(), secret.custom_metadata()["owner"].as_str()), (2, "payments"));
 /// assert_eq!(kv2.subkeys("app/api").await?.expose(), &json!({"user": null, "token": null}));
 ///
-/// kv2.delete("app/api", &[2]).await?;
+/// kv2.delete_versions("app/api", &[2]).await?;
 /// assert_eq!(kv2.read("app/api").await.unwrap_err().code(), baokit::Code::SecretDeleted);
 /// kv2.undelete("app/api", &[2]).await?;
 /// kv2.destroy("app/api", &[1]).await?;
@@ -166,9 +166,6 @@ impl Kv2 {
 
     /// Deletes these versions. Their data can be undeleted. End point: `POST mount/delete/path`.
     ///
-    /// Deprecated: an empty list deletes the newest version, so a computed list that happens to be empty deletes the
-    /// secret in use. To delete the newest version, call [`Kv2::delete_newest`].
-    ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
     /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -177,7 +174,7 @@ impl Kv2 {
     /// # let kv2 = client.kv2("secret");
     /// # kv2.write("app/api", serde_json::json!({})).await?;
     /// # kv2.write("app/api", serde_json::json!({})).await?;
-    /// kv2.delete("app/api", &[1]).await?;
+    /// kv2.delete_versions("app/api", &[1]).await?;
     /// kv2.delete_newest("app/api").await?; // 2
     /// assert!(kv2.versions("app/api").await?.versions().iter().all(|version| version.deletion_time().is_some()));
     /// # Ok(())
@@ -185,8 +182,19 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
+    /// [`InvalidVersion`](crate::Code::InvalidVersion) if the list is empty, and those of
+    /// [`Client::delete`](baokit_core::Client::delete).
+    pub async fn delete_versions(&self, path: &str, versions: &[u64]) -> Result<()> {
+        self.client.kv2_delete_versions(&self.mount, path, versions).await
+    }
+
+    /// Deletes these versions, or the newest version if the list is empty.
+    ///
+    /// # Errors
     /// As [`Client::delete`](baokit_core::Client::delete).
+    #[deprecated = "an empty list deletes the newest version: use `delete_versions` or `delete_newest`"]
     pub async fn delete(&self, path: &str, versions: &[u64]) -> Result<()> {
+        #[expect(deprecated)]
         self.client.kv2_delete(&self.mount, path, versions).await
     }
 
@@ -225,7 +233,7 @@ impl Kv2 {
     /// # let client = baokit::Client::builder().url(server.url()).token(server.root_token()).build()?;
     /// # let kv2 = client.kv2("secret");
     /// # kv2.write("app/api", serde_json::json!({})).await?;
-    /// kv2.delete("app/api", &[1]).await?;
+    /// kv2.delete_versions("app/api", &[1]).await?;
     /// kv2.undelete("app/api", &[1]).await?;
     /// assert_eq!(kv2.read("app/api").await?.version(), 1);
     /// # Ok(())

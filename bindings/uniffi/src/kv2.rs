@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::time::Duration;
 
-use baokit::{Code, Error, ReadOptions};
+use baokit::ReadOptions;
 use serde::Deserialize;
 
 use crate::answers::{Change, Entries, Metadata, Names, Versions, Written, all, record};
@@ -149,10 +149,9 @@ impl Kv2 {
     #[uniffi::method(default(versions = None, timeout = None))]
     pub async fn delete(&self, path: String, versions: Option<Vec<u64>>, timeout: Option<Seconds>) -> Result<()> {
         match versions {
-            Some(versions) if versions.is_empty() => {
-                Err(Error::new(Code::InvalidVersion).about("versions").because("name at least one").into())
+            Some(versions) => {
+                Ok(self.client.within(timeout).kv2_delete_versions(&self.mount, &path, &versions).await?)
             }
-            Some(versions) => Ok(self.client.within(timeout).kv2_delete(&self.mount, &path, &versions).await?),
             None => Ok(self.client.within(timeout).kv2_delete_newest(&self.mount, &path).await?),
         }
     }

@@ -52,11 +52,21 @@ impl<H: Host> Client<H> {
 
     /// Deletes versions of a secret, which can be undeleted. End point: `POST mount/delete/path`.
     ///
-    /// An empty list deletes the newest version. That is deprecated: call [`Client::kv2_delete_newest`].
-    pub async fn kv2_delete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
+    /// An empty list fails with [`Code::InvalidVersion`].
+    pub async fn kv2_delete_versions(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_versions(versions)?;
+        check_named(versions)?;
         self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
+    }
+
+    /// Deletes versions of a secret (deprecated in Rust, where an empty list deletes the newest version). End point:
+    /// `POST mount/delete/path`.
+    #[deprecated = "an empty list deletes the newest version: use `kv2_delete_versions` or `kv2_delete_newest`"]
+    pub async fn kv2_delete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
+        match versions {
+            [] => self.kv2_delete_newest(mount, path).await,
+            versions => self.kv2_delete_versions(mount, path, versions).await,
+        }
     }
 
     /// Deletes the newest version of a secret, which can be undeleted. End point: `DELETE mount/data/path`.
