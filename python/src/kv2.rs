@@ -121,7 +121,7 @@ macro_rules! kv2 {
                 }
                 $of::run(py, self.at(py, timeout)?, |kv2| async move {
                     match versions {
-                        Some(versions) => kv2.delete(&path.0, &versions.0).await,
+                        Some(versions) => kv2.delete_versions(&path.0, &versions.0).await,
                         None => kv2.delete_newest(&path.0).await,
                     }
                 })

@@ -40,10 +40,11 @@ const CREATED: [&str; 4] =
     ["mount/data/path", "mount/metadata/path", "mount/data/path.baokit-stage", "auth/mount/role/name"];
 
 /// Operations that the other languages have as an argument of another one.
-const AS_ARGUMENT: [(&str, &str); 7] = [
+const AS_ARGUMENT: [(&str, &str); 8] = [
     ("read_with", "`read` with `min_version`"),
     ("read_uri", "`read`"),
     ("rotate_existing", "`rotate` with `must_exist`"),
+    ("delete_versions", "`delete` with versions"),
     ("delete_newest", "`delete` without versions"),
     ("copy_with", "`copy` with `all_versions`"),
     ("move_with", "`move` with `all_versions`"),

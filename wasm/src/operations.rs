@@ -324,13 +324,10 @@ impl Kv2 {
         let versions = numbers(options.as_deref(), "versions")?;
         let path = path.text()?;
         self.run(options, |core, mount| async move {
-            // A computed list that happens to be empty must not delete the newest version.
-            if versions.as_ref().is_some_and(Vec::is_empty) {
-                return answer::<()>(Err(Error::new(Code::InvalidVersion)
-                    .about("versions")
-                    .because("name at least one")));
-            }
-            answer(core.kv2_delete(&mount, &path, &versions.unwrap_or_default()).await)
+            answer(match versions {
+                Some(versions) => core.kv2_delete_versions(&mount, &path, &versions).await,
+                None => core.kv2_delete_newest(&mount, &path).await,
+            })
         })
     }
 

@@ -174,7 +174,7 @@ async fn call(client: &Client, step: &Value) -> Result<Value> {
         }
         .map(|written| json!({"version": written.version(), "created_time": written.created_time()})),
         "kv2_delete" => match serde_json::from_value::<Option<Vec<u64>>>(step["versions"].clone()).unwrap() {
-            Some(versions) => kv2().delete(path(), &versions).await,
+            Some(versions) => kv2().delete_versions(path(), &versions).await,
             None => kv2().delete_newest(path()).await,
         }
         .map(|()| json!({})),

@@ -66,7 +66,7 @@ fn a_version_that_does_not_exist_is_named_and_is_another_case_than_a_secret_that
     tells(world.run(client.read(none)), Code::InvalidVersion, &["version"]);
     let read = client.kv2_read("secret", "app", Some(0), ReadOptions::new());
     tells(world.run(read), Code::InvalidVersion, &["version 0"]);
-    tells(world.run(client.kv2_delete("secret", "app", &[1, 0])), Code::InvalidVersion, &["version 0"]);
+    tells(world.run(client.kv2_delete_versions("secret", "app", &[1, 0])), Code::InvalidVersion, &["version 0"]);
     assert_eq!(world.seen().len(), 3);
 }
 
@@ -153,7 +153,7 @@ fn a_path_that_ends_in_a_slash_or_no_versions_are_told_before_anything_is_sent()
     tells(world.run(read), Code::TrailingSlash, &[]);
     tells(world.run(client.kv2_write("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
     tells(world.run(client.kv2_patch("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
-    tells(world.run(client.kv2_delete("secret", "app/", &[])), Code::TrailingSlash, &[]);
+    tells(world.run(client.kv2_delete_newest("secret", "app/")), Code::TrailingSlash, &[]);
     tells(world.run(client.kv2_delete_key("secret", "app/")), Code::TrailingSlash, &[]);
     tells(world.run(client.kv2_versions("secret", "app/")), Code::TrailingSlash, &[]);
     tells(client.kv2_list("secret", "a//b"), Code::IllegalSegment, &[]);

@@ -55,7 +55,7 @@ fn what_this_client_writes_or_deletes_ends_all_entries_of_the_path_pinned_ones_t
     assert_eq!(version(&read(&world, &client, URI)), 2);
     assert_eq!(version(&read_for(&world, &client, "a")), 2);
     says.set(|| gone(1));
-    world.run(client.kv2_delete("secret", "app", &[1])).unwrap();
+    world.run(client.kv2_delete_versions("secret", "app", &[1])).unwrap();
     assert_eq!(client.cache_metrics().entries, 1);
 }
 

@@ -392,7 +392,7 @@ fn how_a_node_is_and_a_snapshot_are_asked_without_an_index() {
     let client = having_written(&world, 2, 1);
     world.run(client.sys().health()).unwrap_or_else(|error| panic!("{error}"));
     let file = world.run(client.sys().raft().snapshot(Vec::new())).unwrap();
-    assert_eq!(file, b"a snapshot", "once");
+    assert_eq!(file, scenario::SNAPSHOT, "once");
     let seen = world.seen();
     let asked: Vec<&str> = seen.iter().skip(1).filter_map(|seen| seen.target.split('?').next()).collect();
     // Each of the two nodes says whether it leads.
@@ -420,7 +420,7 @@ fn an_index_that_can_not_be_decoded_is_passed_on_and_does_not_prove_that_a_delet
     })
     .and_client(1);
     world.run(client.read(URI)).unwrap();
-    world.run(client.kv2_delete("secret", "app", &[1])).unwrap();
+    world.run(client.kv2_delete_versions("secret", "app", &[1])).unwrap();
     let deletions: Vec<_> = world.seen().into_iter().filter(|seen| seen.target.contains("/delete/")).collect();
     assert_eq!(deletions.len(), 2, "a leader read looked whether it was done");
     assert!(deletions.iter().all(|seen| seen.header("x-vault-index") == Some("opaque")));

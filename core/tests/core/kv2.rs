@@ -122,7 +122,7 @@ fn a_change_of_versions_that_a_node_behind_took_for_nothing_is_sent_again() {
         let result = match endpoint {
             "undelete" => world.run(client.kv2_undelete("secret", "app", &[2])),
             "destroy" => world.run(client.kv2_destroy("secret", "app", &[2])),
-            _ => world.run(client.kv2_delete("secret", "app", &[2])),
+            _ => world.run(client.kv2_delete_versions("secret", "app", &[2])),
         };
         result.unwrap();
         assert_eq!(sent(&world), vec![format!(r#"POST {endpoint}/app {{"versions":[2]}}"#); 2]);

@@ -64,7 +64,7 @@ fn every_change_of_a_kv1_mount_is_an_error_and_leaves_nothing_behind() {
         refused("kv2_write_metadata", client.kv2_write_metadata("secret", "app", &change, None).await);
         refused("kv2_write_metadata of none", client.kv2_write_metadata("secret", "app", &change, Some(0)).await);
         refused("kv2_patch_metadata", client.kv2_patch_metadata("secret", "app", &change, None).await);
-        refused("kv2_delete", client.kv2_delete("secret", "app", &[1]).await);
+        refused("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
         refused("kv2_delete_newest", client.kv2_delete_newest("secret", "app").await);
         refused("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
         refused("kv2_write_config", client.kv2_write_config("secret", &baokit_core::Kv2Config::default()).await);
@@ -83,7 +83,7 @@ fn every_change_of_a_kv1_mount_is_an_error_and_leaves_nothing_behind() {
         refused("write", client.write(URI, data()).await);
         refused("patch", client.patch(URI, data()).await);
         refused("delete", client.delete(URI).await);
-        refused("kv2_delete", client.kv2_delete("secret", "app", &[1]).await);
+        refused("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
         refused("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
         for part in ["data", "metadata", "delete", "destroy"] {
             let held = client.request("GET", &format!("secret/{part}/app"), None).await?;
@@ -125,7 +125,7 @@ fn what_kv1_holds_is_never_overwritten_though_it_looks_like_a_version_of_kv2() {
                     assert_eq!(error.code(), code, "{mount}/{path} after {cas:?}: {error}");
                 }
                 assert_eq!(client.kv2_delete_newest(mount, path).await.unwrap_err().code(), code);
-                assert_eq!(client.kv2_delete(mount, path, &[3]).await.unwrap_err().code(), code);
+                assert_eq!(client.kv2_delete_versions(mount, path, &[3]).await.unwrap_err().code(), code);
             }
         }
         for path in &all {
@@ -157,7 +157,7 @@ fn a_path_that_lies_in_another_mount_is_not_changed_there() {
         client.sys().enable_mount("nested/kv", &MountConfig::kv2()).await?;
         for error in [
             client.kv2_write("team", "app", &data(), None).await.unwrap_err(),
-            client.kv2_delete("team", "app", &[1]).await.unwrap_err(),
+            client.kv2_delete_versions("team", "app", &[1]).await.unwrap_err(),
             client.kv2_write("nowhere", "app", &data(), None).await.unwrap_err(),
         ] {
             assert_eq!(error.code(), Code::MountNotFound, "{error}");
@@ -172,7 +172,7 @@ fn a_path_that_lies_in_another_mount_is_not_changed_there() {
             client.kv2_write("deep", "app", &data(), None).await.unwrap_err(),
             client.kv2_write("deep", "app", &data(), Some(1)).await.unwrap_err(),
             client.kv2_patch("deep", "app", &data(), None).await.unwrap_err(),
-            client.kv2_delete("deep", "app", &[1]).await.unwrap_err(),
+            client.kv2_delete_versions("deep", "app", &[1]).await.unwrap_err(),
             client.kv2_delete_newest("deep", "app").await.unwrap_err(),
         ] {
             assert_eq!(error.code(), Code::MountNotFound, "{error}");

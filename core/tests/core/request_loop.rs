@@ -184,7 +184,7 @@ fn answers_that_speak_of_another_version_are_not_believed() {
     assert_eq!(error.code(), Code::MalformedAnswer);
     let error = world.run(client.kv2_read("secret", "app", Some(0), ReadOptions::new())).unwrap_err();
     assert_eq!(error.code(), Code::InvalidVersion);
-    let error = world.run(client.kv2_delete("secret", "app", &[1, 0])).unwrap_err();
+    let error = world.run(client.kv2_delete_versions("secret", "app", &[1, 0])).unwrap_err();
     assert_eq!(error.code(), Code::InvalidVersion);
 }
 

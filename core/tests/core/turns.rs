@@ -37,7 +37,7 @@ async fn change(client: &Client<World>, kind: usize, path: &str) -> Result<(), E
     let data = SecretValue::from(value!({"token": "new"}));
     match kind {
         0 => client.kv2_write("secret", path, &data, None).await.map(drop),
-        1 => client.kv2_delete("secret", path, &[1]).await,
+        1 => client.kv2_delete_versions("secret", path, &[1]).await,
         2 => client.kv2_undelete("secret", path, &[1]).await,
         3 => client.kv2_destroy("secret", path, &[1]).await,
         4 => client.kv2_delete_newest("secret", path).await,

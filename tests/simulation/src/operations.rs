@@ -51,7 +51,9 @@ async fn attempt(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -
             Outcome::Rotated { id: done.operation_id, old, new, is_recorded: done.is_recorded }
         }
         Kind::Delete => client.delete(&uri).await.map(|()| Outcome::Done)?,
-        Kind::DeleteVersions(versions) => client.kv2_delete(MOUNT, key, versions).await.map(|()| Outcome::Done)?,
+        Kind::DeleteVersions(versions) => {
+            client.kv2_delete_versions(MOUNT, key, versions).await.map(|()| Outcome::Done)?
+        }
         Kind::Versions => Outcome::Versions { current: client.versions(&uri).await?.current_version() },
         Kind::LookupSelf => client.lookup_self().await.map(|_| Outcome::Done)?,
         Kind::Transfer(Transfer { from, pin, overwrite, moves }) => {

@@ -95,7 +95,7 @@ async fn kv1(server: AnyServer) {
             kv2.write("app", data(CANARY)).await.map(drop),
             kv2.write("app", data(CANARY)).cas(0).await.map(drop),
             kv2.delete_newest("app").await,
-            kv2.delete("app", &[1]).await,
+            kv2.delete_versions("app", &[1]).await,
             kv2.undelete("app", &[1]).await,
             kv2.destroy("app", &[1]).await,
             kv2.delete_key("app").await,

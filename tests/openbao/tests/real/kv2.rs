@@ -24,8 +24,8 @@ async fn versions(server: AnyServer) {
     let n = async |version| kv2.read("app").version(version).await.map(|secret| secret.expose()["n"].clone());
     assert_eq!(n(2).await.unwrap(), 2);
 
-    kv2.delete("app", &[1, 2]).await.unwrap();
-    kv2.delete("app", &[]).await.unwrap();
+    kv2.delete_versions("app", &[1, 2]).await.unwrap();
+    kv2.delete_newest("app").await.unwrap();
     tells(n(2).await, Code::VersionDeleted, &["secret/app", "version 2 was deleted at 20"]);
     tells(kv2.read("app").await, Code::SecretDeleted, &["secret/app", "version 4 was deleted at 20"]);
     kv2.undelete("app", &[2, 4, 9]).await.unwrap();
@@ -40,7 +40,7 @@ async fn versions(server: AnyServer) {
     tells(n(9).await, Code::VersionNotFound, &["no version 9"]);
     tells(kv2.read("none").await, Code::SecretNotFound, &["secret/none"]);
     // What is not there is no error, as in OpenBao.
-    kv2.delete("none", &[1]).await.unwrap();
+    kv2.delete_versions("none", &[1]).await.unwrap();
     kv2.undelete("none", &[1]).await.unwrap();
     kv2.destroy("none", &[1]).await.unwrap();
     kv2.delete_key("none").await.unwrap();
@@ -68,7 +68,7 @@ async fn patches(server: AnyServer) {
         let names = ["secret/app", "the newest version is 3, not 1"];
         tells(kv2.patch("app", json!({"x": CANARY})).cas(1).await, Code::CasConflict, &names);
         tells(kv2.patch("app", json!([CANARY])).await, Code::InvalidValue, &["secret/app", "an array"]);
-        kv2.delete("app", &[]).await.unwrap();
+        kv2.delete_newest("app").await.unwrap();
         tells(kv2.patch("app", json!({"x": CANARY})).await, Code::SecretDeleted, &["secret/app", "version 3"]);
         kv2.destroy("app", &[3]).await.unwrap();
         tells(kv2.patch("app", json!({"x": CANARY})).await, Code::SecretDestroyed, &["secret/app"]);
@@ -247,7 +247,7 @@ async fn subkeys_and_config(server: AnyServer) {
     assert_eq!(kv2.subkeys("app").depth(1).await.unwrap().expose(), &json!({"a": null, "d": null, "e": null}));
     assert_eq!(kv2.subkeys("app").version(1).depth(2).await.unwrap().expose()["a"], json!({"b": null}));
     tells(kv2.subkeys("app").version(2).await, Code::VersionNotFound, &["secret/app", "no version 2"]);
-    kv2.delete("app", &[]).await.unwrap();
+    kv2.delete_newest("app").await.unwrap();
     tells(kv2.subkeys("app").await, Code::SecretDeleted, &["secret/app", "version 1"]);
     tells(kv2.subkeys("none").await, Code::SecretNotFound, &["secret/none"]);
 
@@ -405,7 +405,7 @@ async fn all_versions(server: AnyServer) {
     for version in 1..=7 {
         client.write(uri("old"), json!({ "n": version })).await.unwrap();
     }
-    kv2.delete("old", &[4]).await.unwrap();
+    kv2.delete_versions("old", &[4]).await.unwrap();
     kv2.destroy("old", &[5]).await.unwrap();
     // The first two were pruned.
     let all = CopyOptions::new().all_versions(true);

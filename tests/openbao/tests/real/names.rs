@@ -59,7 +59,7 @@ async fn every_name(server: AnyServer) {
         let secret = kv2.read(&path).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         found.push(secret.expose()["is"].as_str().unwrap().to_owned());
         // Deleting takes a strong read where the server does not say how far it is.
-        kv2.delete(&path, &[]).await.unwrap_or_else(|e| panic!("{path}: {e}"));
+        kv2.delete_newest(&path).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         assert_eq!(kv2.read(&path).await.unwrap_err().code(), Code::SecretDeleted, "{path}");
         kv2.undelete(&path, &[1]).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         kv2.delete_key(&path).await.unwrap();
