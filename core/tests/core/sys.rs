@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+mod snapshot;
+
 use crate::scenario;
 
 use std::io::{self, Cursor, Write};
@@ -11,7 +13,7 @@ use baokit_core::Code;
 use baokit_core::config::Credential;
 use baokit_core::http::FailureKind;
 use baokit_core::sys::{Join, MountConfig};
-use scenario::{Reply, SECOND, World, errors, json, raw, redirect, secret};
+use scenario::{Reply, SECOND, SNAPSHOT, World, errors, json, raw, redirect, secret};
 
 const HEALTH: &str = r#"{"initialized":true,"sealed":true,"standby":true,"version":"2.7.2","server_time_utc":1}"#;
 const SEALED: &str = r#"{"type":"shamir","initialized":true,"sealed":true,"t":3,"n":5,"progress":1,"version":"2.7.2","storage_type":"raft"}"#;
@@ -216,7 +218,7 @@ fn a_node_with_auto_unseal_is_asked_for_shares_of_its_recovery_key() {
 fn a_snapshot_takes_as_long_as_the_deadline_allows_and_gives_the_writer_back() {
     let (world, client) = World::slow(|_| (20 * SECOND, raw(200, "application/gzip", Vec::new()))).and_client(1);
     let written = world.run(client.sys().raft().snapshot(Vec::new())).unwrap();
-    assert_eq!(written, b"a snapshot");
+    assert_eq!(written, SNAPSHOT);
     assert_eq!((world.elapsed(), world.seen().len()), (20 * SECOND, 1));
 }
 
@@ -234,7 +236,7 @@ fn a_snapshot_that_broke_off_is_not_begun_again_in_the_same_writer() {
         false => raw(200, "application/gzip", Vec::new()),
     })
     .and_client(2);
-    assert_eq!(world.run(client.sys().raft().snapshot(Vec::new())).unwrap(), b"a snapshot");
+    assert_eq!(world.run(client.sys().raft().snapshot(Vec::new())).unwrap(), SNAPSHOT);
 }
 
 struct Full;
@@ -262,7 +264,7 @@ fn a_snapshot_is_the_leaders_where_it_can_be_since_a_standby_gives_its_own() {
     let taken = |settings, node: Option<&'static str>, leads: &'static str| {
         let world = World::new(move |seen| match seen.target.contains("leader") {
             true => leader(leads, seen.node == leads),
-            false => raw(200, "application/gzip", b"a snapshot".to_vec()),
+            false => raw(200, "application/gzip", SNAPSHOT.to_vec()),
         });
         let client = world.client(settings);
         let sys = node.map_or_else(|| client.sys(), |node| client.sys().at(node).unwrap());
@@ -352,4 +354,11 @@ fn a_500_that_says_what_was_wrong_with_the_request_is_final() {
         let error = world.run(client.sys().raft().join(Join::to("https://127.0.0.1:1").retry())).unwrap_err();
         assert_eq!((error.code(), world.seen().len()), (Code::RequestRejected, 1), "{text}");
     }
+}
+
+#[test]
+fn delete_versions_rejects_an_empty_list() {
+    let (world, client) = World::new(|_| raw(204, "application/json", Vec::new())).and_client(1);
+    let error = world.run(client.kv2_delete_versions("secret", "app", &[])).unwrap_err();
+    assert_eq!((error.code(), world.seen().len()), (Code::InvalidVersion, 0));
 }

@@ -1,5 +1,7 @@
 //! The Raft cluster as an operator sees it: members, autopilot, snapshots.
 
+mod verify;
+
 use std::collections::BTreeMap;
 use std::io::{Read, Seek, Write};
 use std::sync::{Arc, PoisonError};
@@ -7,6 +9,8 @@ use std::sync::{Arc, PoisonError};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use self::verify::VerifyingWriter;
+pub use self::verify::{SnapshotInfo, SnapshotVerifier};
 use super::Sys;
 use crate::call::{Answer, Call, Replay};
 use crate::config::Origin;
@@ -213,7 +217,7 @@ impl<H: Host> Raft<'_, H> {
     }
 
     /// Writes a snapshot of the cluster's whole storage, and returns the writer. It contains every secret, encrypted
-    /// with the key that the unseal key protects.
+    /// with the key that the unseal key protects. The download is verified with a [`SnapshotVerifier`].
     ///
     /// It is the leader's where the client has the leader among its nodes. Any other node, behind a load
     /// balancer or named with [`Sys::at`], gives what it has itself: the last writes may be missing.
@@ -234,10 +238,10 @@ impl<H: Host> Raft<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::ConnectionLost`] where it broke off: what was written is worthless then;
-    /// [`Code::LocalIo`] where the writer failed; [`Code::PermissionDenied`].
+    /// [`Code::ConnectionLost`] if the transfer was interrupted; [`Code::MalformedAnswer`] if the archive is incomplete or
+    /// damaged; [`Code::LocalIo`] if the writer failed; [`Code::PermissionDenied`]. After an error, discard the output.
     pub async fn snapshot<W: Write + Send + 'static>(&self, writer: W) -> Result<W> {
-        let (sink, writer) = Sink::new(writer);
+        let (sink, writer) = Sink::new(VerifyingWriter::new(writer));
         let node = match (self.0.node, self.0.client.settings.nodes()) {
             (None, [_, _, ..]) => self.0.leading().await.ok(),
             (named, _) => named,
@@ -249,7 +253,7 @@ impl<H: Host> Raft<'_, H> {
         let writer = Arc::into_inner(writer).ok_or_else(|| {
             Error::new(Code::Internal).because("the host kept the writer of a snapshot that is complete")
         })?;
-        Ok(writer.into_inner().unwrap_or_else(PoisonError::into_inner))
+        writer.into_inner().unwrap_or_else(PoisonError::into_inner).finish()
     }
 
     /// Replaces the cluster's whole storage by one of its snapshots. Later writes are lost, and version numbers of

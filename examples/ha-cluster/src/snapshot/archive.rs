@@ -1,19 +1,17 @@
-//! OpenBao's snapshot files: a `tar.gz` of `meta.json`, `state.bin`, and the SHA-256 sums of both, once as they are and
-//! once encrypted with the unseal key.
+//! The content of a verified snapshot file: its Raft metadata, and whether unseal keys open it.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use baokit::sys::SnapshotVerifier;
 use base64ct::{Base64, Encoding};
-use flate2::read::GzDecoder;
 use serde::Deserialize;
-use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-/// The largest size of everything but `state.bin`, as in OpenBao.
-const SMALL: u64 = 8192;
+/// The size of a read. The first one includes the first tar header, however the file is compressed.
+const CHUNK: usize = 64 * 1024;
 
 /// What a snapshot file says about itself.
 #[derive(Clone, Debug)]
@@ -50,22 +48,16 @@ pub(crate) struct Member {
 impl Archive {
     /// Reads a whole file and compares its sums. Returns the reason if it is no snapshot or is damaged.
     pub fn read(path: &Path) -> Result<Self, String> {
-        let file = File::open(path).map_err(|error| error.to_string())?;
-        read(BufReader::new(file)).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => "it is cut off".to_owned(),
-            // What `read` says itself.
-            io::ErrorKind::InvalidData => error.to_string(),
-            _ => format!("it is damaged: {error}"),
-        })
+        let verifier = feed(path, u64::MAX).map_err(|error| error.to_string())?;
+        let info = verifier.finish().map_err(|error| error.reason().unwrap_or_default().to_owned())?;
+        let meta =
+            serde_json::from_slice(&info.meta_json).map_err(|error| format!("meta.json is malformed: {error}"))?;
+        Ok(Self { meta, taken: info.created, sealed: info.sealed_checksums })
     }
 
     /// Whether a file begins as a snapshot does. The rest may be cut off or damaged.
     pub fn begins(path: &Path) -> bool {
-        let first = || {
-            let mut archive = tar::Archive::new(GzDecoder::new(File::open(path).ok()?));
-            Some(archive.entries().ok()?.next()?.ok()?.path().ok()? == Path::new("meta.json"))
-        };
-        first().unwrap_or(false)
+        feed(path, CHUNK as u64).is_ok_and(|verifier| verifier.starts_like_snapshot())
     }
 
     /// Whether these shares of an unseal key open the cluster as the snapshot has it.
@@ -81,47 +73,11 @@ impl Archive {
     }
 }
 
-fn read(file: impl Read) -> io::Result<Archive> {
-    let damaged = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-    let mut gzip = GzDecoder::new(file);
-    if gzip.header().is_none() {
-        return Err(damaged("it is no snapshot of OpenBao".to_owned()));
-    }
-    let (mut taken, mut state) = (0, None);
-    let (mut meta, mut sums, mut sealed) = (Vec::new(), String::new(), Vec::new());
-    for entry in tar::Archive::new(&mut gzip).entries()? {
-        let mut entry = entry?;
-        let name = entry.path()?.display().to_string();
-        taken = entry.header().mtime()?;
-        match name.as_str() {
-            "state.bin" => state = Some(sum(&mut entry)?),
-            "meta.json" => drop(entry.take(SMALL).read_to_end(&mut meta)?),
-            "SHA256SUMS" => drop(entry.take(SMALL).read_to_string(&mut sums)?),
-            "SHA256SUMS.sealed" => drop(entry.take(SMALL).read_to_end(&mut sealed)?),
-            other => return Err(damaged(format!("it is no snapshot of OpenBao: it contains {other:?}"))),
-        }
-    }
-    // gzip's own sum is at the very end.
-    io::copy(&mut gzip, &mut io::sink())?;
-    for (name, sum) in [("meta.json", Some(sum(&mut meta.as_slice())?)), ("state.bin", state)] {
-        let sum = sum.ok_or_else(|| damaged(format!("it is no snapshot of OpenBao: it lacks {name}")))?;
-        if !sums.lines().any(|line| line.split_whitespace().eq([sum.as_str(), name])) {
-            return Err(damaged(format!("it is damaged: the SHA-256 sum of {name} is wrong")));
-        }
-    }
-    let meta = serde_json::from_slice(&meta).map_err(|error| damaged(format!("meta.json is malformed: {error}")))?;
-    Ok(Archive { meta, taken, sealed })
-}
-
-/// The SHA-256 sum, in hexadecimal.
-fn sum(data: &mut impl Read) -> io::Result<String> {
-    let (mut sum, mut piece) = (Sha256::new(), vec![0; 64 * 1024]);
-    loop {
-        match data.read(&mut piece)? {
-            0 => return Ok(sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect()),
-            length => sum.update(piece.get(..length).unwrap_or_default()),
-        }
-    }
+/// Passes the first `limit` bytes of a file to a new verifier.
+fn feed(path: &Path, limit: u64) -> io::Result<SnapshotVerifier> {
+    let mut verifier = SnapshotVerifier::new();
+    io::copy(&mut BufReader::with_capacity(CHUNK, File::open(path)?.take(limit)), &mut verifier)?;
+    Ok(verifier)
 }
 
 /// The first field of the Protobuf message that OpenBao writes: a nonce and what is encrypted.
