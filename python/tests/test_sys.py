@@ -42,6 +42,7 @@ NODE = {
     "hostname": "n1", "api_address": "http://n1:8200", "cluster_address": "https://n1:8201", "active_node": True,
     "last_echo": None, "version": "2.7.2",
 }
+SNAPSHOT = Path(__file__).parents[2] / "core" / "testing" / "raft.snap"
 ANSWERS = {
     "/v1/sys/ha-status": {"data": {"nodes": [NODE]}},
     "/v1/sys/version-history": {"data": {"keys": ["2.7.2"], "key_info": INSTALLED}},
@@ -98,7 +99,7 @@ class Canned(BaseHTTPRequestHandler):
         path = self.path.split("?")[0]
         self.server.asked.append((self.command, path, body))
         is_snapshot = self.command == "GET" and path == "/v1/sys/storage/raft/snapshot"
-        answer = b"a snapshot" * 1000 if is_snapshot else json.dumps(ANSWERS.get(path)).encode()
+        answer = SNAPSHOT.read_bytes() if is_snapshot else json.dumps(ANSWERS.get(path)).encode()
         self.send_response(200)
         self.send_header("content-type", "application/octet-stream" if is_snapshot else "application/json")
         self.send_header("content-length", str(len(answer)))
@@ -253,7 +254,7 @@ def test_raft(canned: Server, operate: Operate) -> None:
 
 def test_snapshots(canned: Server, operate: Operate, tmp_path: Path) -> None:
     snapshot = operate(canned.url, lambda sys: sys.raft.snapshot())
-    assert snapshot == b"a snapshot" * 1000
+    assert snapshot == SNAPSHOT.read_bytes()
     with open(tmp_path / "snapshot", "w+b") as file:
         assert operate(canned.url, lambda sys: sys.raft.snapshot(file)) == b""
         file.flush()

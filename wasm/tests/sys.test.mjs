@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -132,11 +132,12 @@ test("Raft: snapshots, and the settings of autopilot", async () => {
   const answers = { leader, health, "storage/raft/autopilot/configuration": { data: settings }, "storage/raft/autopilot/state": { data: state } };
   /** @type {[string, unknown][]} */
   const sent = [];
+  const archive = new Uint8Array(readFileSync(`${process.env.BAOKIT_TOOLS}/../core/testing/raft.snap`));
   const fetch = async (/** @type {string} */ url, /** @type {RequestInit} */ { method, body }) => {
     const path = new URL(url).pathname.slice("/v1/sys/".length);
     if (method !== "GET") sent.push([path, body && Buffer.from(/** @type {Uint8Array} */ (body)).toString()]);
     if (method !== "GET") return new Response(null, { status: 204 });
-    return path.endsWith("snapshot") ? new Response("a snapshot") : Response.json(answers[path]);
+    return path.endsWith("snapshot") ? new Response(archive) : Response.json(answers[path]);
   };
   const raft = new Client({ url: "http://127.0.0.1:1", token: "root", fetch }).sys().raft();
   assert.equal((await raft.autopilotState()).servers.node_1?.lastIndex, 7);
@@ -144,7 +145,7 @@ test("Raft: snapshots, and the settings of autopilot", async () => {
   await raft.setAutopilotConfiguration({ ...configuration, minQuorum: 3 });
   assert.deepEqual(JSON.parse(String(sent[0]?.[1])), { ...settings, min_quorum: 3 });
   const snapshot = await raft.snapshot();
-  assert.equal(Buffer.from(snapshot).toString(), "a snapshot");
+  assert.ok(Buffer.from(snapshot).equals(archive));
   await raft.restore(snapshot);
-  assert.deepEqual(sent[1], ["storage/raft/snapshot", "a snapshot"]);
+  assert.deepEqual(sent[1], ["storage/raft/snapshot", Buffer.from(archive).toString()]);
 });

@@ -33,7 +33,10 @@ pub use cluster::{HaNode, Health, Initialization, InstalledVersion, Leader, Seal
 pub use keys::{EncryptionKey, Rekey};
 pub use leases::{Lease, LeaseInfo, Reply};
 pub use mounts::{AuditDevice, Mount, MountConfig};
-pub use raft::{AutopilotConfiguration, AutopilotServer, AutopilotState, Join, Raft, RaftConfiguration, RaftServer};
+pub use raft::{
+    AutopilotConfiguration, AutopilotServer, AutopilotState, Join, Raft, RaftConfiguration, RaftServer, SnapshotInfo,
+    SnapshotVerifier,
+};
 pub use tokens::Token;
 pub use wrapping::{Wrapped, WrappingInfo};
 

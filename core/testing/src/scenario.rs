@@ -19,6 +19,9 @@ use zeroize::Zeroizing;
 
 use crate::time::Clock;
 
+/// A snapshot of a new OpenBao 2.7.2 node. Each download returns it, unless the reply has a body of its own that isn't JSON.
+pub const SNAPSHOT: &[u8] = include_bytes!("../raft.snap");
+
 /// One second.
 pub const SECOND: Duration = Duration::from_secs(1);
 /// When a world begins, since 1970: the same moment as [`EPOCH`].
@@ -506,7 +509,9 @@ impl Host for World {
         match reply {
             Reply::Answer(response) | Reply::Gone(response) => match request.transfer() {
                 Some(Transfer::Download(sink)) if response.status() == 200 => {
-                    sink.write(b"a snapshot").map(|()| response)
+                    let is_json = response.body().first() == Some(&b'{');
+                    let body = if is_json || response.body().is_empty() { SNAPSHOT } else { response.body() };
+                    sink.write(body).map(|()| response)
                 }
                 _ => Ok(response),
             },

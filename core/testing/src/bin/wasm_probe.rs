@@ -4,7 +4,7 @@
 //! core must ask its surroundings for nothing. It also runs it natively, so that what is linked is
 //! known to work.
 
-use baokit_core_testing::{run, server};
+use baokit_core_testing::{answering, run, server};
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
@@ -14,6 +14,8 @@ fn main() {
         client.write(URI, "of 20 bytes with all").await?;
         let token = client.read(URI).await?;
         println!("{URI}: {} bytes", token.expose_str()?.len());
+        // Links the verification of snapshots.
+        answering("").sys().raft().snapshot(Vec::new()).await?;
         Ok(())
     });
 }

@@ -22,5 +22,6 @@ mod pages;
 mod policies;
 mod proxy;
 mod servers;
+mod snapshot;
 mod support;
 mod watch_and_cache;
