@@ -13,6 +13,7 @@
     <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
     <kotlin.version>2.2.21</kotlin.version>
     <baokit.version>0.1.0</baokit.version>
+    <baokit.program>ReleasedKt</baokit.program>
     <baokit.build>${project.basedir}/../../../target/uniffi</baokit.build>
   </properties>
 
@@ -53,7 +54,7 @@
         <groupId>org.codehaus.mojo</groupId>
         <artifactId>exec-maven-plugin</artifactId>
         <version>3.6.2</version>
-        <configuration><mainClass>ReleasedKt</mainClass></configuration>
+        <configuration><mainClass>${baokit.program}</mainClass></configuration>
       </plugin>
     </plugins>
   </build>
