@@ -252,6 +252,9 @@ impl Client {
         for (name, value) in headers.into_iter().flatten() {
             request = request.header(name, value);
         }
+        if json.is_some() && bytes.is_some() {
+            log::warn!("send: json and bytes are both set, and only bytes is sent; pass one of them");
+        }
         if let Some(json) = json {
             request = request.json(json.into_secret()?);
         }

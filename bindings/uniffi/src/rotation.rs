@@ -8,6 +8,9 @@ use crate::error::Result;
 use crate::timeout::{Seconds, Within};
 use crate::value::Value;
 
+/// The default of the argument `length`, which UniFFI needs as a literal.
+const DEFAULT_LENGTH: u32 = 32;
+
 /// A rotation that is recorded in the secret's `custom_metadata`, so that any process can resume it.
 #[derive(Debug, uniffi::Object)]
 pub struct Rotation(baokit::Rotation);
@@ -35,6 +38,9 @@ impl Client {
         must_exist: bool,
         operation_id: Option<String>,
     ) -> Result<Rotation> {
+        if value.is_some() && (length != DEFAULT_LENGTH || alphabet.is_some()) {
+            log::warn!("rotation: length and alphabet have no effect with a value; omit the value to generate one");
+        }
         let rotation = operation_id.map_or_else(|| self.0.rotation(), |id| self.0.resume_rotation(id));
         let rotation = match value {
             Some(value) => rotation.value(value.into_secret()?),

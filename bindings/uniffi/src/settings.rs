@@ -34,6 +34,9 @@ pub(crate) fn settings(
     token_from: Option<Arc<dyn TokenSource>>,
     env: impl Fn(&str) -> Option<String>,
 ) -> Result<Settings> {
+    if token_from.is_some() {
+        warn_of_replaced_credentials(&options, more.as_ref());
+    }
     let mut builder = SettingsBuilder::from_options(options, |key| Ok::<_, Error>(env(key)))?;
     for (name, value) in more.unwrap_or_default() {
         builder = builder.option(&name, &value);
@@ -45,4 +48,24 @@ pub(crate) fn settings(
         });
     }
     Ok(builder.build()?)
+}
+
+/// Warns about each login argument that a token function replaces.
+fn warn_of_replaced_credentials(options: &Options, more: Option<&HashMap<String, String>>) {
+    let named = [("token", &options.token), ("roleId", &options.role_id), ("secretId", &options.secret_id)];
+    let named = named.into_iter().filter_map(|(name, value)| value.is_some().then_some(name));
+    let others = [
+        ("token_file", "tokenFile"),
+        ("id_token", "idToken"),
+        ("username", "username"),
+        ("password", "password"),
+        ("wrapped_secret_id", "wrappedSecretId"),
+        ("auth_method", "authMethod"),
+        ("auth_role", "authRole"),
+        ("auth_mount", "authMount"),
+    ];
+    let others = others.into_iter().filter_map(|(key, name)| more?.contains_key(key).then_some(name));
+    for name in named.chain(others) {
+        log::warn!("{name} has no effect: tokenFrom is set too; pass only one credential");
+    }
 }

@@ -9,14 +9,11 @@ import org.baokit.SecretPrefix
 import org.baokit.SecretUri
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
+import org.junit.jupiter.api.Assertions.assertSame
 import org.junit.jupiter.api.Assertions.assertThrows
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
-import java.util.concurrent.CopyOnWriteArrayList
-import java.util.logging.Handler
-import java.util.logging.LogRecord
-import java.util.logging.Logger
 
 private const val URI = "openbao+kv2://secret/app/api"
 
@@ -101,8 +98,23 @@ class CallsTest {
                 runBlocking { Client(url = url, tokenFrom = { throw thrown }).use { it.lookupSelf() } }
             }
             assertEquals("LOCAL_IO", error.code)
-            assertTrue(thrown.javaClass.name in error.message!! && "canary" !in error.stackTraceToString())
+            assertTrue(thrown.javaClass.name in error.message!! && "canary" !in "$error")
+            assertSame(thrown, error.cause)
         }
+    }
+
+    @Test
+    fun `an ignored argument logs a warning`() = withClient { client, url ->
+        val none = warningsOf {
+            client.rotation("value").close()
+            client.rotation(length = 8U, alphabet = "ab").close()
+            Client(url = url, tokenFrom = { "root" }).close()
+        }
+        assertEquals(emptyList<String>(), none)
+        assertTrue("length" in warningsOf { client.rotation("value", length = 8U).close() }.single())
+        assertTrue("alphabet" in warningsOf { client.rotation("value", alphabet = "ab").close() }.single())
+        assertTrue("tokenFrom" in warningsOf { Client(url = url, token = "a", tokenFrom = { "root" }).close() }.single())
+        assertTrue("tokenFile" in warningsOf { Client(url = url, tokenFile = "/a", tokenFrom = { "root" }).close() }.single())
     }
 
     @Test
@@ -141,24 +153,10 @@ class CallsTest {
 
     @Test
     fun `warnings go to the logger`() = withClient { client, url ->
-        val texts = CopyOnWriteArrayList<String>()
-        val handler = object : Handler() {
-            override fun publish(record: LogRecord) {
-                texts += record.message
-            }
-
-            override fun flush() = Unit
-
-            override fun close() = Unit
-        }
-        val logger = Logger.getLogger("baokit")
-        logger.addHandler(handler)
-        try {
+        val texts = warningsOf {
             val bundle = mapOf("SSL_CERT_FILE" to "/absent/ca.pem", "VAULT_MAX_RETRIES" to "3")
             Client.fromEnv(mapOf("OPENBAO_URL" to url, "OPENBAO_TOKEN" to "root") + bundle).close()
             client.rotate("$URI#pasword", "one")
-        } finally {
-            logger.removeHandler(handler)
         }
         for (word in listOf("VAULT_MAX_RETRIES", "SSL_CERT_FILE /absent/ca.pem", "ROTATION_CREATED")) {
             assertTrue(texts.any { word in it }) { "$word: $texts" }

@@ -63,7 +63,7 @@ class RedactionTest {
             }
             assertEquals(CANARY, one.exposeString())
             assertEquals("Secret(version=1, [redacted])", "$secret")
-            assertFalse(secret.equals(root.read(URI)))
+            assertTrue("expose()" in warningsOf { repeat(2) { assertFalse(secret.equals(root.read(URI))) } }.single())
             assertThrows(NotSerializableException::class.java) { ObjectOutputStream(ByteArrayOutputStream()).writeObject(secret) }
             assertThrows(NotSerializableException::class.java) { ObjectOutputStream(ByteArrayOutputStream()).writeObject(root) }
             secret.close()

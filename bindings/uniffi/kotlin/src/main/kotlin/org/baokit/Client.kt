@@ -8,8 +8,6 @@ import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.Client as NativeClient
-import org.baokit.ffi.TokenException
-import org.baokit.ffi.TokenSource
 import org.baokit.ffi.WarningHandler
 import org.baokit.ffi.setWarningHandler
 
@@ -53,7 +51,7 @@ public class Client private constructor(private val native: NativeClient, privat
      * @param cacheStaleIfError how many seconds longer it is served while no node serves
      * @param inline whether the credential is sent with every request, so that the server stores no token
      * @param tokenFrom returns the token, such as one that another store of secrets keeps. It is called at the first operation, and
-     *   again when a server doesn't know the token any more. Errors show the class of an exception that it throws
+     *   again when a server doesn't know the token any more. An exception that it throws is the `cause` of the call's error
      */
     public constructor(
         url: String? = null,
@@ -384,18 +382,6 @@ public class Client private constructor(private val native: NativeClient, privat
             env: Map<String, String> = System.getenv(),
             provider: String = DEFAULT_PROVIDER,
         ): Map<String, Any?> = describe(translated { org.baokit.ffi.describeSettings(settings(env), settingText(provider)) })
-
-        // The message of an exception could quote the token.
-        private fun tokenSource(function: suspend () -> String) =
-            object : TokenSource {
-                override suspend fun token(): String =
-                    try {
-                        settingText(function())
-                    } catch (error: Throwable) {
-                        // Errors as well: UniFFI would leave the call without an answer.
-                        throw TokenException.Failed(error.javaClass.name)
-                    }
-            }
 
         private fun more(vararg options: Pair<String, String?>): Map<String, String> =
             options.mapNotNull { (name, value) -> value?.let { name to settingText(it) } }.toMap()

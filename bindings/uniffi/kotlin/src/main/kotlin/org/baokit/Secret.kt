@@ -31,6 +31,10 @@ public class Secret internal constructor(private val native: NativeSecret) : Aut
 
     override fun close(): Unit = native.close()
 
+    override fun equals(other: Any?): Boolean = isSameSecret(this, other)
+
+    override fun hashCode(): Int = System.identityHashCode(this)
+
     override fun toString(): String = "Secret(version=$version, [redacted])"
 }
 
@@ -46,6 +50,10 @@ public class SecretValue internal constructor(internal val native: NativeSecretV
     public fun exposeJson(): String = native.exposeJson()
 
     override fun close(): Unit = native.close()
+
+    override fun equals(other: Any?): Boolean = isSameSecret(this, other)
+
+    override fun hashCode(): Int = System.identityHashCode(this)
 
     override fun toString(): String = "SecretValue([redacted])"
 }

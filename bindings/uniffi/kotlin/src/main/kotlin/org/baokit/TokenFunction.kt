@@ -1,0 +1,40 @@
+// Adapts the application's token function, and passes its exceptions to the calls that fail because of them.
+
+package org.baokit
+
+import org.baokit.ffi.TokenException
+import org.baokit.ffi.TokenSource
+
+internal fun tokenSource(function: suspend () -> String): TokenSource =
+    object : TokenSource {
+        override suspend fun token(): String =
+            try {
+                settingText(function())
+            } catch (error: Throwable) {
+                // Catch errors too: UniFFI would leave the call without a result.
+                throw TokenException.Failed(TokenFailures.register(error))
+            }
+    }
+
+/**
+ * The latest exceptions of token functions. Only a string passes through the native library, and several calls can share one
+ * failure, so each exception gets a number by which the calls look it up.
+ */
+internal object TokenFailures {
+    private const val CAPACITY = 32
+    private val exceptions = LinkedHashMap<String, Throwable>()
+    private var count = 0L
+
+    /** Stores [exception] and returns the reason to report. It omits the exception's message, which could quote the token. */
+    @Synchronized
+    fun register(exception: Throwable): String {
+        val reason = "${exception.javaClass.name} (failure ${++count})"
+        exceptions[reason] = exception
+        if (exceptions.size > CAPACITY) exceptions.remove(exceptions.keys.first())
+        return reason
+    }
+
+    /** Returns the exception that an error [message] refers to, if any. */
+    @Synchronized
+    fun causeOf(message: String): Throwable? = exceptions.entries.firstOrNull { it.key in message }?.value
+}
