@@ -1,10 +1,13 @@
 //! Judges policies, tokens, and the ways to log in.
 
+mod lifetime;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use self::lifetime::Lifetime;
 use super::checks::*;
-use super::facts::{Facts, Role};
+use super::facts::{Facts, Role, token_role};
 use super::policy::{self, Rule};
 use super::word;
 use super::{Finding, Unchecked};
@@ -17,6 +20,19 @@ const LONG: i64 = 7 * DAY;
 
 /// What KVv2 serves below its mount.
 const KV2: [&str; 8] = ["data", "metadata", "delete", "undelete", "destroy", "subkeys", "detailed-metadata", "config"];
+
+/// How to revoke a root token without a lockout.
+const REVOKE_ROOT: &str = "\
+    first set up an administrator's login: since OpenBao 2.6, unseal keys can't generate a root token without one\n\
+    write to FILE: path \"sys/generate-root-token/*\" { capabilities = [\"read\", \"update\", \"delete\"] }\n\
+    bao policy write admin FILE\n\
+    bao auth enable userpass\n\
+    bao write auth/userpass/users/NAME password=@PASSWORD_FILE token_policies=admin token_ttl=1h token_max_ttl=4h   \
+    # the file must not end in a newline\n\
+    test the login: bao login -token-only -method=userpass username=NAME\n\
+    then, with a root token that no program needs (ha-cluster needs the one in keys.json): bao token revoke -self   \
+    # also revokes its child tokens\n\
+    for a new root token, the administrator and the key holders start with: bao operator generate-root -init";
 
 pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
@@ -70,21 +86,22 @@ fn judge(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
         let finding = about(POLICY_SUDO, "has sudo on", "leave sudo out, or give it to people only, on single paths");
         return if rule.stem().is_some() { finding } else { finding.map(Finding::noted) };
     }
-    let is_about = |mount: &str| path.starts_with(mount) || *path == mount.trim_end_matches('/') || rule.covers(mount);
-    if let Some((mount, engine)) = facts.mounts.iter().find(|(mount, _)| is_about(mount)) {
-        if engine.is_kv2() && rule.covers(mount) {
-            return about(POLICY_WHOLE_MOUNT, "allows", least);
-        }
-        if engine.is_kv2() && !KV2.iter().any(|part| rule.reaches(&format!("{mount}{part}"))) {
-            let capabilities = rule.capabilities.iter().map(|it| format!("{it:?}")).collect::<Vec<_>>().join(", ");
-            let below = path.strip_prefix(mount).unwrap_or_default();
-            let fix = format!(
-                "path \"{mount}data/{below}\" {{ capabilities = [{capabilities}] }}\n\
-                 path \"{mount}metadata/{below}\" {{ capabilities = [\"read\", \"list\"] }}"
-            );
-            return about(POLICY_GRANTS_NOTHING, "grants nothing on", &fix);
-        }
+    // With wildcards, a rule can apply to several mounts.
+    let matched: Vec<_> =
+        facts.mounts.iter().filter_map(|(mount, engine)| Some((mount, engine, rule.below(mount)?))).collect();
+    if matched.iter().any(|(mount, engine, _)| engine.is_kv2() && rule.covers(mount)) {
+        return about(POLICY_WHOLE_MOUNT, "allows", least);
+    }
+    if matched.iter().any(|(_, engine, below)| !engine.is_kv2() || KV2.iter().any(|part| below.reaches(part))) {
         return None;
+    }
+    if let Some((mount, _, Rule { path: below, capabilities })) = matched.first() {
+        let capabilities = capabilities.iter().map(|it| format!("{it:?}")).collect::<Vec<_>>().join(", ");
+        let fix = format!(
+            "path \"{mount}data/{below}\" {{ capabilities = [{capabilities}] }}\n\
+             path \"{mount}metadata/{below}\" {{ capabilities = [\"read\", \"list\"] }}"
+        );
+        return about(POLICY_GRANTS_NOTHING, "grants nothing on", &fix);
     }
     let first = path.split('/').next().unwrap_or_default();
     let is_known = ["sys", "auth", "identity", "cubbyhole"].contains(&first) || first.contains(['+', '*', '{']);
@@ -99,34 +116,43 @@ fn judge(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
 }
 
 fn tokens(facts: &Facts) -> Vec<Finding> {
-    let is_root = |token: &&Token| token.policies.iter().any(|policy| policy == "root");
-    let (root, others): (Vec<&Token>, Vec<&Token>) = facts.tokens.iter().partition(is_root);
-    let (root_ends, root_stays): (Vec<&Token>, Vec<&Token>) = root.into_iter().partition(|token| token.ttl > 0);
-    let is_endless = |token: &&Token| token.explicit_max_ttl == 0 && (token.period > 0 || token.ttl == 0);
-    let (endless, ending): (Vec<&Token>, Vec<&Token>) = others.into_iter().partition(is_endless);
-    // From its creation to its end, with the renewals until now.
-    let life = |token: &Token| facts.now + token.ttl.cast_signed() - token.creation_time.cast_signed();
-    let is_long = |token: &&Token| life(token) > LONG;
-    let long: Vec<&Token> = ending.into_iter().chain(root_ends).filter(is_long).collect();
-    let revoke = "find it: bao list auth/token/accessors, and bao token lookup -accessor ACCESSOR\n\
-                  then: bao token revoke -accessor ACCESSOR";
-    let root_fix = "bao token revoke -self, with that token. The holders of the unseal keys can make another one at any \
-                    time: bao operator generate-root -init";
-    let short = format!(
-        "let the program log in by AppRole, or give the token an end: bao token create -ttl=1h -explicit-max-ttl=24h\n{revoke}"
-    );
+    let (mut root, mut endless, mut long) = (Vec::new(), Vec::new(), Vec::new());
+    for token in &facts.tokens {
+        match Lifetime::of_token(token, facts) {
+            _ if token.ttl == 0 && token.policies.iter().any(|policy| policy == "root") => root.push(token),
+            Lifetime::Unlimited => endless.push(token),
+            Lifetime::Seconds(seconds) if seconds > LONG => long.push(token),
+            Lifetime::Seconds(_) => {}
+        }
+    }
     let checks = [
         (
-            if root_stays.len() > 1 { TOKENS_ROOT } else { TOKEN_ROOT },
-            root_stays,
+            if root.len() > 1 { TOKENS_ROOT } else { TOKEN_ROOT },
             "root tokens without an end",
-            root_fix,
+            REVOKE_ROOT.to_owned(),
+            root,
         ),
-        (TOKEN_ENDLESS, endless, "tokens can be renewed for ever", short.as_str()),
-        (TOKEN_LONG_LIVED, long, "tokens live longer than 7 days", short.as_str()),
+        (TOKEN_ENDLESS, "tokens can be renewed for ever", shorten(&endless), endless),
+        (TOKEN_LONG_LIVED, "tokens live longer than 7 days", shorten(&long), long),
     ];
-    let found = checks.into_iter().filter(|(_, tokens, ..)| !tokens.is_empty());
-    found.map(|(check, tokens, what, fix)| check.found(format!("{what}: {}", groups(&tokens)), fix)).collect()
+    let found = checks.into_iter().filter(|(.., tokens)| !tokens.is_empty());
+    found.map(|(check, what, fix, tokens)| check.found(format!("{what}: {}", groups(&tokens)), fix)).collect()
+}
+
+/// Returns the commands that replace these tokens by short-lived ones.
+fn shorten(tokens: &[&Token]) -> String {
+    // Without -policy and -orphan, the new token would get the operator's policies and expire with the operator's token.
+    let mut fix = "let the application log in by AppRole, or create a token that expires: \
+                   bao token create -orphan -policy=POLICY -ttl=1h -explicit-max-ttl=24h\n\
+                   find the old one: bao list auth/token/accessors, and bao token lookup -accessor ACCESSOR\n\
+                   then: bao token revoke -accessor ACCESSOR"
+        .to_owned();
+    if tokens.iter().any(|token| token_role(token).is_some()) {
+        fix.push_str(
+            "\nif the lookup shows a role, limit that too: bao write auth/token/roles/ROLE token_explicit_max_ttl=24h",
+        );
+    }
+    fix
 }
 
 /// Tokens by their display names and policies, the most frequent first.
@@ -156,18 +182,18 @@ fn judge_role(role: &Role, facts: &Facts) -> Vec<Finding> {
         cidrs.peek().is_some() && cidrs.all(|cidr| !cidr.ends_with("/0"))
     };
     let mut say = |check: Check, what: String, fix: &str| {
-        found.push(check.found(format!("{}: {what}", role.path), format!("bao write {path} {fix}")));
+        found.push(check.found(format!("{}: {what}", role.path), fix));
     };
     if !role.bind_secret_id {
         if !is_bound(&role.secret_id_bound_cidrs) && !is_bound(&role.token_bound_cidrs) {
-            say(ROLE_OPEN, "it asks for no secret id".to_owned(), "bind_secret_id=true");
+            say(ROLE_OPEN, "it asks for no secret id".to_owned(), &format!("bao write {path} bind_secret_id=true"));
         }
     } else {
         let endless =
             facts.secret_ids.iter().filter(|(of, id)| *of == role.path && id.expiration_time.is_none()).count();
         if role.secret_id_ttl == 0 || endless > 0 {
             let fix = format!(
-                "secret_id_ttl=720h\nthen give the program a new one: bao write -f {path}/secret-id\n\
+                "bao write {path} secret_id_ttl=720h\nthen give the program a new one: bao write -f {path}/secret-id\n\
                  and remove the old one: bao write {path}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR"
             );
             let what = match role.secret_id_ttl {
@@ -177,23 +203,24 @@ fn judge_role(role: &Role, facts: &Facts) -> Vec<Finding> {
             say(SECRET_ID_ENDLESS, what, &fix);
         } else if role.secret_id_num_uses == 0 && !is_bound(&role.secret_id_bound_cidrs) {
             let what = "its secret ids can be used any number of times".to_owned();
-            say(SECRET_ID_UNLIMITED, what, "secret_id_bound_cidrs=ADDRESSES   # of the machines that use it");
+            let fix = format!("bao write {path} secret_id_bound_cidrs=ADDRESSES   # of the machines that use it");
+            say(SECRET_ID_UNLIMITED, what, &fix);
         }
     }
-    if role.token_period > 0 && role.token_explicit_max_ttl == 0 {
-        say(ROLE_TOKENS_ENDLESS, "its tokens are periodic".to_owned(), "token_period=0 token_ttl=20m token_max_ttl=4h");
-    } else if role.token_ttl.max(role.token_max_ttl) > LONG || role.token_ttl.max(role.token_max_ttl) == 0 {
-        let what = match role.token_ttl.max(role.token_max_ttl) {
-            0 => "its tokens live as long as the server's default, mostly 32 days".to_owned(),
-            ttl => format!("its tokens live up to {} days", ttl / DAY),
-        };
-        say(ROLE_TOKENS_LONG, what, "token_ttl=20m token_max_ttl=4h");
+    let limit = format!("bao write {path} token_period=0 token_ttl=20m token_max_ttl=4h");
+    match Lifetime::of_role(role, facts) {
+        Lifetime::Unlimited => say(ROLE_TOKENS_ENDLESS, "its tokens are periodic".to_owned(), &limit),
+        Lifetime::Seconds(seconds) if seconds > LONG => {
+            say(ROLE_TOKENS_LONG, format!("its tokens live up to {} days", seconds / DAY), &limit);
+        }
+        Lifetime::Seconds(_) => {}
     }
     for policy in role.token_policies.iter().flatten() {
         // OpenBao keeps the names in lower case.
         if !facts.policy_names.is_empty() && !facts.policy_names.contains(&policy.to_lowercase()) {
-            let fix = "token_policies=NAMES   # or write the missing one: bao policy write NAME FILE";
-            say(ROLE_POLICY_MISSING, format!("the policy {policy} doesn't exist"), fix);
+            let fix =
+                format!("bao write {path} token_policies=NAMES\nor write the missing one: bao policy write NAME FILE");
+            say(ROLE_POLICY_MISSING, format!("the policy {policy} doesn't exist"), &fix);
         }
     }
     found

@@ -1,6 +1,7 @@
 //! Gathers facts from a cluster. Every question has a short limit, and of what there may be thousands only a part is
 //! asked for.
 
+use std::collections::BTreeSet;
 use std::future::{Future, ready};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -12,7 +13,7 @@ use tokio::time::sleep;
 
 use super::Unchecked;
 use super::certificate;
-use super::facts::{Facts, Node, Role};
+use super::facts::{Facts, Node, Role, token_role};
 use crate::config::Origin;
 use crate::{Client, Code, Error, Family, Result, escape};
 
@@ -235,6 +236,13 @@ impl Questions<'_> {
         let right = ("auth/token/lookup-accessor", "\"update\"");
         let read = async |client: Client, accessor: String| client.sys().token(&accessor).await;
         self.facts.tokens = self.each("tokens", right, accessors, read).await;
+
+        let names: BTreeSet<String> = self.facts.tokens.iter().filter_map(token_role).map(str::to_owned).collect();
+        let read = async |client: Client, name: String| {
+            data(&client, &format!("auth/token/roles/{}", escape(&name))).await.map(|role| (name, role))
+        };
+        let roles = self.each("token roles", ("auth/token/roles/+", "\"read\""), Vec::from_iter(names), read).await;
+        self.facts.token_roles = roles.into_iter().collect();
 
         let of_app_role = self.facts.auths.iter().filter(|(_, auth)| auth.kind == "approle");
         let mounts: Vec<String> = of_app_role.map(|(path, _)| path.trim_end_matches('/').to_owned()).collect();

@@ -66,9 +66,7 @@ fn node(node: &Node) -> Vec<Finding> {
             found.push(NODE_UNREACHABLE.found(format!("{url}: {error}"), fix));
         }
         Some(health) if !health.initialized => {
-            let fix = format!(
-                "bao operator raft join -address={url} https://LEADER:8200\nor for a new cluster: bao operator init -address={url}"
-            );
+            let fix = format!("{}\nor for a new cluster: bao operator init -address={url}", join(url));
             found.push(NOT_INITIALIZED.found(format!("{url} is not initialised"), fix));
         }
         Some(health) if health.sealed => {
@@ -93,6 +91,11 @@ fn node(node: &Node) -> Vec<Finding> {
     found
 }
 
+/// Returns the command that makes the node at `url` join a cluster. That node needs the CA to verify the leader.
+fn join(url: &str) -> String {
+    format!("bao operator raft join -address={url} -leader-ca-cert=@CA_FILE LEADER_URL   # then unseal it")
+}
+
 fn leaders(facts: &Facts) -> Vec<Finding> {
     let open = || {
         let healths = facts.nodes.iter().filter_map(|node| Some((node.url.as_str(), node.health.as_ref()?)));
@@ -108,7 +111,7 @@ fn leaders(facts: &Facts) -> Vec<Finding> {
     }
     let leaders: BTreeSet<&str> = facts.nodes.iter().filter_map(|node| node.leader.as_deref()).collect();
     if leaders.len() > 1 {
-        let fix = "find the node that the others don't follow (bao operator raft list-peers), and restart it";
+        let fix = "find the node that the others don't follow, and restart it: bao operator raft list-peers";
         return vec![
             TWO_LEADERS
                 .found(format!("{} say that they lead", leaders.into_iter().collect::<Vec<_>>().join(" and ")), fix),
@@ -209,9 +212,9 @@ fn quorum(facts: &Facts) -> Vec<Finding> {
     let Some((voters, tolerance)) = voters(facts) else { return found };
     if tolerance == 0 {
         let fix = if voters < 3 {
-            "add nodes until there are three or five: bao operator raft join https://LEADER:8200"
+            format!("add nodes until there are three or five: {}", join("NEW_NODE_URL"))
         } else {
-            "start and unseal the nodes that are down, or replace them"
+            "start and unseal the nodes that are down, or replace them".to_owned()
         };
         found.push(QUORUM_AT_RISK.found(format!("none of the {voters} voters may fail"), fix));
     }
@@ -225,12 +228,19 @@ fn server(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     if let Some(seal) = &facts.seal {
         let storage = &seal.storage_type;
-        if ["inmem", "inmem_ha", "file"].contains(&storage.as_str()) {
-            let fix = "use storage \"raft\" with three or five nodes; bao operator migrate moves the data";
+        if ["inmem", "inmem_ha", "file", "pebbledb"].contains(&storage.as_str()) {
+            let mut fix = "use storage \"raft\" with three or five nodes".to_owned();
+            if !storage.starts_with("inmem") {
+                fix.push_str(
+                    "\nto move the data, stop the server, then: bao operator migrate -config=FILE   \
+                     # with storage_source, storage_destination and cluster_addr",
+                );
+            }
             found.push(STORAGE_NOT_HA.found(format!("the storage is {storage}"), fix));
         }
         if seal.threshold == 1 && !seal.recovery_seal {
-            let fix = "give the key to several people: bao operator rekey -init -key-shares=5 -key-threshold=3";
+            let fix = "give the key to several people: bao operator rotate-keys -init -key-shares=5 -key-threshold=3\n\
+                       then enter the current key, and keep the new ones: bao operator rotate-keys -nonce=NONCE";
             found.push(ONE_KEY_HOLDER.found("one share of the key unseals a node", fix));
         }
     }
@@ -252,6 +262,13 @@ fn server(facts: &Facts) -> Vec<Finding> {
                 let what = format!("{of} has tls_min_version = \"{oldest}\"");
                 found.push(UNSAFE_CONFIGURATION.found(what, "remove tls_min_version: the default is TLS 1.2"));
             }
+            for name in ["disable_unauthed_generate_root_endpoints", "disable_unauthed_rekey_endpoints"] {
+                let value = listener.get(name).map(|it| it.as_str().map_or_else(|| it.to_string(), str::to_owned));
+                if value.is_some_and(|value| is_false(&value)) {
+                    let fix = format!("remove {name} from the listener, and restart the nodes one by one");
+                    found.push(UNSAFE_CONFIGURATION.found(format!("{of} has a listener with {name} = false"), fix));
+                }
+            }
         }
     }
     if facts.leases > MANY_LEASES {
@@ -272,6 +289,11 @@ fn server(facts: &Facts) -> Vec<Finding> {
     found
 }
 
+/// Returns `true` for the spellings of false that Go's `strconv.ParseBool` accepts.
+fn is_false(value: &str) -> bool {
+    ["0", "f", "F", "false", "False", "FALSE"].contains(&value)
+}
+
 fn audit(facts: &Facts) -> Vec<Finding> {
     let Some(devices) = &facts.audit else { return Vec::new() };
     let path_of = |device: &AuditDevice| {
@@ -290,13 +312,13 @@ fn audit(facts: &Facts) -> Vec<Finding> {
             // On one machine, the data is mostly on the same disk, and a second device would save nothing.
             found.push(if facts.is_one_machine() { finding.noted() } else { finding });
         }
-        _ if working().all(|(_, device)| device.kind == "file" && path_of(device) != "stdout") => {
+        _ if working().all(|(_, device)| device.kind == "file" && !path_of(device).eq_ignore_ascii_case("stdout")) => {
             let fix = "put them on different disks, and let an alert watch those; or add a device of the type socket or syslog";
             found.push(AUDIT_FILES_ONLY.found("all audit devices write to files", fix));
         }
         _ => {}
     }
-    for (path, _) in working().filter(|(_, it)| it.options.get("log_raw").is_some_and(|raw| raw != "false")) {
+    for (path, _) in working().filter(|(_, it)| it.options.get("log_raw").is_some_and(|raw| !is_false(raw))) {
         let fix = "remove log_raw from the audit stanza under a new name of the device, and destroy the old log";
         found.push(AUDIT_RAW.found(format!("the audit device {path} has log_raw"), fix));
     }

@@ -44,6 +44,8 @@ pub struct Facts {
     /// The names of all policies, also of those whose text was not read.
     pub(super) policy_names: Vec<String>,
     pub(super) tokens: Vec<Token>,
+    /// The token roles that issued any of the tokens, by name.
+    pub(super) token_roles: BTreeMap<String, TokenRole>,
     pub(super) roles: Vec<Role>,
     /// Secret ids, each with the path of its role.
     pub(super) secret_ids: Vec<(String, SecretIdInfo)>,
@@ -103,6 +105,20 @@ pub(super) struct Role {
     pub token_explicit_max_ttl: i64,
     pub token_period: i64,
     pub token_policies: Option<Vec<String>>,
+    pub token_type: String,
+}
+
+/// A role below `auth/token/roles`.
+#[derive(Debug, Default, serde::Deserialize)]
+#[serde(default)]
+pub(super) struct TokenRole {
+    pub token_period: i64,
+    pub token_explicit_max_ttl: i64,
+}
+
+/// Returns the name of the token role that issued a token. The role's `path_suffix` may follow it in the path.
+pub(super) fn token_role(token: &Token) -> Option<&str> {
+    token.path.strip_prefix("auth/token/create/")?.split('/').next()
 }
 
 /// A folder of snapshots.
@@ -210,7 +226,9 @@ fn is_whole(path: &Path) -> io::Result<bool> {
 
 impl Snapshots {
     fn finding(&self, facts: &Facts) -> Option<Finding> {
-        let save = format!("bao operator raft snapshot save {}/$(date -u +%Y%m%dT%H%M%SZ).snap", word(&self.folder));
+        let folder = word(&self.folder);
+        let save =
+            format!("mkdir -p {folder} && bao operator raft snapshot save {folder}/$(date -u +%Y%m%dT%H%M%SZ).snap");
         let Some(newest) = &self.newest else {
             let finding = SNAPSHOT_NONE.found(format!("there is no snapshot in {} yet", self.folder), save);
             return Some(if facts.is_one_machine() { finding.noted() } else { finding });

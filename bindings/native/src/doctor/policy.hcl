@@ -12,6 +12,7 @@ path "sys/policies/acl" { capabilities = ["list"] }
 path "sys/policies/acl/*" { capabilities = ["read"] }
 path "auth/token/accessors" { capabilities = ["list", "sudo"] }
 path "auth/token/lookup-accessor" { capabilities = ["update"] }
+path "auth/token/roles/+" { capabilities = ["read"] }
 path "auth/+/role/" { capabilities = ["list"] }
 path "auth/+/role/+" { capabilities = ["read"] }
 path "auth/+/role/+/secret-id/" { capabilities = ["list"] }

@@ -163,10 +163,23 @@ impl Rule {
         self.path.strip_suffix('*')
     }
 
-    /// Whether the rule matches every path below one of these folders, which end in a slash, and more than that folder's
-    /// own parts.
+    /// Returns `true` if the rule matches every path below `folder`.
     pub fn covers(&self, folder: &str) -> bool {
-        self.stem().is_some_and(|stem| folder.starts_with(stem))
+        !self.path.contains("{{") && self.below(folder).is_some_and(|rest| rest.path == "*")
+    }
+
+    /// Returns the rule relative to `folder`, or `None` if it can't match there. A template may match any segment.
+    pub fn below(&self, folder: &str) -> Option<Self> {
+        let mut rest = self.path.as_str();
+        for segment in folder.split_terminator('/') {
+            let (own, tail) = rest.split_once('/').unwrap_or((rest, ""));
+            let glob = rest.strip_suffix('*').filter(|prefix| !prefix.contains('/'));
+            if !(own == "+" || own == segment || own.contains("{{") || glob.is_some_and(|it| segment.starts_with(it))) {
+                return None;
+            }
+            rest = if glob.is_some() { "*" } else { tail };
+        }
+        Some(Self { path: rest.to_owned(), capabilities: self.capabilities.clone() })
     }
 
     /// Whether the rule matches everything.

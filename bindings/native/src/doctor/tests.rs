@@ -119,6 +119,13 @@ fn faults() -> Vec<(&'static str, &'static str, Value)> {
             json!(servers)
         }),
         ("STORAGE_NOT_HA", "/seal/storage_type", json!("inmem")),
+        ("STORAGE_NOT_HA", "/seal/storage_type", json!("pebbledb")),
+        (
+            "UNSAFE_CONFIGURATION",
+            "/configuration/listeners/0/config/disable_unauthed_generate_root_endpoints",
+            json!(false),
+        ),
+        ("UNSAFE_CONFIGURATION", "/configuration/listeners/0/config/disable_unauthed_rekey_endpoints", json!("0")),
         ("ONE_KEY_HOLDER", "/seal/t", json!(1)),
         ("UNSAFE_CONFIGURATION", "/configuration/raw_storage_endpoint", json!(true)),
         ("UNSAFE_CONFIGURATION", "/configuration/listeners/0/config/tls_min_version", json!("tls10")),
