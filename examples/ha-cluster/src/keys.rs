@@ -142,8 +142,9 @@ pub(crate) fn refused(folder: &Folder) -> Error {
     Error::new(
         format!("the nodes refuse the root token in {}: it is wrong, or was revoked", path.display()),
         format!(
-            "put the right keys.json back; or make a new root token (`bao operator generate-root`, with {THRESHOLD} of \
-             the unseal keys in that file), write it there as root_token, and run the command again"
+            "put the right keys.json back; or generate a root token with {THRESHOLD} of the unseal keys in that file, \
+             write it there as root_token, and run the command again. `bao operator generate-root -init` needs an \
+             administrator's token; without one, follow \"Lost root token\" in examples/ha-cluster/README.md"
         ),
     )
 }
