@@ -9,6 +9,7 @@ import os
 import random
 import re
 import socket
+import sys
 import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -35,21 +36,27 @@ BEFORE = {
     "Engine, policy and AppRole": "bao operator raft autopilot set-config -server-stabilization-time=2s\n",
     # The disaster.
     "After a disaster": "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n",
+    # The first root token is revoked.
+    "Generate a new root token": "BAO_TOKEN=$(jq -r .root_token init.json) bao token lookup 2>&1 | grep 'permission denied'\n",
+    # The lockout: the unseal keys are all that is left.
+    "Recover from a lockout": "unset BAO_TOKEN\nbao operator generate-root -init 2>&1 | grep 'permission denied'\n",
 }
-# At the end: every node has been upgraded, and the first secret has survived it all.
+# At the end: every node has been upgraded, the recovered root token reads the first secret, and the recovery listener is gone.
 AFTER = f"""
 for n in 1 3 4; do bao read -address=https://openbao-$n.internal:8200 sys/seal-status | grep '^version *{VERSIONS[1]}'; done
 bao kv get -field=token secret/app/api | grep new-value
+if curl -s http://127.0.0.1:8300/v1/sys/health; then exit 1; fi
 """
 
 
 def production(part: Part) -> None:
-    """every block of docs/production.md, on real servers"""
+    """every block of docs/production.md and every recommended bao command, on real servers"""
     tools.haproxy()
     for program in ("curl", "jq", "openssl"):
         tools.system_package(program, program)
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch", *VERSIONS]):
         return
+    part.check("the recommended bao commands", [sys.executable, "tests/lib/recommended_run.py"], timeout=LIMIT)
     found = built.programs(*PROGRAMS)
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
@@ -83,7 +90,7 @@ def _blocks(text: str) -> Iterator[str]:
 
 
 def _ports() -> Iterator[str]:
-    """Commands for sed that turn the addresses of all hosts, and that of the Secrets API, into free ports of this machine."""
+    """Commands for sed that turn the addresses of all hosts, the Secrets API and the recovery listener into free ports."""
     # Below those that Linux gives to outgoing connections, or a node that restarts would find its own taken. ha-cluster takes the
     # first of each hundred.
     possible = [port for port in range(20_000, 32_000) if port % 100 >= 60]
@@ -91,7 +98,8 @@ def _ports() -> Iterator[str]:
     for name in NAMES:
         for port in ("8200", "8201", "9101"):
             yield f"s,{name}.internal:{port},127.0.0.1:{next(free)},g\n"
-    yield f"s,127.0.0.1:8000,127.0.0.1:{next(free)},g\n"
+    for port in ("8000", "8300", "8301"):
+        yield f"s,127.0.0.1:{port},127.0.0.1:{next(free)},g\n"
 
 
 def _is_free(port: int) -> bool:

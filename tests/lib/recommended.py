@@ -1,0 +1,29 @@
+"""Finds the `bao` commands that doctor, error messages and help texts recommend."""
+
+from __future__ import annotations
+
+import re
+
+from children import ROOT, CannotRun, run
+
+FOLDERS = ("core", "bindings", "python", "wasm", "examples")
+SOURCE = re.compile(r"\.(rs|py|js|mjs|ts|kt|swift)$")
+TEST = re.compile(r"(^|[/-])tests(/|\.rs$)")
+COMMENT = re.compile(r"^\s*(//|/?\*|#\s).*$", re.MULTILINE)
+# A command ends with its string or line, or at a backtick, a comment, or a comma or semicolon before more prose.
+COMMAND = re.compile(r'(?<![\w/.-])bao [a-z{$-].*?(?=["`]|[,;] | +#|$)', re.MULTILINE)
+
+
+def commands() -> dict[str, str]:
+    """Maps each command, with its placeholders as they are in the source, to a file that contains it."""
+    listing = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "--", *FOLDERS]
+    status, names = run(listing, timeout=60, quiet=True)
+    if status != 0:
+        raise CannotRun(f"git could not list the source files: {names}")
+    files = [name for name in names.splitlines() if SOURCE.search(name) and not TEST.search(name) and (ROOT / name).is_file()]
+    return {command: name for name in files for command in _in_source((ROOT / name).read_text())}
+
+
+def _in_source(text: str) -> list[str]:
+    code = COMMENT.sub("", re.sub(r"\\\n\s*", "", text))
+    return COMMAND.findall(code.replace("\\n", "\n"))
