@@ -1,4 +1,4 @@
-"""Finds the `bao` commands that doctor, error messages and help texts recommend."""
+"""Finds the `bao` commands that doctor, error messages and usage messages recommend."""
 
 from __future__ import annotations
 
