@@ -1,11 +1,11 @@
 //! Requests that baokit does not model: as a document in one call, or as HTTP in [`Client::send`].
 
 use super::Client;
-use super::sys::Sys;
+use super::sys::{Sys, verify_download};
 use crate::call::{Answer, Bearer, Call, RequestSpec};
 use crate::drive::Host;
 use crate::error::Result;
-use crate::http::{ApiRequest, Response};
+use crate::http::{ApiRequest, Method, Response};
 use crate::secret::SecretValue;
 
 /// The node that must receive a request.
@@ -42,8 +42,9 @@ impl<H: Host> Client<H> {
     /// version that is deleted it is the document whose `data` is null. Only what reads is sent again after a try
     /// that may have been executed. [`Client::send`] has the status, the headers and more to ask for.
     ///
-    /// One try may take until the deadline if it makes credentials or a certificate, as `GET database/creds/app` and
-    /// `POST pki/issue/web` do: another try would make others.
+    /// A request that creates a credential or a certificate, such as `GET database/creds/app` or `POST pki/issue/web`, is
+    /// sent once and may take until the deadline. If its response is lost, the error is
+    /// [`Indeterminate`](crate::Code::Indeterminate). The repository's `docs/consistency.md` lists these paths.
     ///
     /// Requests about one node, such as `sys/health`, `sys/init`, `sys/unseal`, `sys/seal` and `sys/storage/raft/join`,
     /// go to the first configured node and don't fail over. Snapshots and restores go to the leader.
@@ -88,7 +89,12 @@ impl<H: Host> Client<H> {
         let read = if is_checked { Answer::checked } else { |_: &RequestSpec, answer: Answer| Ok(answer.response) };
         let call = request.call(read)?;
         let path = call.spec.path().to_owned();
+        let is_snapshot =
+            call.spec.method == Method::Get && call.spec.wrap_ttl.is_none() && path == "sys/storage/raft/snapshot";
         match self.carry(call).await {
+            Ok(response) if is_snapshot && response.status() == 200 => {
+                verify_download(response.body()).map(|()| response)
+            }
             // Of a request that was given up, the last answer is what the error is about; unless the log-in failed before
             // it.
             Err(error) if !is_checked && error.subject() == Some(path.as_str()) => error.into_answer(),
@@ -108,7 +114,7 @@ impl<H: Host> Client<H> {
         }
         // Both can outlast the limit of one attempt, and the response to `sys/init` has the only copy of the keys.
         if destination == Destination::Leader || (call.spec.path() == "sys/init" && !is_read) {
-            call = call.with(|spec| spec.takes_long = true);
+            call = call.expensive();
         }
         self.route(destination, is_read).await?.run(call).await
     }

@@ -33,6 +33,7 @@ pub use cluster::{HaNode, Health, Initialization, InstalledVersion, Leader, Seal
 pub use keys::{EncryptionKey, Rekey};
 pub use leases::{Lease, LeaseInfo, Reply};
 pub use mounts::{AuditDevice, Mount, MountConfig};
+pub(super) use raft::verify_download;
 pub use raft::{
     AutopilotConfiguration, AutopilotServer, AutopilotState, Join, Raft, RaftConfiguration, RaftServer, SnapshotInfo,
     SnapshotVerifier,

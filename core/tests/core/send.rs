@@ -9,7 +9,9 @@ use std::time::Duration;
 use baokit_core::config::SettingsBuilder;
 use baokit_core::http::{ApiRequest, FailureKind, Method};
 use baokit_core::{Client, Code};
-use scenario::{CANARY_TOKEN, CANARY_VALUE, Reply, SECOND, World, errors, gone, json, no_right, nothing, raw};
+use scenario::{
+    CANARY_TOKEN, CANARY_VALUE, Reply, SECOND, SNAPSHOT, World, errors, gone, json, no_right, nothing, raw,
+};
 use serde_json::json as value;
 
 const PEM: &str = "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----";
@@ -204,6 +206,17 @@ fn what_the_server_said_is_behind_an_accessor_and_in_no_text() {
     assert!(!error.to_string().contains(CANARY_TOKEN));
 }
 
+fn snapshot(bytes: &[u8]) -> Reply {
+    raw(200, "application/gzip", bytes.to_vec())
+}
+
+#[test]
+fn truncated_snapshot_is_an_error() {
+    let (world, client) = answering(|| snapshot(&SNAPSHOT[..SNAPSHOT.len() / 2]));
+    let request = ApiRequest::new("GET", "sys/storage/raft/snapshot").as_received();
+    assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::MalformedAnswer);
+}
+
 /// Three nodes, of which the last is the leader. The client has already failed over from the first to the second.
 fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<World>) {
     let world = World::slow(|seen| match (seen.target.as_str(), seen.place()) {
@@ -214,7 +227,7 @@ fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<Worl
         }
         // Longer than an ordinary attempt may take.
         ("/v1/sys/init", _) if seen.method == Method::Put => (8 * SECOND, json(200, "{}")),
-        ("/v1/sys/storage/raft/snapshot", _) => (8 * SECOND, json(200, "{}")),
+        ("/v1/sys/storage/raft/snapshot", _) => (8 * SECOND, snapshot(SNAPSHOT)),
         _ => (Duration::ZERO, json(200, "{}")),
     });
     let client = world.client(settings(3).deadline(20 * SECOND));
@@ -271,7 +284,10 @@ fn snapshots_and_restores_go_to_the_leader() {
 
 #[test]
 fn without_a_leader_a_snapshot_is_taken_but_not_restored() {
-    let world = World::new(|_| json(200, r#"{"ha_enabled":true,"is_self":false,"leader_address":""}"#));
+    let world = World::new(|seen| match seen.target.as_str() {
+        "/v1/sys/leader" => json(200, r#"{"ha_enabled":true,"is_self":false,"leader_address":""}"#),
+        _ => snapshot(SNAPSHOT),
+    });
     let client = world.client(World::settings(3));
     let send = |method| world.run(client.send(&ApiRequest::new(method, "sys/storage/raft/snapshot").as_received()));
     assert_eq!(send("POST").unwrap_err().code(), Code::NoLeader);

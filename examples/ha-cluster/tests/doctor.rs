@@ -190,7 +190,7 @@ async fn doctor_finds_what_is_wrong_with_a_cluster_and_nothing_without_a_fault()
     fs::write(&env_file, SETTINGS).unwrap();
     fs::set_permissions(&env_file, Permissions::from_mode(0o644)).unwrap();
     let snapshot = folder.join("old.snap");
-    fs::write(&snapshot, [0x1f, 0x8b, 0, 0, 0, 0]).unwrap();
+    fs::write(&snapshot, include_bytes!("../../../core/testing/raft.snap")).unwrap();
     File::options()
         .write(true)
         .open(&snapshot)
@@ -212,7 +212,7 @@ async fn doctor_finds_what_is_wrong_with_a_cluster_and_nothing_without_a_fault()
         assert!(!found.text.contains(secret));
     }
     // Cut off.
-    fs::write(&snapshot, [0x1f, 0x8b, 8, 7, 7, 7, 7]).unwrap();
+    fs::write(&snapshot, [0x1f, 0x8b, 8, 0, 0, 0, 0]).unwrap();
 
     // By address alone, with the rights that the page names.
     let policy = include_str!("../../../bindings/native/src/doctor/policy.hcl");

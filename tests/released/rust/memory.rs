@@ -76,7 +76,7 @@ impl Host for Memory {
 
     async fn send(&self, request: Request) -> Result<Response, Failure> {
         if let Some(Transfer::Download(sink)) = request.transfer() {
-            sink.write(b"a snapshot")?;
+            sink.write(include_bytes!("../../../core/testing/raft.snap"))?;
         }
         let model = match &self.server {
             Server::Model(model) => model,

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use crate::config::Origin;
 use crate::sys::{
-    AuditDevice, AutopilotState, HaNode, Health, Mount, RaftConfiguration, SealStatus, SecretIdInfo, Token,
+    AuditDevice, AutopilotState, HaNode, Health, Mount, RaftConfiguration, SealStatus, SecretIdInfo, SnapshotVerifier,
+    Token,
 };
 
 use super::certificate::Certificate;
@@ -210,18 +211,10 @@ impl Facts {
     }
 }
 
-/// Whether a file begins and ends as a snapshot does, which is a tar file in gzip: the last four bytes are the length of
-/// the tar file, a multiple of 512.
 fn is_whole(path: &Path) -> io::Result<bool> {
-    let mut file = File::open(path)?;
-    let (mut start, mut end) = ([0; 2], [0; 4]);
-    if file.metadata()?.len() < 6 {
-        return Ok(false);
-    }
-    file.read_exact(&mut start)?;
-    file.seek(SeekFrom::End(-4))?;
-    file.read_exact(&mut end)?;
-    Ok(start == [0x1f, 0x8b] && u32::from_le_bytes(end).is_multiple_of(512))
+    let mut verifier = SnapshotVerifier::new();
+    io::copy(&mut File::open(path)?, &mut verifier)?;
+    Ok(verifier.finish().is_ok())
 }
 
 impl Snapshots {

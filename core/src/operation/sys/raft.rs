@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use self::verify::VerifyingWriter;
+pub(in crate::operation) use self::verify::verify_download;
 pub use self::verify::{SnapshotInfo, SnapshotVerifier};
 use super::Sys;
 use crate::call::{Answer, Call, Replay};

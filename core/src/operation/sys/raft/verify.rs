@@ -72,6 +72,13 @@ impl SnapshotVerifier {
         self.verify().map_err(|reason| Error::new(Code::InvalidValue).about("snapshot").because(reason))
     }
 
+    fn finish_download(self) -> Result<()> {
+        self.verify().map(drop).map_err(|reason| {
+            let advice = "discard the output and check the node's log: OpenBao aborts a snapshot if its seal fails";
+            Error::new(Code::MalformedAnswer).about("snapshot").because(format!("{reason}; {advice}"))
+        })
+    }
+
     fn verify(mut self) -> Result<SnapshotInfo, &'static str> {
         let has_gzip_header = self.gzip.header().is_some();
         let is_crc_valid = self.gzip.try_finish().is_ok();
@@ -85,6 +92,14 @@ impl SnapshotVerifier {
                 info if is_crc_valid => Ok(info),
                 _ => Err("it is damaged or cut off: the gzip checksum is wrong or missing"),
             },
+        }
+    }
+
+    fn feed(&mut self, input: &[u8]) {
+        if !self.is_gzip_invalid {
+            let written = self.update(input);
+            // The decoder buffers its output, which `starts_like_snapshot` needs even after an error.
+            self.is_gzip_invalid = written.and(self.gzip.flush()).is_err();
         }
     }
 
@@ -108,11 +123,7 @@ impl Default for SnapshotVerifier {
 
 impl Write for SnapshotVerifier {
     fn write(&mut self, input: &[u8]) -> io::Result<usize> {
-        if !self.is_gzip_invalid {
-            let written = self.update(input);
-            // The decoder buffers its output, which `starts_like_snapshot` needs even after an error.
-            self.is_gzip_invalid = written.and(self.gzip.flush()).is_err();
-        }
+        self.feed(input);
         Ok(input.len())
     }
 
@@ -125,6 +136,13 @@ impl fmt::Debug for SnapshotVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SnapshotVerifier").finish_non_exhaustive()
     }
+}
+
+/// Checks a snapshot that was downloaded into memory.
+pub(in crate::operation) fn verify_download(snapshot: &[u8]) -> Result<()> {
+    let mut verifier = SnapshotVerifier::new();
+    verifier.feed(snapshot);
+    verifier.finish_download()
 }
 
 /// A writer that verifies the snapshot that passes through it.
@@ -140,10 +158,7 @@ impl<W> VerifyingWriter<W> {
 
     /// Returns the writer if the download was a complete snapshot.
     pub fn finish(self) -> Result<W> {
-        self.verifier.verify().map(|_| self.writer).map_err(|reason| {
-            let advice = "discard the output and check the node's log: OpenBao aborts a snapshot if its seal fails";
-            Error::new(Code::MalformedAnswer).about("snapshot").because(format!("{reason}; {advice}"))
-        })
+        self.verifier.finish_download().map(|()| self.writer)
     }
 }
 
