@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use baokit::{Code, Settings, SettingsBuilder};
 use baokit_core::config::{MORE_OPTIONS, Options};
-use pyo3::exceptions::{PyKeyError, PyTypeError};
+use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
 
@@ -93,6 +93,8 @@ pub fn value_of(env: &Bound<'_, PyAny>, key: &str) -> PyResult<Option<String>> {
             Err(_) => Err(wrong_type(key, "str", &value, CODE)),
         },
         Err(error) if error.is_instance_of::<PyKeyError>(env.py()) => Ok(None),
+        // Core also looks for names with a byte-order mark, which `os.environ` can't encode in an ASCII locale.
+        Err(error) if error.is_instance_of::<PyUnicodeEncodeError>(env.py()) => Ok(None),
         // `env` isn't a mapping. Python's own error wouldn't say what is expected.
         Err(error) if error.is_instance_of::<PyTypeError>(env.py()) => {
             Err(with_cause(env.py(), wrong_type("env", "a mapping of str to str", env, CODE), error))

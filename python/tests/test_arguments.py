@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import os
+import subprocess
+import sys
 import warnings
 from datetime import timedelta
 from pathlib import Path
@@ -120,3 +123,11 @@ def test_comparing_a_secret_with_a_value_warns(client: Client) -> None:
 
 def test_the_code_type_lists_every_code() -> None:
     assert {*baokit.ERROR_CODES, "SECRET_AUTHZ_FAILED"} <= set(get_args(baokit.Code))
+
+
+def test_from_env_works_in_an_ascii_locale() -> None:
+    locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    env = {**os.environ, **locale, "OPENBAO_URL": "http://127.0.0.1:1", "OPENBAO_TOKEN": "t"}
+    command = [sys.executable, "-c", "import baokit; baokit.Client.from_env()"]
+    done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stderr

@@ -39,7 +39,7 @@ impl PemText {
             Pem::File(path) => (format!("{setting} {path}"), read(Path::new(path))),
         };
         match text {
-            Ok(text) => Ok(Self { origin, text: Zeroizing::new(text) }),
+            Ok(text) => Ok(Self { origin, text: without_bom(Zeroizing::new(text)) }),
             Err(error) => Err(Error::new(Code::InvalidSetting).about(origin).because(error.to_string())),
         }
     }
@@ -71,7 +71,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
         let path = entry?.path();
         // Links are followed. Other files, such as keys or scripts, are skipped.
         if fs::metadata(&path).is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE)
-            && let Ok(text) = fs::read(&path).map(Zeroizing::new)
+            && let Ok(text) = fs::read(&path).map(Zeroizing::new).map(without_bom)
             && has_only_authorities(&text)
         {
             all.extend_from_slice(&text);
@@ -79,6 +79,15 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
         }
     }
     Ok(all)
+}
+
+/// Removes a byte-order mark, behind which the PEM parser would skip the first block.
+pub(crate) fn without_bom(mut pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
+    let mark = "\u{feff}".as_bytes();
+    if pem.starts_with(mark) {
+        pem.drain(..mark.len());
+    }
+    pem
 }
 
 fn has_only_authorities(text: &[u8]) -> bool {

@@ -273,7 +273,7 @@ async fn certificate_and_key_in_one_pem_are_accepted() {
             .token("root")
             .allowed_mounts(["secret"])
     };
-    for pem in [format!("{certificate}{key}"), format!("{key}{certificate}")] {
+    for pem in [format!("{certificate}{key}"), format!("{key}{certificate}"), format!("\u{feff}{certificate}{key}")] {
         fs::write(&file, &pem).unwrap();
         for settings in [
             from_env(&["BAO_CLIENT_CERT", "BAO_CLIENT_KEY"]),

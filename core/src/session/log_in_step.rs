@@ -91,8 +91,9 @@ pub(super) fn check_place(mount: &ApiPath, role: Option<&Mount>, path: &str) -> 
     Err(Error::new(Code::AuthenticationFailed).about(right).because(reason))
 }
 
-/// The text of a file without the line break at its end.
-pub(super) fn without_line_break(text: SecretString) -> SecretString {
-    let Some(line) = text.expose_secret().strip_suffix('\n') else { return text };
-    line.strip_suffix('\r').unwrap_or(line).into()
+/// Removes what editors add to a file: a byte-order mark and the final line break.
+pub(super) fn trim_file(content: &SecretString) -> SecretString {
+    let text = content.expose_secret();
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    text.strip_suffix("\r\n").or_else(|| text.strip_suffix('\n')).unwrap_or(text).into()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
-use super::log_in_step::{LogInStep, check_place, first, without_line_break};
+use super::log_in_step::{LogInStep, check_place, first, trim_file};
 use crate::call::auth::{LeasedProof, LogInAnswer, Proof, Renewal, look_up_lease, renew_proof};
 use crate::call::wrapping::unwrap_secret_id;
 use crate::call::{Call, Replay, RequestSpec};
@@ -221,7 +221,7 @@ impl Tokens {
             };
             error(code).because(failure.into_reason())
         })?;
-        let step = self.step(Some(&without_line_break(text)))?;
+        let step = self.step(Some(&trim_file(&text)))?;
         match (&step, self.dead.take()) {
             (LogInStep::Have(grant), Some(dead)) if grant.proof.is(&dead) => {
                 Err(error(Code::AuthenticationFailed).because("it still holds a token that the server rejects"))

@@ -125,7 +125,7 @@ fn a_token_file_is_read_at_the_first_need_and_again_when_its_token_is_dead() {
     assert_eq!((world.loads(), world.seen().len()), (2, 2), "one failed, one for both reads");
 
     good.set("second");
-    world.put_file(FILE, "second\r\n");
+    world.put_file(FILE, "\u{feff}second\r\n");
     world.run(client.read(URI)).unwrap();
     assert_eq!((world.loads(), world.seen().len()), (3, 4));
 }

@@ -64,7 +64,7 @@ fn certificates(key: &'static str, path: &Path) -> Result<Vec<CertificateDer<'st
     }
 }
 
-/// Reads a PEM file without its byte-order mark, behind which the parser would skip the first block.
+/// Reads a PEM file without its byte-order mark.
 fn read(key: &'static str, path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     // Never reallocated, which would leave a copy of the key behind.
     let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_FILE + 2));
@@ -72,9 +72,5 @@ fn read(key: &'static str, path: &Path) -> Result<Zeroizing<Vec<u8>>> {
     if length.map_err(|error| invalid(key, format!("the file can't be read: {error}")))? > MAX_FILE {
         return Err(invalid(key, "the file is longer than 1 MiB"));
     }
-    let mark = "\u{feff}".as_bytes();
-    if bytes.starts_with(mark) {
-        bytes.drain(..mark.len());
-    }
-    Ok(bytes)
+    Ok(crate::tls::without_bom(bytes))
 }
