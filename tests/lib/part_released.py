@@ -119,9 +119,7 @@ def _kotlin(part: Part) -> None:
             "TENANT_ALLOWED_MOUNTS": "secret",
         }
         command = [*part_uniffi._maven(), "--quiet", f"-Dbaokit.version={version and version[1]}"]
-        part.check(
-            "a program in Kotlin",
-            [*command, "--file", PROGRAMS / "kotlin", "compile", "exec:java"],
-            env=environment,
-            expect=says("released: ok"),
-        )
+        command += ["--file", str(PROGRAMS / "kotlin")]
+        part.check("Released.kt", [*command, "compile", "exec:java"], env=environment, expect=says("released: ok"))
+        newer = [*command, "-Dbaokit.program=released854dc26.Released854dc26Kt", "exec:java"]
+        part.check("Released854dc26.kt", newer, env=environment, expect=says("released 854dc26: ok"))
