@@ -27,7 +27,8 @@ const NOT_A_SNAPSHOT: &str = "it is no snapshot of OpenBao";
 /// ```
 /// # use baokit_core as baokit;
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// # let mut file = baokit_core_testing::scenario::SNAPSHOT;
+/// # let path = "testing/raft.snap";
+/// let mut file = std::fs::File::open(path)?;
 /// let mut verifier = baokit::sys::SnapshotVerifier::new();
 /// std::io::copy(&mut file, &mut verifier)?;
 /// assert!(verifier.finish()?.meta_json.starts_with(b"{"));
