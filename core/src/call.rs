@@ -129,6 +129,11 @@ impl RequestSpec {
         self.is_read() || self.replay == Replay::Guarded
     }
 
+    /// Returns `true` if the result describes the client's token, or may be a lease that expires with it.
+    pub fn is_tied_to_token(&self) -> bool {
+        self.replay == Replay::Unsafe || self.path().starts_with("auth/token/")
+    }
+
     /// Which node it needs. To wrap an answer, OpenBao stores it, which only the leader can.
     pub fn needs(&self) -> Needs {
         let only_reads = self.method.is_read() && self.replay == Replay::Harmless && self.wrap_ttl.is_none();

@@ -228,15 +228,15 @@ impl CallRun {
     /// Sends the request: its token is at hand.
     fn start_request(&mut self, session: &mut Session, now: Duration) -> Step {
         let progress = if std::mem::take(&mut self.is_suspended) {
-            self.request.next_node(session, now)
+            self.request.resume(session, now)
         } else {
             self.request.step(session, now, Input::Start)
         };
         self.call(session, now, progress)
     }
 
-    /// Goes on with getting a token for all who need one, or ends that. If there is a token that is still good, the call is
-    /// made with that one, whatever comes of it.
+    /// Goes on with getting a token for all who need one, or ends that. If the old token is still valid, the call uses
+    /// it, unless there is a new one and the result is tied to the token.
     fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<LogIn>, progress: LogInProgress) -> Step {
         let result = match progress {
             ControlFlow::Continue(step) => {
@@ -256,6 +256,12 @@ impl CallRun {
         match (log_in.purpose, result) {
             (Purpose::LogIn | Purpose::Replacement, Ok((grant, sent))) => {
                 session.tokens.obtained(&log_in.requester, grant, sent);
+                if log_in.purpose == Purpose::Replacement
+                    && self.request.spec.is_tied_to_token()
+                    && let Some((proof, generation)) = session.tokens.reserve_use()
+                {
+                    self.use_token(session, proof, generation);
+                }
             }
             (Purpose::LogIn, Err(error)) => {
                 // A refusal holds for all. If time ran out, those who have more of it may try on.

@@ -16,7 +16,7 @@ use crate::session::log_in_step::LogInStep;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
 
-/// The longest that a host may take to read a credential. A function may take until the deadline.
+/// The time limit for reading a credential file. A function may take until the deadline.
 const LOAD_LIMIT: Duration = Duration::from_secs(5);
 
 /// What the host has to do next, or the token and when it was asked for.

@@ -315,6 +315,15 @@ impl RetriedRequest {
         self.asked.pop();
     }
 
+    /// Sends the attempt that was taken back, to the same node. Choosing again would skip that node's turn.
+    pub(super) fn resume(&mut self, session: &mut Session, now: Duration) -> Progress {
+        let Some(node) = self.node else { return self.next_node(session, now) };
+        let is_probe = self.is_probe;
+        let progress = self.next_try(session, now, node);
+        self.is_probe = is_probe;
+        progress
+    }
+
     /// How long the node that is asked now may take.
     fn limit(&mut self, session: &Session) -> Duration {
         let nodes = session.nodes.len();

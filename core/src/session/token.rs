@@ -146,14 +146,12 @@ impl Tokens {
     /// use.
     pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<Need> {
         let is_given = self.is_given();
-        if let Some(Token { proof, generation, lease, uses_left }) = &mut self.token
-            && lease.is_none_or(|lease| now < lease.use_until || is_given)
-            && *uses_left != Some(0)
+        let lease = self.token.as_ref().and_then(|token| token.lease);
+        if lease.is_none_or(|lease| now < lease.use_until || is_given)
+            && let Some((proof, generation)) = self.reserve_use()
         {
-            *uses_left = uses_left.map(|uses| uses - 1);
-            let (proof, generation, lease) = (proof.clone(), *generation, *lease);
             // A renewal would take a use that another request may have reserved.
-            let may_renew = uses_left.is_none();
+            let may_renew = !self.has_limited_uses();
             let is_due = match (lease, &mut self.unknown) {
                 (Some(lease), _) => now >= lease.refresh_from,
                 (None, Some(unknown)) => unknown.is_due(now),
@@ -179,6 +177,15 @@ impl Tokens {
         }
         let step = self.step(None)?;
         Ok(Need::Get(self.log_in.begin(now, LEASE), step, Purpose::LogIn, None))
+    }
+
+    /// Returns the current token and reserves one of its uses. `None` if there is no token or no use left.
+    pub fn reserve_use(&mut self) -> Option<(Proof, Generation)> {
+        let token = self.token.as_mut()?;
+        if let Some(uses) = &mut token.uses_left {
+            *uses = uses.checked_sub(1)?;
+        }
+        Some((token.proof.clone(), token.generation))
     }
 
     /// Returns `true` if the current token allows a limited number of requests.

@@ -2,13 +2,15 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+use std::cell::Cell;
 use std::collections::HashMap;
+use std::rc::Rc;
 
 use baokit_core::http::FailureKind;
 use baokit_core::{Code, SecretValue};
 use serde_json::json as value;
 
-use crate::scenario::{Reply, Seen, World, errors, json, logged_in, no_right, secret};
+use crate::scenario::{Reply, SECOND, Seen, World, errors, json, logged_in, no_right, secret};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 
@@ -56,6 +58,21 @@ fn each_retry_takes_a_use() {
 }
 
 #[test]
+fn token_with_limited_uses_fails_over_immediately() {
+    let is_down = Rc::new(Cell::new(0));
+    let down = is_down.clone();
+    let world =
+        server(100, move |seen| if seen.place() == down.get() { Reply::Fail(FailureKind::Connect) } else { secret(1) });
+    let client = world.client(World::app_role(2));
+    world.run(client.read(URI)).unwrap();
+    for node in [1, 2, 1] {
+        is_down.set(node);
+        world.run(client.read(URI)).unwrap();
+    }
+    assert!(world.elapsed() < SECOND / 4, "{:?}", world.elapsed());
+}
+
+#[test]
 fn denial_is_confirmed_once_with_single_use_tokens() {
     let world = server(1, |_| no_right());
     let client = world.client(World::app_role(3));
@@ -69,8 +86,9 @@ fn token_with_limited_uses_is_replaced_instead_of_renewed() {
     let client = world.client(World::app_role(1));
     world.run(client.read(URI)).unwrap();
     world.pass(45);
-    world.run(client.read(URI)).unwrap();
+    world.run(client.request("GET", "database/creds/app", None)).unwrap();
     assert_eq!((logins(&world), world.seen().len()), (2, 4));
+    assert_eq!(world.seen()[3].token.as_deref(), Some("token-1"), "the lease belongs to the new token");
 }
 
 #[test]
