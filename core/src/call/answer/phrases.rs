@@ -1,0 +1,119 @@
+//! The fixed phrases in OpenBao's error messages that baokit recognises.
+
+use crate::error::Code;
+
+/// A phrase of OpenBao and what it means.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Phrase {
+    pub(super) text: &'static str,
+    pub(super) code: Code,
+    /// The reason that the error shows.
+    pub(super) reason: &'static str,
+    /// Whether OpenBao says it before it begins: if it says nothing else, the request was not carried out.
+    pub(super) before_execution: bool,
+}
+
+const fn phrase(text: &'static str, code: Code) -> Phrase {
+    explained(text, code, text)
+}
+
+const fn explained(text: &'static str, code: Code, reason: &'static str) -> Phrase {
+    Phrase { text, code, reason, before_execution: false }
+}
+
+const fn refused(text: &'static str, code: Code) -> Phrase {
+    Phrase { before_execution: true, ..phrase(text, code) }
+}
+
+/// The refusal of an inline log-in that needs a second factor.
+pub(super) const INLINE_MFA: Phrase =
+    phrase("unable to perform inline authentication with login MFA", Code::AuthenticationFailed);
+
+/// The beginning of any other refusal of an inline log-in, unless the auth method's own words come.
+pub(super) const INLINE_REFUSED: &str = "failed to perform inline authentication";
+
+pub(super) static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
+
+/// Describes the limit of a listener that doesn't set `max_request_json_strings`.
+pub(crate) const TOO_MANY_STRINGS: &str = "OpenBao takes at most 1000 strings in one request, keys included";
+
+pub(super) const BATCH_TOKEN: Phrase = explained(
+    "batch tokens cannot be revoked",
+    Code::RequestRejected,
+    "a batch token can't be revoked; it stays valid until it expires",
+);
+
+/// The first phrase in this table that occurs decides.
+pub(super) static PHRASES: &[Phrase] = &[
+    INLINE_MFA,
+    phrase(INLINE_REFUSED, Code::AuthenticationFailed),
+    phrase("check-and-set parameter did not match the current version", Code::CasConflict),
+    phrase("metadata check-and-set parameter does not match the current version", Code::CasConflict),
+    phrase("metadata_cas must be 0 when creating new metadata", Code::CasConflict),
+    phrase("check-and-set parameter required for this call", Code::CasRequired),
+    phrase("namespace is sealed", Code::NamespaceSealed),
+    phrase("API access to this namespace has been locked", Code::NamespaceSealed),
+    phrase("no handler for route", Code::MountNotFound),
+    phrase("unsupported path", Code::NotSupported),
+    phrase("unsupported operation", Code::NotSupported),
+    refused("Vault is sealed", Code::ServerSealed),
+    refused("Vault is not initialized", Code::ServerNotInitialized),
+    refused("local node not active but active cluster node not found", Code::NoLeader),
+    refused("rate limit quota exceeded", Code::RateLimited),
+    refused("Upgrading from non-versioned to versioned data", Code::ServerError),
+    // A standby's words for it, for as long as it has not heard that the leader is done.
+    refused("Waiting for the primary to upgrade from non-versioned to versioned data", Code::ServerError),
+    phrase("invalid role or secret ID", Code::AuthenticationFailed),
+    phrase("invalid role ID", Code::AuthenticationFailed),
+    phrase("invalid secret id", Code::AuthenticationFailed),
+    phrase("missing secret_id", Code::AuthenticationFailed),
+    phrase("missing role_id", Code::AuthenticationFailed),
+    phrase("missing client token", Code::AuthenticationFailed),
+    phrase("invalid username or password", Code::AuthenticationFailed),
+    phrase("error validating token", Code::AuthenticationFailed),
+    phrase("namespace not found", Code::NotFound),
+    phrase("request body too large", Code::ValueTooLarge),
+    phrase("value being too large", Code::ValueTooLarge),
+    explained("exceeded maximum number of strings", Code::ValueTooLarge, TOO_MANY_STRINGS),
+    phrase("refused JSON input due to high complexity", Code::ValueTooLarge),
+    explained(
+        "contains unprintable characters",
+        Code::RequestRejected,
+        "custom_metadata may not contain newlines, tabs or other unprintable characters",
+    ),
+    explained(
+        "payload must contain at most 64 keys",
+        Code::RequestRejected,
+        "custom_metadata would have more than 64 keys, including those already stored",
+    ),
+    BATCH_TOKEN,
+    phrase("no data provided", Code::RequestRejected),
+    phrase("error parsing check-and-set parameter", Code::RequestRejected),
+    phrase("wrapping token is not valid or does not exist", Code::WrappingTokenSpent),
+    phrase("failed to decode JSON input", Code::RequestRejected),
+    phrase("failed to parse JSON input", Code::RequestRejected),
+    phrase("lease is not renewable", Code::RequestRejected),
+    phrase("lease not found", Code::NotFound),
+    phrase("invalid lease", Code::NotFound),
+    phrase("unknown role", Code::NotFound),
+    phrase("key not found", Code::NotFound),
+    phrase("endpoint requires response wrapping to be used", Code::RequestRejected),
+    phrase("path is already in use", Code::RequestRejected),
+    phrase("plugin not found in the catalog", Code::RequestRejected),
+    phrase("No secret engine mount at", Code::MountNotFound),
+    phrase("failed to parse policy", Code::RequestRejected),
+    phrase("Vault is already initialized", Code::RequestRejected),
+    phrase("invalid seal configuration", Code::RequestRejected),
+    phrase("'key' must be", Code::RequestRejected),
+    phrase("failed to decrypt keys from storage", Code::RequestRejected),
+    phrase("invalid key", Code::RequestRejected),
+    phrase("failed to join raft cluster", Code::RequestRejected),
+    phrase("server is already a non-voter", Code::RequestRejected),
+    phrase("server is not a non-voter", Code::RequestRejected),
+    phrase("not found in raft configuration", Code::RequestRejected),
+    phrase("failed to decompress snapshot", Code::RequestRejected),
+    phrase("Field validation failed", Code::RequestRejected),
+];
+
+/// What an engine says in a warning about a path that it doesn't have.
+pub(super) static NO_SUCH_PATH: Phrase = phrase("the engine has no such path", Code::NotSupported);
