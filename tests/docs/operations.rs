@@ -98,8 +98,9 @@ pub fn tables() -> Vec<Table> {
     let calls = rust_text("core/src/call") + &rust_text("core/src/operation/sys");
     let uniffi = rust_text("bindings/uniffi/src").replace("pub async fn", "pub fn");
     let uniffi: String = uniffi.split("\noperations! {\n").enumerate().map(rows_as_methods).collect();
+    let python = read("python/python/baokit/_baokit.pyi").replace("async def ", "def ");
     let languages = [
-        Language::new("Python", &read("python/python/baokit/_baokit.pyi"), ["class Async", ":\n", "    def "]),
+        Language::new("Python", &python, ["class Async", ":\n", "    def "]),
         Language::new(
             "JavaScript",
             &(read("wasm/src/operations.rs") + &read("wasm/src/sys.rs") + &rust_text("wasm/src/sys")),

@@ -84,7 +84,7 @@ impl Deref for SecretsApi {
     }
 }
 
-/// Longest file that a provider reads, in bytes: what OpenBao stores, 1 MiB.
+/// Longest file that a provider reads, in bytes: 1 MiB, as in OpenBao's Raft storage.
 const MAX_FILE: usize = 1024 * 1024;
 
 /// Reads a UTF-8 file, without its byte-order mark.

@@ -163,7 +163,6 @@ impl ApiRequest {
             let body = body?;
             spec.carry(body.clone())?;
             if size::may_be_unreadable(body.as_ref().len())
-                && paths::kv2_endpoint(path.wire()) == Some("data")
                 && let Ok(document) = from_json(body.as_ref())
             {
                 size::require_readable(document.expose(), spec.path())?;

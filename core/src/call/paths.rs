@@ -24,7 +24,7 @@ const SYSTEM_MOUNTS: [&str; 3] = ["sys/", "auth/", "cubbyhole/"];
 
 /// Returns `true` if a `GET` of `path` creates a credential.
 pub(super) fn creates_credential(path: &str) -> bool {
-    if SYSTEM_MOUNTS.iter().any(|mount| path.starts_with(mount)) || kv2_endpoint(path).is_some() {
+    if SYSTEM_MOUNTS.iter().any(|mount| path.starts_with(mount)) || is_kv2(path) {
         return false;
     }
     let segments: Vec<_> = path.split('/').collect();
@@ -40,8 +40,8 @@ pub(super) fn issues_certificate(path: &str) -> bool {
     path.rsplit('/').nth(1) == Some("issue")
 }
 
-/// Returns the KVv2 endpoint in `path`, if a mount precedes it and a secret's path follows it.
-pub(super) fn kv2_endpoint(path: &str) -> Option<&str> {
-    let (folders, _) = path.rsplit_once('/')?;
-    folders.split('/').skip(1).find(|segment| KV2_ENDPOINTS.contains(segment))
+/// Returns `true` if `path` has a KVv2 endpoint between a mount and a secret's path.
+fn is_kv2(path: &str) -> bool {
+    let folders = path.rsplit_once('/').map_or("", |(folders, _)| folders);
+    folders.split('/').skip(1).any(|segment| KV2_ENDPOINTS.contains(&segment))
 }

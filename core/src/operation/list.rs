@@ -297,15 +297,15 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn keys_below(&self, folder: &Folder) -> Result<Scan> {
         let Walk { secrets, is_complete } = match self.scan_at_once(folder, Part::Names).await? {
             Some(secrets) => Walk { secrets, is_complete: true },
-            None => self.walk(folder, Part::Names, MAX_SCAN).await?,
+            None => self.walk(folder, Part::Names, |_| false).await?,
         };
         Ok(Scan { keys: in_order(secrets.into_iter().map(|item| item.name).collect()), is_complete })
     }
 
-    /// Lists `root` and its subfolders breadth first. Stops early once more than `max_folders` folders are known.
-    pub(super) async fn walk(&self, root: &Folder, part: Part, max_folders: usize) -> Result<Walk> {
+    /// Lists `root` and its subfolders breadth first. `should_stop` is called after each folder.
+    pub(super) async fn walk(&self, root: &Folder, part: Part, should_stop: fn(WalkProgress) -> bool) -> Result<Walk> {
         let mut walk = Walk { secrets: Vec::new(), is_complete: true };
-        let (mut pending, mut visited, mut folders) = (VecDeque::from([String::new()]), 0, 0);
+        let (mut pending, mut visited, mut listed) = (VecDeque::from([String::new()]), 0, 0);
         while let Some(prefix) = pending.pop_front() {
             let Some(folder) = (if prefix.is_empty() { Some(root.clone()) } else { root.enter(&prefix) }) else {
                 walk.is_complete = false;
@@ -319,8 +319,7 @@ impl<H: Host> Operation<'_, H> {
                 }
                 for Item { name, metadata } in pages.waiting.by_ref() {
                     visited += 1;
-                    folders += usize::from(name.ends_with('/'));
-                    if visited > MAX_SCAN || folders > max_folders {
+                    if visited > MAX_SCAN {
                         return Ok(Walk { is_complete: false, ..walk });
                     }
                     let path = [prefix.as_str(), name.as_str()].concat();
@@ -334,6 +333,10 @@ impl<H: Host> Operation<'_, H> {
                 }
             }
             walk.is_complete &= pages.is_complete;
+            listed += 1;
+            if should_stop(WalkProgress { listed, pending: pending.len(), secrets: walk.secrets.len() }) {
+                return Ok(Walk { is_complete: false, ..walk });
+            }
         }
         Ok(walk)
     }
@@ -343,6 +346,13 @@ impl<H: Host> Operation<'_, H> {
 pub(super) struct Walk {
     pub secrets: Vec<Item>,
     pub is_complete: bool,
+}
+
+/// How many folders a walk has listed and queued, and how many secrets it has found.
+pub(super) struct WalkProgress {
+    pub listed: usize,
+    pub pending: usize,
+    pub secrets: usize,
 }
 
 /// Returns `None` if the error means that the token or the server doesn't support this way of listing.

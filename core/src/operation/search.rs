@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::list::{in_order, unless_unavailable};
+use super::list::{WalkProgress, in_order, unless_unavailable};
 use super::manage::OWNER;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, Part};
@@ -15,8 +15,12 @@ use crate::uri::{Provider, SecretUri};
 /// How many secrets a search reads the metadata of, one by one, if the scan does not return it.
 const MAX_READS: usize = 1000;
 
-/// How many folders a search lists one by one. For more, a single scan is cheaper.
-const MAX_FOLDERS: usize = 1000;
+/// How many folders a search lists before it estimates the rest.
+const SAMPLE_FOLDERS: usize = 20;
+
+/// More folders than this are "many", and fewer secrets per folder than this make them "small".
+const MANY_FOLDERS: usize = 100;
+const SMALL_FOLDER: usize = 20;
 
 /// The result of a search.
 ///
@@ -45,7 +49,7 @@ impl<H: Host> Client<H> {
     /// Searches the secrets below a prefix for a text in their path, or in `owner` of their `custom_metadata`. Case
     /// doesn't matter, and an empty text finds all.
     ///
-    /// End points: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are more than 1000
+    /// End points: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are many small
     /// folders, one `SCAN mount/detailed-metadata/folder`. If that is denied too,
     /// the keys are found as [`Client::kv2_scan`] does, and `GET mount/metadata/path` tells the owners of
     /// those whose path does not have the text, of 1000 secrets at most.
@@ -84,7 +88,7 @@ impl<H: Host> Operation<'_, H> {
     ///
     /// Paged lists come first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
     async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
-        match unless_unavailable(self.walk(folder, Part::Detailed, MAX_FOLDERS).await)? {
+        match unless_unavailable(self.walk(folder, Part::Detailed, has_many_small_folders).await)? {
             // A server without detailed lists also returns nothing.
             Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
             _ => self.scan_at_once(folder, Part::Detailed).await,
@@ -132,6 +136,11 @@ impl<H: Host> Operation<'_, H> {
         found.uris = in_order(found.uris);
         Ok(found)
     }
+}
+
+/// Returns `true` if one scan is cheaper than a round trip for each remaining folder.
+fn has_many_small_folders(WalkProgress { listed, pending, secrets }: WalkProgress) -> bool {
+    listed >= SAMPLE_FOLDERS && listed + pending > MANY_FOLDERS && secrets < listed * SMALL_FOLDER
 }
 
 impl Search {

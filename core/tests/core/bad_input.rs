@@ -285,6 +285,7 @@ fn value_too_large_to_read_back_is_not_sent() {
     tells(world.run(client.patch(URI, escaped(3))), Code::ValueTooLarge, &names);
     let body = value!({"data": escaped(6).expose()}).into();
     tells(world.run(client.request("POST", "secret/data/app", Some(&body))), Code::ValueTooLarge, &names);
+    tells(world.run(client.request("POST", "cubbyhole/app", Some(&body))), Code::ValueTooLarge, &["read back"]);
     tells(world.run(client.sys().wrap(escaped(6), Duration::from_secs(1))), Code::ValueTooLarge, &["read back"]);
     assert!(world.seen().iter().all(|seen| seen.method == Method::Get));
     world.run(client.kv2_write("secret", "app", &escaped(5), None)).unwrap();

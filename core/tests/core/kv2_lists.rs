@@ -291,7 +291,18 @@ fn search_reads_large_folders_in_pages() {
 }
 
 #[test]
-fn search_scans_once_instead_of_listing_thousands_of_folders() {
-    let targets = search_modelled(1100, 1);
-    assert!(targets.len() < 10 && targets.last().unwrap().ends_with("?scan=true"), "{targets:?}");
+fn unpaged_detailed_list_that_times_out_is_not_sent_again() {
+    // A short page may have hidden names, so the client requests the rest.
+    let page = value!({"data": {"keys": ["a"], "key_info": {}}}).to_string();
+    let world =
+        World::new(move |seen| if seen.target.contains("after") { Reply::Never } else { json(200, page.clone()) });
+    let (world, client) = world.and_client(3);
+    assert_eq!(world.run(client.search("openbao+kv2://secret/", "a")).unwrap_err().code(), Code::DeadlineExceeded);
+    assert_eq!(world.seen().len(), 2);
+}
+
+#[test]
+fn search_scans_once_instead_of_listing_many_small_folders() {
+    let targets = search_modelled(300, 1);
+    assert!(targets.len() < 50 && targets.last().unwrap().ends_with("?scan=true"), "{targets:?}");
 }

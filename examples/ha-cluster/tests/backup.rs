@@ -122,7 +122,7 @@ fn wrong_use(place: &Place, kept: &Kept, foreign: &str) {
     for (file, words) in [
         ("cut.snap", "cut off"),
         ("damaged.snap", "is damaged"),
-        ("keys.json", "no snapshot of OpenBao"),
+        ("keys.json", "not an OpenBao snapshot"),
         ("missing.snap", "No such file"),
         (foreign, "from another cluster"),
     ] {

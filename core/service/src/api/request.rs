@@ -30,7 +30,7 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Longest body, in bytes. A value of 1 MiB, OpenBao's limit, fits with its escapes.
+    /// Longest body, in bytes. A value of 1 MiB, the limit of Raft storage, fits with its escapes.
     pub const MAX_BODY: usize = 2 * 1024 * 1024;
 
     /// A request of this method and path.

@@ -163,7 +163,8 @@ pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageS
         query.push_str("&after=");
         query.extend(utf8_percent_encode(after, NON_ALPHANUMERIC));
     }
-    call(folder, part, &query)
+    let call = call(folder, part, &query);
+    if part == Part::Detailed && !matches!(size, PageSize::Limit(_)) { call.expensive() } else { call }
 }
 
 /// `GET mount/metadata/path?scan=true`: all secrets below the folder.

@@ -84,7 +84,7 @@ fn start_of_a_snapshot_is_recognised() {
 fn download_of_an_invalid_snapshot_fails_without_a_retry() {
     let cases = [
         (SNAPSHOT[..10].to_vec(), "cut off"),
-        (b"<html>Sign in</html>".to_vec(), "no snapshot"),
+        (b"<html>Sign in</html>".to_vec(), "not an OpenBao snapshot"),
         (repack(false, |files| files.truncate(3)), "SHA256SUMS.sealed is missing"),
         (repack(false, |files| files[3].1.clear()), "SHA256SUMS.sealed is missing"),
         (repack(false, |files| drop(files.remove(1))), "state.bin or SHA256SUMS is missing"),

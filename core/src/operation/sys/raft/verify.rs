@@ -17,7 +17,7 @@ use crate::error::{Code, Error, Result};
 /// The size limit of each file except `state.bin`. OpenBao applies the same limit when it restores a snapshot.
 const MAX_SMALL_FILE: u64 = 8192;
 
-const NOT_A_SNAPSHOT: &str = "it is no snapshot of OpenBao";
+const NOT_A_SNAPSHOT: &str = "it is not an OpenBao snapshot";
 
 /// Verifies a snapshot piece by piece, in constant memory.
 ///
