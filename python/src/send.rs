@@ -10,7 +10,7 @@ use pyo3::types::PyBytes;
 
 use crate::arguments::{Body, Checked, Content, Headers, Namespace, Query, Token};
 use crate::errors::raise;
-use crate::values::{NoKey, from_json, unpicklable};
+use crate::values::{NoKey, compare_with_warning, from_json, unpicklable};
 
 /// The request with all that was given for it.
 pub fn complete(
@@ -80,6 +80,14 @@ impl ApiResponse {
 
     fn __getitem__(&self, _key: NoKey) -> PyResult<()> {
         Err(PyTypeError::new_err("a response can't be indexed: use response.expose()[key]"))
+    }
+
+    fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
+        compare_with_warning(this.as_any(), other)
+    }
+
+    fn __hash__(this: &Bound<'_, Self>) -> usize {
+        this.as_ptr().addr()
     }
 
     fn __repr__(&self) -> String {

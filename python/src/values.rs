@@ -134,13 +134,7 @@ impl SecretValue {
 
     // Secrets compare by identity, so `assert secret != "old"` would always pass.
     fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
-        let py = this.py();
-        if !this.is(other) && is_comparable_content(other) {
-            let message = c"comparing a secret doesn't compare its value, so == is always False and != always True: \
-                compare secret.expose() or secret.expose_str()";
-            PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
-        }
-        Ok(py.NotImplemented())
+        compare_with_warning(this.as_any(), other)
     }
 
     // Python removes the default hash from a class that defines __eq__.
@@ -160,6 +154,17 @@ impl SecretValue {
     fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
         Err(unpicklable("secret"))
     }
+}
+
+/// Implements `__eq__` by identity, with a warning if the caller probably meant to compare the content.
+pub fn compare_with_warning(this: &Bound<'_, PyAny>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
+    let py = this.py();
+    if !this.is(other) && is_comparable_content(other) {
+        let message = c"comparing a secret doesn't compare its value, so == is always False and != always True: \
+            compare the result of expose()";
+        PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)?;
+    }
+    Ok(py.NotImplemented())
 }
 
 /// Returns `true` for the types that a caller could expect to equal a secret's value.

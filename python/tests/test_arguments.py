@@ -121,6 +121,12 @@ def test_comparing_a_secret_with_a_value_warns(client: Client) -> None:
         assert {secret: 1}[secret] == 1
 
 
+def test_comparing_a_response_with_its_body_warns(client: Client) -> None:
+    response = client.send("GET", "sys/mounts")
+    with pytest.warns(RuntimeWarning, match=r"expose\(\)"):
+        assert response != response.expose_bytes()
+
+
 def test_the_code_type_lists_every_code() -> None:
     assert {*baokit.ERROR_CODES, "SECRET_AUTHZ_FAILED"} <= set(get_args(baokit.Code))
 

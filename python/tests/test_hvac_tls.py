@@ -58,6 +58,13 @@ def test_verify_replaces_the_system_cas(server: Server, ca: Path) -> None:
     assert client.read("secret/data/app")
 
 
+def test_verify_applies_to_snapshots(server: Server, ca: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("REQUESTS_CA_BUNDLE", str(ca))
+    client = connect(server, verify=str(ca.with_name("other.crt")), session=session())
+    with pytest.raises(requests.exceptions.SSLError):
+        client.sys.take_raft_snapshot()
+
+
 def test_client_certificates_in_each_form(server: Server, ca: Path) -> None:
     certificate, key, both = (ca.with_name(name) for name in ("other.crt", "other.key", "both.pem"))
     both.write_text(certificate.read_text() + key.read_text())

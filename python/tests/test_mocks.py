@@ -50,6 +50,13 @@ def test_autospec_checks_the_arguments() -> None:
 
 
 @pytest.mark.parametrize("cls", [Client, AsyncClient])
+def test_autospec_has_sys(cls: type[Client]) -> None:
+    fake = mock.create_autospec(cls, instance=True)
+    fake.sys.raft.configuration.return_value = "mocked"
+    assert fake.sys.raft.configuration() == "mocked"
+
+
+@pytest.mark.parametrize("cls", [Client, AsyncClient])
 def test_methods_of_instances_and_classes_can_be_patched(cls: type[Client], baokit_server: DevServer) -> None:
     client = cls.from_env(baokit_server.env)
     kv2, app_role = client.kv2("secret"), client.sys.app_role("approle")

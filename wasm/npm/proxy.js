@@ -15,10 +15,13 @@ export function warnIfProxyIsBypassed(setting, nodes) {
   const variable = PROXY_VARIABLES.find((name) => env[name]);
   const exclusions = (env.no_proxy || env.NO_PROXY || "").toLowerCase().split(/[\s,]+/);
   if (!variable || nodes.every((node) => isExcluded(new URL(node), exclusions))) return;
+  const advice = /^ca[A-Z]|_CA/.test(setting)
+    ? "To use a proxy with a private CA, remove the setting, put the CA file into NODE_EXTRA_CA_CERTS, and call undici's " +
+      "setGlobalDispatcher(new EnvHttpProxyAgent())."
+    : "To use a proxy, move the setting into the requestTls option of undici's ProxyAgent, and pass that to setGlobalDispatcher().";
   warn(
     `PROXY_BYPASSED: ${variable} is set, but with ${setting} baokit connects directly and bypasses the global dispatcher. ` +
-      "To use a proxy with a private CA, remove the setting, put the CA file into NODE_EXTRA_CA_CERTS, and call undici's " +
-      "setGlobalDispatcher(new EnvHttpProxyAgent()). To connect directly without this warning, add the nodes to NO_PROXY",
+      `${advice} To connect directly without this warning, add the nodes to NO_PROXY`,
   );
 }
 

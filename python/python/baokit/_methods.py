@@ -55,11 +55,21 @@ def _mark_coroutines(cls: type) -> None:
             setattr(cls, name, CoroutineMethod(member))
 
 
+class CachedGetter(cached_property):  # type: ignore[type-arg]
+    """A cached property that is a data descriptor: `mock.create_autospec()` only gives those an unrestricted mock."""
+
+    def __set__(self, instance: object, value: object) -> None:
+        vars(instance)[str(self.attrname)] = value
+
+    def __delete__(self, instance: object) -> None:
+        vars(instance).pop(str(self.attrname), None)
+
+
 def _cache(cls: type, name: str) -> None:
     """Makes a getter return the same object each time, so that a patch of `client.sys` takes effect."""
     getter = vars(cls)[name]
     if not isinstance(getter, cached_property):
-        cached = cached_property(lambda instance: getter.__get__(instance))
+        cached = CachedGetter(lambda instance: getter.__get__(instance))
         cached.__doc__ = getter.__doc__
         cached.__set_name__(cls, name)
         setattr(cls, name, cached)

@@ -57,7 +57,8 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         super().__init__(base_uri, token, cert, verify, *args, **kwargs)
         # hvac lets a session's default, verify=True, override the CA, and would trust the system's CAs instead.
         if verify and is_path(verify) and self._kwargs["verify"] is True:
-            self._kwargs["verify"] = verify
+            # take_raft_snapshot() reads the session's setting.
+            self._kwargs["verify"] = self._session.verify = verify
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)

@@ -74,5 +74,9 @@ public class ApiResponse internal constructor(private val native: NativeResponse
 
     override fun close(): Unit = native.close()
 
+    override fun equals(other: Any?): Boolean = isSameSecret(this, other)
+
+    override fun hashCode(): Int = System.identityHashCode(this)
+
     override fun toString(): String = "ApiResponse(status=$status, [redacted])"
 }
