@@ -255,7 +255,9 @@ def leadership(shell: Shell, nodes: list[Node], keys: list[str]) -> None:
     shell.follow("bao operator step-down")
     _until("a new election", lambda: {_leads_since(node) for node in nodes} - before)
     standby = _find_standby(shell, nodes)
-    shell.follow("bao operator seal -address={}", value=standby.url)
+    # A former leader forwards requests before its own token store is back, and sealing needs that store.
+    seal = shell.fill("bao operator seal -address={}", value=standby.url)
+    _until("the standby accepts the seal command", lambda: shell.attempt(seal).returncode == 0)
     assert standby.status()["sealed"]
     for key in keys:
         shell.follow("bao operator unseal -address=URL", url=standby.url, extra=key)
