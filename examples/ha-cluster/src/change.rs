@@ -30,7 +30,7 @@ const FINISHES: Duration = Duration::from_secs(30);
 const RESTS: Duration = Duration::from_secs(10);
 
 /// How long the leader may take to remove a member.
-const LEAVES: Duration = Duration::from_secs(10);
+const LEAVES: Duration = Duration::from_secs(30);
 
 /// How often a leader is asked to step down that is elected again.
 const STEPS_DOWN: u8 = 3;
@@ -344,15 +344,20 @@ impl Cluster {
         let leader = self.url(self.wait_for_leader().await?)?;
         let client = self.operator()?;
         let raft = client.sys().at(&leader)?.raft();
-        raft.remove_peer(&id.to_string()).await.map_err(|error| self.operator_error(error))?;
-        let patience = Patience::of(LEAVES);
-        while raft.configuration().await?.servers.iter().any(|member| member.node_id == id.to_string()) {
+        let (name, patience) = (id.to_string(), Patience::of(LEAVES));
+        loop {
+            raft.remove_peer(&name).await.map_err(|error| self.operator_error(error))?;
+            // Autopilot promotes nodes based on a cached state, which adds a removed node back as a voter. The removal is
+            // final only once that state has dropped the node.
+            let is_cached = raft.autopilot_state().await?.servers.contains_key(&name);
+            if !is_cached && raft.configuration().await?.servers.iter().all(|member| member.node_id != name) {
+                return Ok(());
+            }
             if !patience.wait().await {
                 let what = format!("the leader did not remove {id} {}", patience.within());
                 return Err(Error::new(what, "run `up`, which starts it again, then this command again"));
             }
         }
-        Ok(())
     }
 }
 
