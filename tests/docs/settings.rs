@@ -604,7 +604,7 @@ fn warnings() -> String {
 
 /// The settings that the program `secrets-api` has besides: its help lists them.
 fn program() -> String {
-    let text = read("examples/secrets-api/src/main.rs");
+    let text = read("cli/secrets-api/src/main.rs");
     let help = text.split_once("const HELP: &str = \"").unwrap().1.split_once("\";").unwrap().0;
     let mut rows: Vec<(&str, String)> = Vec::new();
     for line in help.lines().filter_map(|line| line.strip_prefix("  ")) {

@@ -6,7 +6,7 @@ import re
 
 from children import ROOT, CannotRun, run
 
-FOLDERS = ("core", "bindings", "python", "wasm", "examples")
+FOLDERS = ("core", "bindings", "cli", "python", "wasm", "examples")
 SOURCE = re.compile(r"\.(rs|py|js|mjs|ts|kt|swift)$")
 TEST = re.compile(r"(^|[/-])tests(/|\.rs$)")
 COMMENT = re.compile(r"^\s*(//|/?\*|#\s).*$", re.MULTILINE)

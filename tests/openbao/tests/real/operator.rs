@@ -1,5 +1,5 @@
 //! The operator's calls against a real server of each version: opened, closed, set up, saved and put
-//! back. What takes several nodes is in examples/ha-cluster/tests.
+//! back. What takes several nodes is in cli/ha-cluster/tests.
 
 use std::fs::File;
 use std::io::{Cursor, Read, Seek};

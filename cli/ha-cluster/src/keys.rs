@@ -144,7 +144,7 @@ pub(crate) fn refused(folder: &Folder) -> Error {
         format!(
             "put the right keys.json back; or generate a root token with {THRESHOLD} of the unseal keys in that file, \
              write it there as root_token, and run the command again. `bao operator generate-root -init` needs an \
-             administrator's token; without one, follow \"Lost root token\" in examples/ha-cluster/README.md"
+             administrator's token; without one, follow \"Lost root token\" in cli/ha-cluster/README.md"
         ),
     )
 }

@@ -1,10 +1,11 @@
 //! Finds the OpenBao server: `BAO_BIN`, then `PATH`, then the copy that `tests/openbao/fetch` put in place; always one
 //! that really is of the version that is asked for.
 
-use std::env;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
+use std::{env, fs};
 
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -111,10 +112,17 @@ pub(crate) fn on_path(name: &str) -> Vec<PathBuf> {
         .collect()
 }
 
-/// The copies of tests/openbao, the newest first.
+/// Returns the binaries that `tests/openbao/fetch` installed in the source tree, newest first.
 fn fetched() -> Vec<PathBuf> {
-    // BAO_BIN, which it looks at as well, is unset or empty here.
-    baokit_openbao::Version::ALL.iter().filter_map(|version| version.binary().ok()).collect()
+    let servers =
+        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).map(|root| root.join("tests/openbao/.servers"));
+    let folders = servers.and_then(|servers| fs::read_dir(servers).ok()).into_iter().flatten().flatten();
+    let by_version: BTreeMap<_, _> = folders
+        .filter_map(|folder| {
+            Some((semver::Version::parse(folder.file_name().to_str()?).ok()?, folder.path().join("bao")))
+        })
+        .collect();
+    by_version.into_values().rev().filter(|binary| binary.is_file()).collect()
 }
 
 #[cfg(test)]
