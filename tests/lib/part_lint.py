@@ -49,7 +49,7 @@ def others(part: Part) -> None:
         target = ["--target", "esnext", "--module", "nodenext", "--lib", "esnext,dom", "--types", ""]
         _, text = run([*tsc, *target, *source], timeout=300, quiet=True)
         # It checks what they import as well, and misses what is made when the package is built.
-        built = re.compile(r"TS2307: Cannot find module '[./]+/(wasm/|api\.js)")
+        built = re.compile(r"TS2307: Cannot find module '[./]+/wasm/")
         wrong = [line for line in text.splitlines() if line.startswith(tuple(source)) and not built.search(line)]
         part.verdict("tsc", "\n".join(wrong))
     tools.system_package("mvn", "maven")

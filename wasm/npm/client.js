@@ -113,7 +113,6 @@ export class Client {
   }
 
   sys() {
-    if (!this.#raw.sys) throw mistake("this module has no sys(): import Client from baokit/sys");
     return operations("sys", () => this.#raw.sys());
   }
 

@@ -81,7 +81,6 @@ export interface Options {
   maxConcurrent?: number | null;
   /**
    * How many seconds a secret is cached, 1 to 86400; no cache by default. A read from the cache may miss what others have changed.
-   * It needs the class of `baokit/sys`: `import { Client } from "baokit/sys"`.
    */
   cacheTtl?: number | null;
   /** How many seconds longer it is served while the cluster can't be reached, is sealed or has no leader. */
@@ -471,14 +470,13 @@ export class Client {
   /**
    * Makes a client that asks a Secrets API instead of OpenBao, for browsers and other programs without a token of the cluster.
    * `token` returns an access token. It is called at the first need, and again when the service rejects the token. Operations
-   * that the API doesn't offer fail with `NOT_SUPPORTED`. It needs the class of `baokit/api`: `import { Client } from "baokit/api"`.
+   * that the API doesn't offer fail with `NOT_SUPPORTED`.
    */
   static viaSecretsApi(url: string, token: () => string | Promise<string>, options?: SecretsApiOptions): Client;
   readonly settings: Settings;
 
   /**
-   * The operations for operators: the state of the nodes, unsealing, Raft, mounts, policies and AppRole. It needs the class of
-   * `baokit/sys`: `import { Client } from "baokit/sys"`.
+   * The operations for operators: the state of the nodes, unsealing, Raft, mounts, policies and AppRole.
    */
   sys(): Sys;
   /** The KVv2 engine at a mount, for paths instead of URIs. */
@@ -507,7 +505,7 @@ export class Client {
   [Symbol.dispose](): void;
   [Symbol.asyncDispose](): Promise<void>;
 }
-export interface Client extends Omit<ClientOperations, "free" | typeof Symbol.dispose> {}
+export interface Client extends Omit<ClientOperations, "free" | "sys" | typeof Symbol.dispose> {}
 
 export type Family = "caller" | "policy" | "server" | "transport" | "bug";
 

@@ -1,7 +1,7 @@
 // The types of baokit/sys.
 
 import type { CallOptions, SecretValue } from "./index.js";
-import type { AppRole as AppRoleOperations, Raft as RaftOperations, Sys as SysOperations } from "./wasm/sys.js";
+import type { AppRole as AppRoleOperations, Raft as RaftOperations, Sys as SysOperations } from "./wasm/baokit.js";
 export * from "./index.js";
 
 type Hidden = "free" | typeof Symbol.dispose;

@@ -7,7 +7,7 @@
 //! | module | what it is for |
 //! |---|---|
 //! | `operations` | the operations, each a promise |
-//! | `sys` | those for operators, for the module of `baokit/sys` |
+//! | `sys` | those for operators |
 //! | `client` | the client that runs them |
 //! | `values` | URIs and answers on their way to JavaScript |
 //! | `shapes` | arguments and answers by their types in TypeScript |
@@ -17,11 +17,9 @@
 mod client;
 mod operations;
 mod shapes;
-#[cfg(any(feature = "sys", not(target_family = "wasm")))]
 mod sys;
 mod values;
 
 pub use client::{Client, Kv2, describe_settings};
-#[cfg(any(feature = "sys", not(target_family = "wasm")))]
 pub use sys::{AppRole, Raft, Sys};
 pub use values::{Notation, escape, parse};

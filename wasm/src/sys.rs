@@ -1,4 +1,4 @@
-//! The operations for operators, which the module of `baokit/sys` has. They are made like those in [`crate::operations`].
+//! The operations for operators. They are made like those in [`crate::operations`].
 
 mod app_role;
 mod raft;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "node:test";
 import { SecretsApi } from "baokit/service";
-import { Client } from "baokit/sys";
+import { Client } from "baokit";
 import { DevServer } from "baokit/testing";
 import { appRole } from "./smoke.mjs";
 

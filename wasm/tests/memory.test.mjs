@@ -20,11 +20,11 @@ globalThis.FinalizationRegistry = class {
     live.delete(object);
   }
 };
-const { Client } = await import("baokit/sys");
+const { Client } = await import("baokit");
 const { SecretsApi } = await import("baokit/service");
 const { DevServer } = await import("baokit/testing");
 // Returns the exports of the instance that already exists.
-const { memory } = createRequire(import.meta.url)("./node_modules/baokit/cjs/wasm/sys.js").initSync();
+const { memory } = createRequire(import.meta.url)("./node_modules/baokit/cjs/wasm/baokit.js").initSync();
 
 const server = new DevServer();
 const client = Client.fromEnv(server.env, { fetch: server.fetch, cacheTtl: 3600 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Client, SecretPrefix, SecretUri } from "baokit/sys";
+import { Client, SecretPrefix, SecretUri } from "baokit";
 import { DevServer } from "baokit/testing";
 
 const URI = "openbao+kv2://secret/app/api";
@@ -52,7 +52,7 @@ test("each generated method accepts exactly the options that its type declares",
   const sys = client.sys();
   const objects = { Client: client, Kv2: client.kv2("secret"), Sys: sys, Raft: sys.raft(), AppRole: sys.appRole("approle") };
   const named = { MountOptions: ["description", "options"], JoinOptions: ["caPem", "nonVoter", "retry"] };
-  const types = readFileSync("node_modules/baokit/wasm/sys.d.ts", "utf8");
+  const types = readFileSync("node_modules/baokit/wasm/baokit.d.ts", "utf8");
   const methods = Object.entries(objects).flatMap(([owner, object]) => {
     const [body] = types.match(new RegExp(`^export class ${owner} \\{$.*?^\\}`, "ms"));
     return [...body.matchAll(/^ +(\w+)\((.*)options\?: (.*)\): /gm)].map(([, name, before, type]) => ({

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { Client } from "baokit/api";
+import { Client } from "baokit";
 import { issuer, thumbprint } from "./issuer.mjs";
 import { devServer, freePort, start } from "./servers.mjs";
 

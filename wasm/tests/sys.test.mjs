@@ -1,4 +1,4 @@
-// The client of baokit/sys, on a real server: the operations for operators, the cache, and every log-in that they can set up.
+// On a real server: the operations for operators, the cache, and every log-in that they can set up.
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
@@ -7,8 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { inspect } from "node:util";
-import { Client as Plain } from "baokit";
-import { Client } from "baokit/sys";
+import { Client } from "baokit";
+import { Client as ApiClient } from "baokit/api";
+import { Client as SysClient } from "baokit/sys";
 import { DevServer } from "baokit/testing";
 import { realServer } from "./servers.mjs";
 
@@ -30,9 +31,9 @@ before(async () => {
 });
 after(() => server.stop());
 
-/** What a client with this log-in reads. It is the one without the operations for operators. @param {object} options */
+/** What a client with this log-in reads. @param {object} options */
 async function readBy(options) {
-  const user = new Plain({ url: server.url, allowedMounts: ["secret"], revokeOnClose: true, ...options });
+  const user = new Client({ url: server.url, allowedMounts: ["secret"], revokeOnClose: true, ...options });
   const value = (await user.read(URI)).exposeString();
   await user.close();
   return [user.settings.credential, value];
@@ -44,7 +45,11 @@ test("the state of a node", async () => {
   assert.equal((await sys.sealStatus()).threshold, 1);
   assert.equal((await sys.leader()).haEnabled, false);
   assert.throws(() => sys.at("https://stranger.example"), { code: "INVALID_NODE" });
-  await assert.rejects(async () => new Plain({ url: server.url, token: "root" }).sys(), /import Client from baokit\/sys/);
+});
+
+test("baokit/sys and baokit/api export the same Client", () => {
+  assert.equal(SysClient, Client);
+  assert.equal(ApiClient, Client);
 });
 
 test("mounts keep their names, and wrapped objects are had once", async () => {
@@ -113,7 +118,6 @@ test("the cache", async () => {
   assert.deepEqual([(await cached.read(URI)).exposeString(), (await other.read(URI)).exposeString()], ["one", "two"]);
   await cached.write(URI, "three");
   assert.equal((await cached.read(URI)).exposeString(), "three");
-  assert.throws(() => Plain.fromEnv(env, { cacheTtl: 60 }), /import Client from baokit\/sys/);
 });
 
 test("Raft: snapshots, and the settings of autopilot", async () => {

@@ -216,7 +216,7 @@ impl Draft {
             #[cfg(feature = "secrets-api")]
             "secrets_api" => self.put_secrets_api(value)?,
             #[cfg(not(feature = "secrets-api"))]
-            "secrets_api" => return Err(illegal("this module asks OpenBao only: import Client from baokit/api")),
+            "secrets_api" => return Err(illegal("it needs baokit-core's feature secrets-api")),
             "namespace" => self.namespace = log_in::namespace(value).map_err(illegal)?,
             "ca_path" => self.put_ca(key, raw.file())?,
             "ca_pem" => self.put_ca(key, raw.pem())?,
@@ -262,7 +262,7 @@ impl Draft {
             }
             #[cfg(not(feature = "cache"))]
             "cache_ttl" | "cache_stale_if_error" => {
-                return Err(illegal("this module has no cache: import Client from baokit/sys"));
+                return Err(illegal("it needs baokit-core's feature cache"));
             }
             "inline" => self.log_in.inline = parse::boolean(value).map_err(illegal)?,
             _ => {

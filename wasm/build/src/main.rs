@@ -9,10 +9,6 @@
 //! translates the JavaScript for `require`. The rest of the package is copied from `wasm/npm` as it is,
 //! but for the version and the type of error codes, which come from the workspace and from core's table.
 
-mod order;
-mod unused;
-
-use std::collections::HashMap;
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -20,9 +16,8 @@ use std::process::{Command, ExitCode};
 use std::{env, fs};
 
 use baokit_core::Code;
-use order::name_in_order;
-use unused::wipe_unused;
-use wasm_bindgen_cli_support::{Bindgen, Output};
+use base64ct::{Base64, Encoding};
+use wasm_bindgen_cli_support::Bindgen;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
@@ -30,14 +25,9 @@ const HELP: &str = "usage: baokit-wasm-build [FOLDER]   (target/npm by default)"
 const TARGET: &str = "wasm32-unknown-unknown";
 /// See the workspace's Cargo.toml.
 const PROFILE: &str = "wasm-release";
-/// The crates with their features, and what their modules are called in the package.
-const MODULES: [(&str, &str, &str); 5] = [
-    ("baokit-wasm", "log-ins", "baokit"),
-    ("baokit-wasm", "secrets-api", "api"),
-    ("baokit-wasm", "sys", "sys"),
-    ("baokit-wasm-service", "", "service"),
-    ("baokit-wasm-testing", "", "testing"),
-];
+/// Each crate, and the name of its module in the package.
+const MODULES: [(&str, &str); 3] =
+    [("baokit-wasm", "baokit"), ("baokit-wasm-service", "service"), ("baokit-wasm-testing", "testing")];
 /// What the modules may use: what every runtime of the last years has.
 const FEATURES: [&str; 6] = [
     "--enable-bulk-memory",
@@ -46,36 +36,6 @@ const FEATURES: [&str; 6] = [
     "--enable-nontrapping-float-to-int",
     "--enable-reference-types",
     "--enable-sign-ext",
-];
-
-/// Found by trying what gives the smallest module after brotli; none of them changes what it does.
-/// (Rust keeps the lowest addresses for the end of its stack, so no data lies there.)
-const SHRINK: [&str; 9] = [
-    "--strip-producers",
-    "--strip-target-features",
-    "--low-memory-unused",
-    "--generate-global-effects",
-    "--flatten",
-    "--rereloop",
-    "-Oz",
-    "-Oz",
-    "--strip-debug",
-];
-/// The same once the functions are named in their order.
-const SORT: [&str; 4] = ["--low-memory-unused", "-Oz", "--reorder-functions-by-name", "--strip-debug"];
-
-/// Functions that end in a panic, and those that print something for panics alone, by parts of their names.
-const PANICS: [&str; 10] = [
-    "::panicking::",
-    "::assert_failed",
-    "::expect_failed",
-    "::panic_access_error",
-    "::panic_already_",
-    "::raw_vec::handle_error",
-    "::slice_error_fail",
-    "::slice_index_fail",
-    "::unwrap_failed",
-    "<serde_json::error::Error as core::fmt::Debug>",
 ];
 
 fn main() -> ExitCode {
@@ -119,12 +79,6 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
     fs::write(folder.join("package.json"), package.replace("0.0.0", env!("CARGO_PKG_VERSION")))?;
     fs::write(folder.join("codes.d.ts"), codes())?;
 
-    // The same client on modules of their own, so that nobody else carries those.
-    let client = fs::read_to_string(folder.join("client.js"))?;
-    for module in ["api", "sys"] {
-        let client = client.replace("./wasm/baokit.js", &format!("./wasm/{module}.js"));
-        fs::write(folder.join(module).with_extension("js"), client)?;
-    }
     entries(&folder.join("entry"))?;
 
     let glue = folder.join("wasm");
@@ -133,11 +87,8 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
     let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".cargo")));
     let mut flags: Vec<_> = home.iter().flat_map(|home| sources(home)).collect();
     flags.push(format!("--remap-path-prefix={}/=", root.display()));
-    flags.push("-Clink-arg=--emit-relocs".to_owned());
-    // SHA-256 in a loop.
-    flags.push("--cfg=sha2_backend_soft=\"compact\"".to_owned());
-    for (name, features, module) in MODULES {
-        // One by one: a module would get what core has for another one, such as its cache.
+    for (name, module) in MODULES {
+        // Separate builds, so that cargo doesn't merge the features of their dependencies.
         let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         cargo.current_dir(&root).args([
             "build",
@@ -149,22 +100,16 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
             TARGET,
             "-p",
             name,
-            "--features",
-            features,
         ]);
         run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")))?;
         let compiled = built.join(TARGET).join(PROFILE).join(name.replace('-', "_")).with_extension("wasm");
-        let mut compiled = fs::read(compiled)?;
-        wipe_unused(&mut compiled, is_silent, is_plain)?;
         let mut bindgen = Bindgen::new();
         // Without a default path, since each entry of the package loads the module in its own way.
-        bindgen.input_bytes(module, compiled).web(true)?.omit_default_module_path(true);
+        bindgen.input_path(compiled).out_name(module).web(true)?.omit_default_module_path(true);
         // The types of the operations; those of the rest are written by hand.
-        let has_types = ["baokit", "sys"].contains(&module);
-        bindgen.typescript(has_types).remove_name_section(false).remove_producers_section(true);
-        let mut output = bindgen.generate_output()?;
-        print_without_quotes(&mut output);
-        output.emit(&glue)?;
+        let has_types = module == "baokit";
+        bindgen.typescript(has_types).remove_name_section(true).remove_producers_section(true);
+        bindgen.generate(&glue)?;
         import_codecs(&glue.join(module).with_extension("js"))?;
         if has_types {
             // What follows is about loading the module, which the entries do, and needs types that Node has not.
@@ -174,8 +119,8 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
             fs::write(file, operations)?;
         }
         let binary = glue.join(format!("{module}_bg.wasm"));
-        shrink(&root, &binary)?;
-        fs::write(glue.join(format!("{module}_hex.js")), as_text(&fs::read(binary)?))?;
+        optimize(&root, &binary)?;
+        fs::write(glue.join(format!("{module}_base64.js")), as_base64(&fs::read(binary)?))?;
     }
     translate(&root, &folder)?;
     Ok(folder)
@@ -188,7 +133,7 @@ fn entries(folder: &Path) -> Result<()> {
         let name = path.file_name().and_then(|name| name.to_str()).ok_or("a file without a name")?;
         let Some(platform) = name.strip_prefix("index.") else { continue };
         let model = fs::read_to_string(&path)?;
-        for (_, _, module) in MODULES.iter().skip(1) {
+        for (_, module) in MODULES.iter().skip(1) {
             let text = model.replace("/wasm/baokit", &format!("/wasm/{module}"));
             let text = text.replace("/client.js", &format!("/{module}.js"));
             fs::write(folder.join(format!("{module}.{platform}")), text)?;
@@ -203,15 +148,9 @@ fn import_codecs(glue: &Path) -> Result<()> {
     Ok(fs::write(glue, format!("{code}\nimport {{ TextDecoder, TextEncoder }} from \"../text.js\";\n"))?)
 }
 
-/// A module as JavaScript, for bundlers, which lose other files. The entries decode it.
-fn as_text(module: &[u8]) -> String {
-    let mut text = String::from("export default \"");
-    for byte in module {
-        // Writing to a string does not fail.
-        let _ = write!(text, "{byte:02x}");
-    }
-    text.push_str("\";\n");
-    text
+/// Returns a module as JavaScript source, because bundlers lose other files. The entries decode it.
+fn as_base64(module: &[u8]) -> String {
+    format!("export default \"{}\";\n", Base64::encode_string(module))
 }
 
 /// The package's JavaScript once more as CommonJS, with its types, in the folder `cjs`.
@@ -242,69 +181,9 @@ fn sources(home: &Path) -> Vec<String> {
     folders.map(|folder| format!("--remap-path-prefix={}/=", folder.path().display())).collect()
 }
 
-/// Whether this function is cut off.
-fn is_silent(name: &str) -> bool {
-    PANICS.iter().any(|part| name.contains(part))
-        || name.starts_with("<char as ") && is_debug(name)
-        || quoted(name).is_some()
-}
-
-/// Whether this function prints text as it is.
-fn is_plain(name: &str) -> bool {
-    name.contains("::fmt::Display>::fmt") && (name.starts_with("<str as ") || name.contains("::string::String as "))
-}
-
-/// The type of text that a function prints with quotes.
-fn quoted(name: &str) -> Option<&str> {
-    let (kind, _) = name.strip_prefix('<')?.split_once(" as ")?;
-    Some(kind).filter(|kind| is_debug(name) && (*kind == "str" || kind.ends_with("::string::String")))
-}
-
-fn is_debug(name: &str) -> bool {
-    name.contains("::fmt::Debug>::fmt")
-}
-
-/// A panic ends in a trap, which JavaScript sees as an error. Before that the standard library puts a message together,
-/// for a standard error that modules have not: it is cut off. Only these messages print strings and characters with
-/// `Debug`, which needs large tables of what to escape. Strings are printed without quotes instead.
-fn print_without_quotes(output: &mut Output) {
-    let module = output.wasm_mut();
-    for section in ["linking", "reloc.CODE", "reloc.DATA"] {
-        module.customs.remove_raw(section);
-    }
-    let mut plain = HashMap::new();
-    for function in module.funcs.iter() {
-        let Some(kind) = function.name.as_deref().and_then(quoted) else { continue };
-        let is_it = |name: &str| is_plain(name) && name.starts_with(&format!("<{kind} as "));
-        let found = module.funcs.iter().find(|function| function.name.as_deref().is_some_and(is_it));
-        plain.extend(found.map(|found| (function.id(), found.id())));
-    }
-    for (id, function) in module.funcs.iter_local_mut() {
-        let Some(plain) = plain.get(&id) else { continue };
-        let arguments = function.args.clone();
-        let mut body = function.builder_mut().func_body();
-        body.instrs_mut().clear();
-        for argument in arguments {
-            body.local_get(argument);
-        }
-        body.call(*plain);
-    }
-}
-
-fn shrink(root: &Path, module: &Path) -> Result<()> {
-    let before = fs::metadata(module)?.len();
-    optimize(root, module, &SHRINK)?;
-    let mut named = fs::read(module)?;
-    name_in_order(&mut named)?;
-    fs::write(module, named)?;
-    optimize(root, module, &SORT)?;
-    println!("{}: {before} → {} bytes", module.display(), fs::metadata(module)?.len());
-    Ok(())
-}
-
-fn optimize(root: &Path, module: &Path, passes: &[&str]) -> Result<()> {
+fn optimize(root: &Path, module: &Path) -> Result<()> {
     let mut command = Command::new("node");
-    command.arg(tool(root, "binaryen/bin/wasm-opt")?).args(FEATURES).args(passes);
+    command.arg(tool(root, "binaryen/bin/wasm-opt")?).args(FEATURES).arg("-Oz");
     run(command.arg(module).arg("-o").arg(module))
 }
 

@@ -4,9 +4,7 @@
 
 use std::time::Duration;
 
-#[cfg(any(feature = "transfers", not(target_family = "wasm")))]
-use baokit_core::http::Transfer;
-use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response};
+use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response, Transfer};
 use baokit_core::{Host, Notice, Now, Settings};
 use secrecy::SecretString;
 use wasm_bindgen::prelude::*;
@@ -57,16 +55,6 @@ extern "C" {
     fn sign(this: &DpopKey, text: &str) -> JsValue;
 }
 
-#[wasm_bindgen]
-extern "C" {
-    /// A string of JavaScript's.
-    #[wasm_bindgen(js_name = String)]
-    type Text;
-
-    #[wasm_bindgen(method, js_name = toLowerCase)]
-    fn to_lower_case(this: &Text) -> String;
-}
-
 /// The host of one client.
 #[derive(Clone)]
 pub struct FetchHost {
@@ -100,7 +88,6 @@ impl FetchHost {
     }
 }
 
-#[cfg(any(feature = "transfers", not(target_family = "wasm")))]
 impl FetchHost {
     /// Sends a request whose body, or that of its answer, is a snapshot. Here it passes through memory all the same.
     async fn carry(&self, lines: &str, transfer: &Transfer) -> Result<Response, Failure> {
@@ -138,10 +125,6 @@ impl Host for FetchHost {
         warn(&notice.to_string());
     }
 
-    fn lower_case(&self, text: &str) -> String {
-        Text::from(JsValue::from(text)).to_lower_case()
-    }
-
     async fn send(&self, request: Request) -> Result<Response, Failure> {
         let request = match self.is_page && is_foreign(request.node().as_str()) {
             true => match request.from_page() {
@@ -160,7 +143,6 @@ impl Host for FetchHost {
                 lines.push_str(part);
             }
         }
-        #[cfg(any(feature = "transfers", not(target_family = "wasm")))]
         if let Some(transfer) = request.transfer() {
             return self.carry(&lines, transfer).await;
         }

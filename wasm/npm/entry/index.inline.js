@@ -1,9 +1,9 @@
 // The entry for browsers, Deno, Bun and bundlers: the module is part of the code, so that no tool can lose it.
 
-import digits from "../wasm/baokit_hex.js";
+import encoded from "../wasm/baokit_base64.js";
 import { initSync } from "../wasm/baokit.js";
-import { bytes } from "./hex.js";
+import { decode } from "./base64.js";
 
-initSync({ module: bytes(digits) });
+initSync({ module: decode(encoded) });
 
 export * from "../client.js";

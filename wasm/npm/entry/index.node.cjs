@@ -3,6 +3,6 @@
 
 const { initSync } = require("../cjs/wasm/baokit.js");
 
-initSync({ module: Buffer.from(require("../cjs/wasm/baokit_hex.js").default, "hex") });
+initSync({ module: Buffer.from(require("../cjs/wasm/baokit_base64.js").default, "base64") });
 
 module.exports = require("../cjs/client.js");
