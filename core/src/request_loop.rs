@@ -235,7 +235,7 @@ impl CallRun {
         self.call(session, now, progress)
     }
 
-    /// Goes on with getting a token for all who need one, or ends that. If the old token is still valid, the call uses
+    /// Continues or finishes the login or renewal that all calls share. If the old token is still valid, the call uses
     /// it, unless there is a new one and the result is tied to the token.
     fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<LogIn>, progress: LogInProgress) -> Step {
         let result = match progress {

@@ -1,4 +1,4 @@
-// On a real server: the operations for operators, the cache, and every log-in that they can set up.
+// On a real server: the operations for operators, the cache, and every login that they can set up.
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
@@ -31,7 +31,7 @@ before(async () => {
 });
 after(() => server.stop());
 
-/** What a client with this log-in reads. @param {object} options */
+/** Reads the secret with these login options. @param {object} options */
 async function readBy(options) {
   const user = new Client({ url: server.url, allowedMounts: ["secret"], revokeOnClose: true, ...options });
   const value = (await user.read(URI)).exposeString();

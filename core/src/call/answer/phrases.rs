@@ -9,7 +9,7 @@ pub(crate) struct Phrase {
     pub(super) code: Code,
     /// The reason that the error shows.
     pub(super) reason: &'static str,
-    /// Whether OpenBao says it before it begins: if it says nothing else, the request was not carried out.
+    /// Whether OpenBao returns it before execution. If it is the only error, the request had no effect.
     pub(super) before_execution: bool,
 }
 
@@ -25,11 +25,11 @@ const fn refused(text: &'static str, code: Code) -> Phrase {
     Phrase { before_execution: true, ..phrase(text, code) }
 }
 
-/// The refusal of an inline log-in that needs a second factor.
+/// The error for an inline login that needs a second factor.
 pub(super) const INLINE_MFA: Phrase =
     phrase("unable to perform inline authentication with login MFA", Code::AuthenticationFailed);
 
-/// The beginning of any other refusal of an inline log-in, unless the auth method's own words come.
+/// The prefix of other inline login errors, unless the auth method returns its own message.
 pub(super) const INLINE_REFUSED: &str = "failed to perform inline authentication";
 
 pub(super) static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
