@@ -68,7 +68,6 @@ pub use operation::{
 pub use rules::Rule;
 pub use secret::{MAX_DEPTH, Redacted, Secret, SecretValue, from_json, to_json};
 pub use session::Now;
-#[cfg(feature = "cache")]
 pub use session::cache::{CacheMetrics, HIT_AGE_BOUNDS, Partition};
 #[doc(hidden)]
 pub use shared_request::{LEASE, Requester, SharedRequest, Waiter};

@@ -11,7 +11,6 @@ mod redacted;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, Write};
-#[cfg(feature = "cache")]
 use std::time::Duration;
 
 use secrecy::{ExposeSecret, SecretString};
@@ -292,7 +291,6 @@ pub struct Secret {
     pub(crate) custom_metadata: BTreeMap<String, String>,
     pub(crate) value: SecretValue,
     /// When the server deletes the version by itself, since the Unix epoch. The cache doesn't serve it after that.
-    #[cfg(feature = "cache")]
     pub(crate) expires_at: Duration,
 }
 
@@ -316,7 +314,6 @@ impl Secret {
             created_time: "1970-01-01T00:00:00Z".to_owned(),
             custom_metadata: BTreeMap::new(),
             value: value.into(),
-            #[cfg(feature = "cache")]
             expires_at: Duration::MAX,
         }
     }

@@ -162,7 +162,6 @@ impl SecretUri {
     }
 
     /// Mount and path as on the wire: the key under which a client remembers a secret.
-    #[cfg(feature = "cache")]
     pub(crate) fn key(&self) -> &str {
         self.text.get(self.provider.prefix().len()..self.path_end.into()).unwrap_or_default()
     }

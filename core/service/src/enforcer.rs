@@ -9,7 +9,6 @@
 
 mod authorize;
 mod check;
-#[cfg(feature = "cache")]
 mod outage;
 mod provider;
 mod readiness;
@@ -74,7 +73,6 @@ pub struct Enforcer<H, S = MemoryStore> {
     rules: RwLock<Option<Rules>>,
     grants: Grants,
     store: S,
-    #[cfg(feature = "cache")]
     last_attributes: outage::LastAttributes,
     audit: Audit,
 }
@@ -151,7 +149,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             rules: RwLock::new(settings.policy.as_ref().map(|_| Rules::default())),
             grants: Grants::new(&settings),
             store,
-            #[cfg(feature = "cache")]
             last_attributes: Default::default(),
             audit,
             host,
@@ -420,10 +417,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         access: &Access,
         progress: &Progress,
     ) -> Result<Verdict> {
-        #[cfg(feature = "cache")]
         let attributes = self.attributes_to_read_by(access, caller).await;
-        #[cfg(not(feature = "cache"))]
-        let attributes = self.attributes(access, caller).await;
         let attributes = attributes.map_err(Error::without_details)?;
         let (tenant_id, purpose, resource) = (self.guard.tenant(), access.purpose, access.resource.as_str());
         let question = Question { tenant_id, caller, purpose, resource, attributes };

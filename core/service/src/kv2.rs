@@ -17,11 +17,12 @@ use serde_json::{Value, json};
 
 pub(crate) use self::transfer::{copy, finish_move};
 use crate::audit::rfc3339;
-use crate::caller::Caller;
+use crate::caller::{Caller, SenderKey};
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
-use crate::policy::ResourceAttributes;
+use crate::policy::{Key, ResourceAttributes};
 use crate::providers::{Changed, Found, VersionEntry, VersionList};
+use crate::purpose::Purpose;
 use crate::resource::Resource;
 
 /// After these errors a secret is written without a stamp.
@@ -201,12 +202,7 @@ async fn stamp_existing<H: Host>(
 
 impl OnBehalfOf<'_> {
     /// Keeps what is cached apart for each caller, though both may read the secret.
-    #[cfg(feature = "cache")]
     fn reading<H: Host>(&self, client: &Client<H>) -> ReadOptions {
-        use crate::caller::SenderKey;
-        use crate::policy::Key;
-        use crate::purpose::Purpose;
-
         let (settings, options) = (client.settings(), ReadOptions::new());
         if settings.cache().is_none() {
             return options;
@@ -215,13 +211,6 @@ impl OnBehalfOf<'_> {
         let principal = Key::of("principal", &[issuer.as_deref(), subject.as_deref(), client_id.as_deref()]).to_hex();
         let (tenant, sender_key) = (settings.tenant().tenant(), sender_key.as_ref().map(SenderKey::thumbprint));
         options.partition(baokit_core::Partition::new(tenant, &principal, Purpose::Execute.as_str(), sender_key))
-    }
-
-    /// The same without a cache.
-    #[cfg(not(feature = "cache"))]
-    #[allow(clippy::unused_self, reason = "the twin above needs it")]
-    fn reading<H: Host>(&self, _client: &Client<H>) -> ReadOptions {
-        ReadOptions::new()
     }
 
     fn change(&self, there: &BTreeMap<String, String>) -> MetadataChange {

@@ -13,7 +13,6 @@ pub(crate) mod list;
 pub(crate) mod mount;
 mod versions;
 
-#[cfg(feature = "cache")]
 use std::time::Duration;
 
 use serde::Serialize;
@@ -21,7 +20,6 @@ use serde_json::Value;
 
 use super::metadata::Metadata;
 use super::object::Object;
-#[cfg(feature = "cache")]
 use super::time::since_epoch;
 use super::{Answer, Call, Fields, Parser, Replay, RequestSpec};
 use crate::error::{Code, Error, Result};
@@ -228,7 +226,6 @@ fn parse_version(mut data: Object, part: &str, is_found: bool) -> Option<Option<
             created_time,
             custom_metadata,
             value,
-            #[cfg(feature = "cache")]
             expires_at: expires_at(&metadata.time("deletion_time")?),
         })));
     }
@@ -240,7 +237,6 @@ fn parse_version(mut data: Object, part: &str, is_found: bool) -> Option<Option<
 }
 
 /// When a version deletes itself. If the time can't be parsed, it counts as past, so that the version isn't cached.
-#[cfg(feature = "cache")]
 fn expires_at(deletion_time: &str) -> Duration {
     if deletion_time.is_empty() { Duration::MAX } else { since_epoch(deletion_time).unwrap_or_default() }
 }

@@ -147,7 +147,6 @@ impl<T> Pages<T> {
     /// [`Code::PermissionDenied`] without the capability `list` on the folder (`mount/metadata/…/`, of a detailed
     /// list `mount/detailed-metadata/…/`).
     pub async fn next<H: Host>(&mut self, client: &Client<H>) -> Result<Option<Vec<T>>> {
-        #[cfg(feature = "secrets-api")]
         if self.waiting.len() == 0
             && self.next.is_some()
             && self.part == Part::Names

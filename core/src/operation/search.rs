@@ -71,11 +71,10 @@ impl<H: Host> Client<H> {
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
         let prefix = self.admit_prefix(prefix.as_ref())?;
         let prefix = prefix.prefix();
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.search(prefix.as_str(), text).await;
         }
-        let (folder, text) = (Folder::of(prefix), self.host.lower_case(text));
+        let (folder, text) = (Folder::of(prefix), text.to_lowercase());
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
         let turn = self.queue(&self.searches);
         self.take(turn.as_ref(), deadline).await?;
@@ -96,7 +95,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     async fn search(&self, provider: Provider, folder: &Folder, text: &str) -> Result<Search> {
-        let has_text = |name: &str| self.client.host.lower_case(name).contains(text);
+        let has_text = |name: &str| name.to_lowercase().contains(text);
         let mut found = Search { uris: Vec::new(), is_complete: true };
         if let Some(entries) = self.secrets_with_metadata(folder).await? {
             for entry in entries {

@@ -1,6 +1,5 @@
 //! The cache on virtual time: who asks the cluster, who waits for it, and for how long an entry is served.
 
-#![cfg(feature = "cache")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 pub mod kept;

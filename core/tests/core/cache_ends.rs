@@ -1,6 +1,5 @@
 //! The cache on virtual time: whom an entry is served to, what ends it, and how much is kept.
 
-#![cfg(feature = "cache")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use crate::cache::kept;

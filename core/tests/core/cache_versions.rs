@@ -1,7 +1,6 @@
 //! The cache on virtual time: that no older version takes an entry's place, that a version is not served past the
 //! moment at which it deletes itself, and what answers other than those of its data tell it.
 
-#![cfg(feature = "cache")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use crate::cache::kept;

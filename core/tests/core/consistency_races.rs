@@ -76,13 +76,10 @@ fn around_a_fall(settings: SettingsBuilder, between: ReadOptions) -> Vec<u64> {
 #[test]
 fn an_answer_that_comes_late_does_not_count_for_a_secret_that_was_made_anew_meanwhile() {
     assert_eq!(around_a_fall(World::settings(1), ReadOptions::new()), [5, 2, 2, 2]);
-    #[cfg(feature = "cache")]
-    {
-        let cached = World::settings(1).cache(baokit_core::config::CacheConfig::new(100 * SECOND));
-        // Or it would wait for the first.
-        let between = ReadOptions::new().max_age(SECOND);
-        assert_eq!(around_a_fall(cached, between), [5, 2, 2, 2]);
-    }
+    let cached = World::settings(1).cache(baokit_core::config::CacheConfig::new(100 * SECOND));
+    // Or it would wait for the first.
+    let between = ReadOptions::new().max_age(SECOND);
+    assert_eq!(around_a_fall(cached, between), [5, 2, 2, 2]);
 }
 
 #[test]

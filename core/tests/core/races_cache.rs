@@ -1,7 +1,6 @@
 //! Races for the cache's flights: one request brings what many want, whoever of them goes away, and what a change of
 //! this client has ended is served to nobody who comes after it. How the orders are made is told in races.rs.
 
-#![cfg(feature = "cache")]
 #![allow(clippy::unwrap_used, clippy::panic)]
 
 use crate::races::orders;

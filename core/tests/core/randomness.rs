@@ -27,7 +27,6 @@ fn no_value_is_generated_and_the_old_one_stays() {
     assert_eq!((secret.version(), secret.expose_str().unwrap()), (1, "old"));
 }
 
-#[cfg(feature = "cache")]
 #[test]
 fn a_cache_whose_hashes_could_be_guessed_is_not_used() {
     let world = world();

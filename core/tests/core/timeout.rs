@@ -55,7 +55,6 @@ fn an_impatient_caller_does_not_end_the_log_in_of_others() {
     only_the_first_fails(&world, &world.client(World::app_role(1)));
 }
 
-#[cfg(feature = "cache")]
 #[test]
 fn an_impatient_caller_does_not_end_the_read_of_others() {
     let world = World::slow(|_| (600 * MS, secret(1)));

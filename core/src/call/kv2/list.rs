@@ -59,7 +59,6 @@ impl Folder {
     }
 
     /// The URI of the folder.
-    #[cfg(feature = "secrets-api")]
     pub fn uri(&self, provider: crate::uri::Provider) -> String {
         let slash = if self.path.is_empty() { "" } else { "/" };
         [provider.as_str(), "://", &self.mount, "/", &self.path, slash].concat()
