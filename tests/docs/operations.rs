@@ -165,7 +165,7 @@ fn operations() -> Vec<Operation> {
             };
             for (docs, line) in documented(body, "    ") {
                 let is_async = line.starts_with("pub async fn ");
-                let sends = line.starts_with("pub fn ") && docs.iter().any(|text| text.contains("End point"));
+                let sends = line.starts_with("pub fn ") && endpoint_text(&docs).is_some();
                 if is_async || sends {
                     let method = line.split_once("fn ").unwrap().1.split(['(', '<']).next().unwrap().to_owned();
                     operations.push(Operation { table, method, docs });
@@ -194,13 +194,12 @@ impl Operation {
         text.split_at(end.unwrap_or(text.len())).0.trim_end_matches('.').to_owned()
     }
 
-    /// What its documentation names after "End point". Where it names another operation, that one's.
+    /// What its documentation names as its endpoints. Where it names another operation, that one's.
     fn end_points(&self, all: &[Operation]) -> Vec<EndPoint> {
         if self.table == "requests" {
             return Vec::new();
         }
-        let named = self.docs.iter().find_map(|text| text.split_once("End point")).map(|(_, named)| named);
-        let words: Vec<_> = named.unwrap_or(&self.docs[0]).split('`').skip(1).step_by(2).collect();
+        let words: Vec<_> = endpoint_text(&self.docs).unwrap_or(&self.docs[0]).split('`').skip(1).step_by(2).collect();
         let mut found: Vec<EndPoint> = Vec::new();
         for (place, word) in words.iter().enumerate() {
             let method = word.split(' ').next().unwrap();
@@ -218,6 +217,11 @@ impl Operation {
         assert!(!found.is_empty(), "the documentation of {} names no end point", self.method);
         found
     }
+}
+
+/// Returns the part of a doc comment that lists the endpoints.
+fn endpoint_text(docs: &[String]) -> Option<&str> {
+    docs.iter().find_map(|text| Some(text.split_once("Endpoint").or_else(|| text.split_once("End point"))?.1))
 }
 
 /// The path in a text such as `GET mount/config`.
