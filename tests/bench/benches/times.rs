@@ -1,4 +1,4 @@
-//! The times of the steps whose instructions tests/bench counts: figures to look at, on this machine and at this
+//! The times of the steps whose instructions `instructions.rs` counts: figures to look at, on this machine and at this
 //! moment, never a verdict. `tests/bench/run --times` starts it.
 
 use std::fmt;
