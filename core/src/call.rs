@@ -10,6 +10,7 @@ pub(crate) mod auth;
 pub(crate) mod kv2;
 pub(crate) mod metadata;
 pub(crate) mod object;
+mod observation;
 mod paths;
 #[cfg(feature = "secrets-api")]
 pub(crate) mod secrets_api;
@@ -26,9 +27,9 @@ use serde::{Serialize, Serializer};
 use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
-use crate::session::breaker::Needs;
 use crate::uri::path::ApiPath;
 pub(crate) use answer::Answer;
+pub(crate) use observation::Observation;
 
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).
 const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;
@@ -44,6 +45,15 @@ pub(crate) enum Replay {
     Guarded,
     /// A second change. Never sent again once a byte of it may have left.
     Unsafe,
+}
+
+/// What a request needs of the cluster. During an election the standbys still serve reads.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Needs {
+    /// Any node that is up and unsealed.
+    AnyNode,
+    /// The leader, perhaps behind a standby.
+    Leader,
 }
 
 /// Whose token a request shows.

@@ -11,9 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::call::object::Object;
-use crate::http::Response;
-use crate::secret::{SecretValue, from_json};
+use zeroize::Zeroizing;
 
 /// The result type of baokit's functions.
 ///
@@ -293,21 +291,27 @@ struct Inner {
     node: Option<String>,
     tries: u32,
     retry_after: Option<Duration>,
-    /// The answer that it is about. It wipes itself.
-    answer: Option<Arc<Response>>,
+    response: Option<Arc<RawResponse>>,
+}
+
+/// The response that caused an error, as plain data. [`crate::http::Response`] converts and parses it.
+#[derive(Clone)]
+pub(crate) struct RawResponse {
+    pub status: u16,
+    pub headers: String,
+    pub body: Zeroizing<Vec<u8>>,
 }
 
 impl Error {
     /// Creates an error with this code and no details.
     #[must_use]
     pub fn new(code: Code) -> Self {
-        let (subject, reason, node, answer) = (None, None, None, None);
-        Self(Box::new(Inner { code, subject, reason, hint: None, node, tries: 0, retry_after: None, answer }))
+        let (subject, reason, node, response) = (None, None, None, None);
+        Self(Box::new(Inner { code, subject, reason, hint: None, node, tries: 0, retry_after: None, response }))
     }
 
     /// Adds the key, path or host that the error is about. Never pass a value or a token.
     #[must_use]
-    #[inline(never)]
     pub fn about(mut self, subject: impl Into<Cow<'static, str>>) -> Self {
         self.0.subject = Some(subject.into());
         self
@@ -315,7 +319,6 @@ impl Error {
 
     /// Adds the exact reason. Never pass text from a server, a value or a token.
     #[must_use]
-    #[inline(never)]
     pub fn because(mut self, reason: impl Into<Cow<'static, str>>) -> Self {
         self.0.reason = Some(reason.into());
         self
@@ -341,21 +344,26 @@ impl Error {
         self
     }
 
-    /// Keeps the answer that it is about.
-    pub(crate) fn answered(mut self, answer: Response) -> Self {
-        self.0.answer = Some(Arc::new(answer));
+    /// Attaches the response that caused the error.
+    pub(crate) fn answered(mut self, response: impl Into<RawResponse>) -> Self {
+        self.0.response = Some(Arc::new(response.into()));
         self
     }
 
-    /// Drops the answer: a later request had none.
+    /// Drops the response, because a later request had none.
     pub(crate) fn unanswered(mut self) -> Self {
-        self.0.answer = None;
+        self.0.response = None;
         self
     }
 
-    /// The answer that it is about, if there is one.
-    pub(crate) fn into_answer(mut self) -> Result<Response> {
-        self.0.answer.take().map(Arc::unwrap_or_clone).ok_or(self)
+    /// Returns the body of the response that caused the error.
+    pub(crate) fn response_body(&self) -> Option<&[u8]> {
+        self.0.response.as_deref().map(|response| response.body.as_slice())
+    }
+
+    /// Returns the response that caused the error, or the error if there was none.
+    pub(crate) fn into_response(mut self) -> Result<RawResponse> {
+        self.0.response.take().map(Arc::unwrap_or_clone).ok_or(self)
     }
 
     /// The same error, saying that the outcome is not known.
@@ -401,39 +409,6 @@ impl Error {
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after
-    }
-
-    /// The server's error messages as a list of strings; empty if there were none.
-    ///
-    /// Such a text may quote what was sent, so that no error text and no log holds it. Show it to whoever may see the
-    /// request.
-    ///
-    /// ```
-    /// # use baokit_core as baokit;
-    /// # use baokit_core_testing::{run, server};
-    /// # run(async {
-    /// # let client = server();
-    /// use baokit::sys::MountConfig;
-    ///
-    /// let error = client.sys().enable_mount("secret", &MountConfig::new("kv")).await.unwrap_err();
-    /// println!("{error}"); // without the server's text
-    /// assert_eq!(error.server_messages().expose()[0], "path is already in use at secret/");
-    /// # Ok(())
-    /// # });
-    /// ```
-    #[must_use]
-    pub fn server_messages(&self) -> SecretValue {
-        let answer = self.0.answer.as_deref().and_then(|answer| from_json(answer.body()).ok());
-        let Some(mut document) = answer.and_then(Object::of) else {
-            return serde_json::Value::Array(Vec::new()).into();
-        };
-        let errors = document.take("errors");
-        if errors.expose().is_array() {
-            return errors;
-        }
-        // A Secrets API has one text.
-        let message = Some(document.take("message").take()).filter(serde_json::Value::is_string);
-        serde_json::Value::Array(message.into_iter().collect()).into()
     }
 
     /// Whether the same call may succeed later; see [`Code::is_retryable`].

@@ -16,7 +16,8 @@
 //! | [`http`] | requests, answers and failures as plain data |
 //! | `call` | one call to OpenBao as data: what is asked, and how its answer is read |
 //! | `request_loop` | carries out one call: token, node, retries, deadline |
-//! | `drive` | the host trait, and the function that drives the request loop with it |
+//! | `host` | the trait that a host implements |
+//! | `drive` | runs the request loop on a host |
 //! | `operation` | what a user asks for: read, write, patch, rotate, delete, metadata, lists; what an operator does |
 //! | [`sys`] | what the operator's calls take and answer |
 //! | `session` | what operations share: the token, the nodes' health, what was seen, what was read |
@@ -34,6 +35,7 @@ pub mod uri;
 mod call;
 mod drive;
 mod hash;
+mod host;
 mod operation;
 mod request_loop;
 mod rules;
@@ -57,8 +59,8 @@ pub use call::kv2::list::Entry;
 pub use call::kv2::{Version, Versions, Written};
 pub use call::metadata::{Metadata, MetadataChange};
 pub use config::Settings;
-pub use drive::{Host, Notice, within};
 pub use error::{Code, Error, Family, Result};
+pub use host::{Host, Notice, Now, within};
 pub use operation::sys::{Reply, Sys};
 pub use operation::{
     Apply, ApplyError, Change, Client, Copied, CopyOptions, Created, Generator, Pages, ReadOptions, Rotated, Rotation,
@@ -67,7 +69,6 @@ pub use operation::{
 #[cfg(feature = "broken-rules")]
 pub use rules::Rule;
 pub use secret::{MAX_DEPTH, Redacted, Secret, SecretValue, from_json, to_json};
-pub use session::Now;
 pub use session::cache::{CacheMetrics, HIT_AGE_BOUNDS, Partition};
 #[doc(hidden)]
 pub use shared_request::{LEASE, Requester, SharedRequest, Waiter};

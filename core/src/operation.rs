@@ -13,6 +13,7 @@
 
 #[cfg(feature = "cache")]
 mod cached;
+mod change;
 mod confirm;
 mod kv2;
 mod list;
@@ -38,17 +39,19 @@ use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::kv2::Address;
 use crate::call::{self, Answer, Call, RequestSpec};
 use crate::config::{DAY, Settings};
-use crate::drive::{Host, SharedSession, drive};
+use crate::drive::{SharedSession, drive};
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::request_loop::{CallRun, CallSummary};
 use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
 use crate::session::semaphore::{Semaphore, Slot};
 
+pub use change::{Change, Created};
 pub use list::{Pages, Scan};
 pub use read::ReadOptions;
-pub use rotation::{Apply, ApplyError, Change, Created, Generator, Rotated, Rotation};
+pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation};
 pub use search::Search;
 pub use transfer::{Copied, CopyOptions};
 pub use watch::{Watch, Watched};

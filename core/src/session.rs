@@ -21,13 +21,14 @@ pub(crate) mod token;
 pub(crate) mod watches;
 
 use std::sync::Arc;
-use std::time::Duration;
 
+use crate::call::Needs;
 use crate::config::{Credential, Settings};
 use crate::error::Error;
+use crate::host::Now;
 use crate::rules::{Rule, Rules};
 use crate::shared_request::Requester;
-use breaker::{CircuitBreaker, Needs};
+use breaker::CircuitBreaker;
 use cache::{Cache, ReadId};
 use consistency::Consistency;
 use last_seen::{LastSeen, Observation, SeenVersions};
@@ -37,15 +38,6 @@ use retry_budget::RetryBudget;
 use semaphore::Queues;
 use token::Tokens;
 use watches::Watches;
-
-/// A point on the host's two clocks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Now {
-    /// Since any fixed moment, never going back: deadlines and leases are counted on it.
-    pub monotonic: Duration,
-    /// Since the Unix epoch, as the host believes. It may jump.
-    pub wall: Duration,
-}
 
 /// The shared state of one client.
 #[derive(Debug)]

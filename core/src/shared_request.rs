@@ -6,8 +6,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::drive::{Host, Signal};
 use crate::error::{Error, Result};
+use crate::host::{Host, Signal};
 
 /// For how long others wait for a caller who shows no progress: longer than one request may take.
 pub const LEASE: Duration = Duration::from_secs(6);

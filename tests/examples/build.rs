@@ -7,7 +7,7 @@ use std::{env, fs, io};
 /// The crates behind `baokit`.
 const SOURCES: [&str; 2] = ["../../core/src", "../../core/service/src"];
 /// Examples for those who write a host, with `baokit-core` itself.
-const FOR_HOSTS: &str = "drive.rs";
+const FOR_HOSTS: &str = "host.rs";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let mut examples = String::new();

@@ -12,7 +12,7 @@ use super::object::Object;
 use super::{Bearer, RequestSpec};
 use crate::error::{Code, Error, Result};
 use crate::http::{Method, Response};
-use crate::secret::{NO_JSON, NoJson, SecretValue, read_json};
+use crate::secret::{NO_JSON, NoJson, SecretValue, from_json, read_json};
 pub(crate) use phrases::TOO_MANY_STRINGS;
 use phrases::{BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
 
@@ -160,6 +160,41 @@ impl ErrorAnswer {
             _ => (Code::ServerError, format!("the server answered {status}")),
         };
         Error::new(code).about(spec.path().to_owned()).because(reason)
+    }
+}
+
+impl Error {
+    /// The server's error messages as a list of strings; empty if there were none.
+    ///
+    /// Such a text may quote what was sent, so that no error text and no log holds it. Show it to whoever may see the
+    /// request.
+    ///
+    /// ```
+    /// # use baokit_core as baokit;
+    /// # use baokit_core_testing::{run, server};
+    /// # run(async {
+    /// # let client = server();
+    /// use baokit::sys::MountConfig;
+    ///
+    /// let error = client.sys().enable_mount("secret", &MountConfig::new("kv")).await.unwrap_err();
+    /// println!("{error}"); // without the server's text
+    /// assert_eq!(error.server_messages().expose()[0], "path is already in use at secret/");
+    /// # Ok(())
+    /// # });
+    /// ```
+    #[must_use]
+    pub fn server_messages(&self) -> SecretValue {
+        let answer = self.response_body().and_then(|body| from_json(body).ok());
+        let Some(mut document) = answer.and_then(Object::of) else {
+            return serde_json::Value::Array(Vec::new()).into();
+        };
+        let errors = document.take("errors");
+        if errors.expose().is_array() {
+            return errors;
+        }
+        // A Secrets API has one text.
+        let message = Some(document.take("message").take()).filter(serde_json::Value::is_string);
+        serde_json::Value::Array(message.into_iter().collect()).into()
     }
 }
 

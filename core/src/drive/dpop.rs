@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use sha2::{Digest, Sha256};
 
-use super::{Host, within};
+use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
 /// Sends a request, with a proof if it has an access token and the host has a key. None if the limit passes first.

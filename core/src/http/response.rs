@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zeroize::Zeroizing;
 
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, RawResponse, Result};
 use crate::secret::{SecretValue, from_json};
 
 /// An HTTP answer of any status.
@@ -133,6 +133,18 @@ impl Response {
         }
         let text = std::str::from_utf8(&self.body).map(SecretValue::from);
         text.map_err(|_| Error::new(Code::WrongType).because("the answer isn't text; use its bytes"))
+    }
+}
+
+impl From<Response> for RawResponse {
+    fn from(Response { status, headers, body }: Response) -> Self {
+        Self { status, headers, body }
+    }
+}
+
+impl RawResponse {
+    pub(crate) fn into_http(self) -> Response {
+        Response { status: self.status, headers: self.headers, body: self.body }
     }
 }
 

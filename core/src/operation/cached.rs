@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use super::secrets::no_such_key;
 use super::{Client, ReadOptions};
-use crate::drive::{Host, SharedSession, fill_random};
+use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
+use crate::host::{Host, fill_random};
 use crate::request_loop::grace;
 use crate::rules::Rule;
 use crate::secret::Secret;

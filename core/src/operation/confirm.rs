@@ -10,14 +10,14 @@ use std::cmp::Ordering;
 
 use serde_json::Value;
 
-use super::rotation::{Created, require_there};
+use super::change::{Created, require_there};
 use super::{Change, Operation, ReadOptions};
 use crate::call::Call;
 use crate::call::answer::TOO_MANY_STRINGS;
 use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteAnswer, Written};
 use crate::call::size::require_readable;
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::request_loop::CallSummary;
 use crate::rules::Rule;
 use crate::secret::SecretValue;

@@ -10,8 +10,8 @@ use super::{Change, Client, ReadOptions};
 use crate::call::kv2::list::Folder;
 use crate::call::kv2::{Address, VersionChange};
 use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
-use crate::drive::Host;
 use crate::error::Result;
+use crate::host::Host;
 use crate::secret::SecretValue;
 
 /// The key of `custom_metadata` that says whose a secret is.

@@ -9,8 +9,8 @@ use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata::{self, CustomMetadata, Metadata, MetadataAnswer, MetadataChange};
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::request_loop::CallSummary;
 use crate::uri::path::{Mount, SecretPath};
 

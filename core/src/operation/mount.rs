@@ -10,8 +10,8 @@ use std::sync::Arc;
 use super::Operation;
 use crate::call::kv2::mount::{self, MountInfo};
 use crate::call::kv2::{self, Address};
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 
 impl<H: Host> Operation<'_, H> {
     /// Refuses a change outside KVv2 before it is sent.

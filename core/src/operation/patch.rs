@@ -9,13 +9,13 @@ use std::fmt::Display;
 use serde_json::{Map, Value};
 
 use super::confirm::{WRITE_ROUNDS, is_stored_as, start_over};
-use super::secrets::require_data;
+use super::read::require_data;
 use super::{Change, Operation, ReadOptions};
 use crate::call::answer::TOO_MANY_STRINGS;
 use crate::call::kv2::{self, Address, VersionState, Written};
 use crate::config::Origin;
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::secret::SecretValue;
 use crate::session::last_seen::Observation;
 

@@ -4,18 +4,19 @@
 //! ([`crate::session::last_seen`]), a leader read confirms what is there: no stale node can answer one.
 
 use std::borrow::Cow;
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::Operation;
 use crate::call::kv2::{self, Address, ReadAnswer, VersionState};
 use crate::call::metadata::{self, Metadata};
-use crate::call::{Answer, Call, RequestSpec, wrapping};
-use crate::drive::{Host, Notice};
+use crate::call::{Answer, Call, Needs, RequestSpec, wrapping};
 use crate::error::{Code, Error, Result};
+use crate::host::{Host, Notice};
 use crate::request_loop::CallSummary;
 use crate::rules::Rule;
-use crate::session::breaker::Needs;
+use crate::secret::Secret;
 use crate::session::last_seen::{LastSeen, Observation};
 use crate::session::nodes::NodeId;
 
@@ -450,6 +451,39 @@ impl<H: Host> Operation<'_, H> {
             }
         }
     }
+}
+
+/// The data, or the reason why there is none. It has codes of its own for a version that the caller named.
+pub(super) fn require_data(
+    held: VersionState,
+    at: Address<'_>,
+    name: &dyn Display,
+    pin: Option<u64>,
+) -> Result<Secret> {
+    let pinned = pin.is_some();
+    let (code, reason) = match held {
+        VersionState::Data(secret) if pin.is_none_or(|pin| pin == secret.version) => return Ok(secret),
+        VersionState::Data(secret) => {
+            (Code::MalformedAnswer, Some(format!("the server returned version {} instead", secret.version)))
+        }
+        VersionState::Nothing => match pin {
+            Some(pin) => (Code::VersionNotFound, Some(format!("there is no version {pin}"))),
+            None => (Code::SecretNotFound, at.hint()),
+        },
+        VersionState::Deleted { version, deletion_time, .. } => {
+            let code = if pinned { Code::VersionDeleted } else { Code::SecretDeleted };
+            (code, Some(format!("version {version} was deleted at {deletion_time}")))
+        }
+        VersionState::Destroyed { version, .. } => {
+            let code = if pinned { Code::VersionDestroyed } else { Code::SecretDestroyed };
+            (code, Some(format!("version {version} was destroyed")))
+        }
+    };
+    let error = Error::new(code).about(name.to_string());
+    Err(match reason {
+        Some(reason) => error.because(reason),
+        None => error,
+    })
 }
 
 /// What a search for the leader came to.

@@ -1,152 +1,16 @@
-//! Rotations: the data of the new version, and how they are recorded so that they can be resumed.
+//! Rotations that can be resumed.
 //!
-//! [`new_data`] makes the same data of the same version and value in every process, and the check-and-set parameter lets one of them
-//! write it. [`protocol`] records the rotation before and after that, and [`steps`] carries it out.
+//! [`new_data`](super::change::new_data) builds the same data from the same version and value in every process, and the
+//! check-and-set parameter lets one of them write it. [`protocol`] records the rotation before and after that, and
+//! [`steps`] runs it.
 
 mod apply;
 mod generator;
 mod protocol;
 mod record;
 mod request;
-mod spelling;
 mod steps;
-
-use std::fmt;
-
-use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
-
-use crate::call::kv2::{Address, VersionState};
-use crate::drive::{Host, Notice};
-use crate::error::{Code, Error, Result};
-use crate::operation::Client;
-use crate::operation::secrets::require_data;
-use crate::secret::SecretValue;
-use crate::uri::{SecretUri, excerpt};
 
 pub use apply::{Apply, ApplyError};
 pub use generator::Generator;
 pub use request::{Rotated, Rotation};
-
-/// The result of a write, patch or rotation.
-///
-/// ```
-/// # use baokit_core_testing::{run, server};
-/// # run(async {
-/// # let client = server();
-/// let change = client.write("openbao+kv2://secret/app#token", "one").await?;
-/// assert_eq!((change.old_version, change.new_version), (0, 1));
-/// # Ok(())
-/// # });
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct Change {
-    /// The newest version before the change, or 0 if there was none.
-    pub old_version: u64,
-    /// The new version.
-    pub new_version: u64,
-    /// What was created because there was nothing to replace; none if a value was replaced, and always for a patch.
-    ///
-    /// After a rotation it is worth a look: where a key was misspelt, its old value is still in force.
-    pub created: Option<Created>,
-}
-
-/// What a write or rotation created because there was nothing to replace. Its text is `key` or `secret`.
-///
-/// ```
-/// # use baokit_core_testing::{run, server};
-/// # run(async {
-/// # let client = server();
-/// # client.write("openbao+kv2://secret/app#password", "one").await?;
-/// let change = client.rotate("openbao+kv2://secret/app#pasword", "two").await?;
-/// assert_eq!(change.created.map(|created| created.as_str()), Some("key")); // and "one" is still in force
-/// # Ok(())
-/// # });
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum Created {
-    /// The key that the URI names, in an existing secret.
-    Key,
-    /// The whole secret: it didn't exist, or its newest version was deleted or destroyed.
-    Secret,
-}
-
-impl Created {
-    /// What writing to this URI creates where this is held.
-    pub(super) fn by(uri: &SecretUri, held: &VersionState) -> Option<Self> {
-        let VersionState::Data(secret) = held else { return Some(Self::Secret) };
-        let fragment = uri.fragment()?;
-        secret.value.expose().get(&*fragment).is_none().then_some(Self::Key)
-    }
-
-    /// `key` or `secret`.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Key => "key",
-            Self::Secret => "secret",
-        }
-    }
-}
-
-impl fmt::Display for Created {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
-impl<H: Host> Client<H> {
-    /// Warns the operator of a rotation that replaced nothing.
-    pub(super) fn warn_of_creation(&self, uri: &SecretUri, created: Option<Created>) {
-        let warn = |uri| self.host.notice(&Notice::RotationCreated { uri: self.shared.name(uri) });
-        match created {
-            Some(Created::Key) => warn(uri.as_str()),
-            Some(Created::Secret) => warn(uri.whole().as_str()),
-            None => {}
-        }
-    }
-}
-
-/// Refuses a secret or key that is not there, and names the key that is spelt most like it.
-pub(super) fn require_there(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
-    let secret = require_data(held, Address::of(uri), uri, None)?;
-    let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
-    // The data may be null, which has no key.
-    let data = secret.value.expose().as_object();
-    if data.is_some_and(|data| data.contains_key(&*fragment)) {
-        return Ok(VersionState::Data(secret));
-    }
-    let mut reason = format!("version {} has no such key", secret.version);
-    if let Some(nearest) = spelling::nearest(&fragment, data.into_iter().flat_map(Map::keys)) {
-        reason.push_str(&format!("; the nearest is \"{}\"", excerpt(nearest)));
-    }
-    Err(Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason))
-}
-
-/// The data of the new version, which follows the one that is held.
-///
-/// With a fragment, only that key changes; a secret that is absent, deleted or destroyed counts as empty. Without one, the
-/// value is the whole secret, and was checked to be an object.
-pub(super) fn new_data(uri: &SecretUri, held: VersionState, value: &SecretValue) -> Result<SecretValue> {
-    let value = value.expose();
-    let Some(fragment) = uri.fragment() else {
-        return Ok(SecretValue::from(value));
-    };
-    let mut data = match held {
-        VersionState::Data(mut secret) => match secret.value.take() {
-            Value::Object(data) => data,
-            Value::Null => Map::new(),
-            _ => {
-                let reason = "the stored secret isn't a JSON object";
-                return Err(Error::new(Code::MalformedAnswer).about(uri.to_string()).because(reason));
-            }
-        },
-        VersionState::Deleted { .. } | VersionState::Destroyed { .. } | VersionState::Nothing => Map::new(),
-    };
-    // The old value is wiped by its own drop.
-    drop(data.insert(fragment.into_owned(), value.clone()).map(SecretValue::from));
-    Ok(SecretValue::from(data))
-}

@@ -5,13 +5,14 @@ use std::fmt::Display;
 
 use serde_json::Value;
 
+use super::change::new_data;
 use super::confirm::Purpose;
-use super::rotation::new_data;
+use super::read::require_data;
 use super::{Change, Client, Operation, ReadOptions};
 use crate::call::Call;
-use crate::call::kv2::{self, Address, ReadAnswer, VersionChange, VersionState, Versions};
-use crate::drive::Host;
+use crate::call::kv2::{self, Address, ReadAnswer, VersionChange, Versions};
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::request_loop::CallSummary;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, kind, require_depth, require_exact};
 use crate::uri::tenant::{TenantPrefix, TenantUri, TenantUriRef};
@@ -383,39 +384,6 @@ pub(super) fn require_object(value: &SecretValue, name: &dyn Display) -> Result<
     let value = value.expose();
     let reason = format!("a whole secret is an object, but the value is {}", kind(value));
     Err(Error::new(Code::InvalidValue).about(name.to_string()).because(reason))
-}
-
-/// The data, or the reason why there is none. It has codes of its own for a version that the caller named.
-pub(super) fn require_data(
-    held: VersionState,
-    at: Address<'_>,
-    name: &dyn Display,
-    pin: Option<u64>,
-) -> Result<Secret> {
-    let pinned = pin.is_some();
-    let (code, reason) = match held {
-        VersionState::Data(secret) if pin.is_none_or(|pin| pin == secret.version) => return Ok(secret),
-        VersionState::Data(secret) => {
-            (Code::MalformedAnswer, Some(format!("the server returned version {} instead", secret.version)))
-        }
-        VersionState::Nothing => match pin {
-            Some(pin) => (Code::VersionNotFound, Some(format!("there is no version {pin}"))),
-            None => (Code::SecretNotFound, at.hint()),
-        },
-        VersionState::Deleted { version, deletion_time, .. } => {
-            let code = if pinned { Code::VersionDeleted } else { Code::SecretDeleted };
-            (code, Some(format!("version {version} was deleted at {deletion_time}")))
-        }
-        VersionState::Destroyed { version, .. } => {
-            let code = if pinned { Code::VersionDestroyed } else { Code::SecretDestroyed };
-            (code, Some(format!("version {version} was destroyed")))
-        }
-    };
-    let error = Error::new(code).about(name.to_string());
-    Err(match reason {
-        Some(reason) => error.because(reason),
-        None => error,
-    })
 }
 
 fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {

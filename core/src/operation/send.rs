@@ -3,8 +3,8 @@
 use super::Client;
 use super::sys::{Sys, verify_download};
 use crate::call::{Answer, Bearer, Call, RequestSpec};
-use crate::drive::Host;
-use crate::error::Result;
+use crate::error::{RawResponse, Result};
+use crate::host::Host;
 use crate::http::{ApiRequest, Method, Response};
 use crate::secret::SecretValue;
 
@@ -97,7 +97,9 @@ impl<H: Host> Client<H> {
             }
             // Of a request that was given up, the last answer is what the error is about; unless the log-in failed before
             // it.
-            Err(error) if !is_checked && error.subject() == Some(path.as_str()) => error.into_answer(),
+            Err(error) if !is_checked && error.subject() == Some(path.as_str()) => {
+                error.into_response().map(RawResponse::into_http)
+            }
             answer => answer,
         }
     }

@@ -5,13 +5,13 @@
 use serde::Serialize;
 
 use super::confirm::Purpose;
-use super::secrets::require_data;
+use super::read::require_data;
 #[cfg(feature = "secrets-api")]
 use super::secrets_api::not_offered;
 use super::{Client, Operation, ReadOptions};
 use crate::call::kv2::{Address, VersionChange, VersionState};
-use crate::drive::{Host, Notice};
 use crate::error::{Code, Error, Result};
+use crate::host::{Host, Notice};
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::last_seen::Observation;

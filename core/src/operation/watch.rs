@@ -10,8 +10,9 @@ use serde::Serialize;
 
 use super::{Client, ReadOptions};
 use crate::call::kv2::{Address, Version};
-use crate::drive::{Host, SharedSession};
+use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::rules::Rule;
 use crate::session::watches::{Newest, Turn, Watcher};
 use crate::shared_request::Requester;

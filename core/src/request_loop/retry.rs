@@ -21,12 +21,12 @@ use super::verdict::{self, Executed, Scope, Trouble, Verdict};
 use super::{Input, Step};
 use crate::call::answer::ErrorAnswer;
 use crate::call::auth::{INLINE_NAMESPACE, Proof};
-use crate::call::{Answer, Replay, RequestSpec};
+use crate::call::{Answer, Needs, Replay, RequestSpec};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method, Request, Response};
 use crate::rules::Rule;
 use crate::session::Session;
-use crate::session::breaker::{Admission, Needs};
+use crate::session::breaker::Admission;
 use crate::session::consistency::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
 

@@ -8,20 +8,12 @@
 use std::time::Duration;
 
 use super::nodes::NodeId;
+use crate::call::Needs;
 use crate::error::Code;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
 /// How often a node is asked while none serves, by all kinds of requests together.
 const PACE: Duration = Duration::from_millis(500);
-
-/// What a request needs of the cluster. During an election the standbys still serve reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needs {
-    /// Any node that is up and unsealed.
-    AnyNode,
-    /// The leader, perhaps behind a standby.
-    Leader,
-}
 
 /// Whether a request may be sent.
 #[derive(Debug)]

@@ -7,6 +7,7 @@
 //! An older answer is no proof: a secret can be deleted and made anew, a snapshot restored. So a leader read confirms what
 //! is there, and that counts from then on.
 
+pub(crate) use crate::call::Observation;
 use crate::hash::{EMPTY, hash_on};
 
 /// How many secrets are remembered: so many rows of so many.
@@ -15,23 +16,6 @@ const ROW: usize = 8;
 
 /// Of how many versions of one secret it is remembered whether they were deleted.
 const STATES: usize = 8;
-
-/// What one answer shows of a secret.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Observation {
-    /// The version that it is about; 0 if there is none.
-    pub version: u64,
-    /// The time at which that was written, as a hash.
-    pub created: Option<u64>,
-    /// Whether its data is deleted or destroyed, if the answer tells.
-    pub gone: Option<bool>,
-}
-
-impl Observation {
-    pub fn of(version: u64, created_time: &str, gone: Option<bool>) -> Self {
-        Self { version, created: Some(hash_on(EMPTY, created_time.as_bytes())), gone }
-    }
-}
 
 /// What was seen of one secret. Revisions count the changes of the whole table.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use crate::drive::{Host, Signal};
+use crate::host::{Host, Signal};
 use crate::http::Request;
 
 /// As many slots as operations may be under way.

@@ -11,8 +11,8 @@ use serde_json::{Map, Value};
 
 use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata;
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::operation::Operation;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::path::{Mount, SecretPath};

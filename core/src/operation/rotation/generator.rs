@@ -3,8 +3,8 @@
 use zeroize::Zeroizing;
 
 use super::super::list::in_order;
-use crate::drive::{Host, fill_random};
 use crate::error::{Code, Error, Result};
+use crate::host::{Host, fill_random};
 use crate::secret::SecretValue;
 
 /// Letters and digits of ASCII, which no shell, URL or configuration file changes.

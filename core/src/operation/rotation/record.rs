@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde::{Serialize, Serializer};
 use serde_json::{Number, Value};
 
-use super::Created;
 use crate::call::object::Object;
 use crate::error::{Code, Error, Result};
 use crate::hash::{EMPTY, hash_on};
+use crate::operation::Created;
 use crate::secret::{from_json, to_json};
 
 /// The key of `custom_metadata` that holds the record.

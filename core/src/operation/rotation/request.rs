@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::Created;
 use super::apply::{Apply, Nothing};
 use super::generator::Generator;
 use super::protocol::Protocol;
-use crate::drive::{Host, fill_random};
 use crate::error::{Code, Error, Result};
+use crate::host::{Host, fill_random};
 use crate::operation::Client;
+use crate::operation::Created;
 use crate::operation::secrets::require_object;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::SecretUri;

@@ -6,12 +6,12 @@
 use serde_json::Value;
 
 use super::apply::{Apply, ApplyError};
-use super::new_data;
 use super::protocol::{Intent, Protocol};
 use super::record::{Phase, Record};
 use crate::call::kv2::VersionState;
-use crate::drive::Host;
 use crate::error::{Code, Error};
+use crate::host::Host;
+use crate::operation::change::new_data;
 use crate::operation::confirm::is_stored_as;
 use crate::secret::{Secret, SecretValue};
 
