@@ -12,7 +12,6 @@ pub(crate) mod metadata;
 pub(crate) mod object;
 mod observation;
 mod paths;
-#[cfg(feature = "secrets-api")]
 pub(crate) mod secrets_api;
 pub(crate) mod size;
 mod time;
@@ -276,16 +275,10 @@ impl<T> Call<T> {
     /// or may have been carried out before this one was refused.
     pub fn parse(&self, answer: Answer) -> Result<T> {
         let (in_doubt, is_success) = (answer.in_doubt, answer.is_success());
-        (self.parser)(&self.spec, answer).map_err(|error| self.spec.judge(error, in_doubt, is_success))
-    }
-}
-
-impl RequestSpec {
-    /// The error of an answer, or that its change is in doubt. It is one function for all calls, to keep the module for
-    /// browsers small.
-    fn judge(&self, error: Error, in_doubt: bool, is_success: bool) -> Error {
-        let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
-        if is_unknown && self.replay != Replay::Harmless { error.into_indeterminate() } else { error }
+        (self.parser)(&self.spec, answer).map_err(|error| {
+            let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
+            if is_unknown && self.spec.replay != Replay::Harmless { error.into_indeterminate() } else { error }
+        })
     }
 }
 

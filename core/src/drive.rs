@@ -1,10 +1,9 @@
 //! Runs the request loop on a host. Everything about the protocol is decided in [`crate::request_loop`].
 
-#[cfg(feature = "secrets-api")]
 mod dpop;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use crate::call::Answer;
 use crate::config::Source;
@@ -38,19 +37,16 @@ impl SharedSession {
         if self.hides_names.load(Ordering::Relaxed) { "a secret" } else { secret }
     }
 
-    /// Changes the session.
+    /// Runs `change` under the lock.
     pub fn with<T>(&self, change: impl FnOnce(&mut Session) -> T) -> T {
-        let mut session = self.lock();
-        let result = change(&mut session);
-        release(session);
-        result
-    }
-
-    /// One function for all changes, as [`release`].
-    #[inline(never)]
-    fn lock(&self) -> MutexGuard<'_, Session> {
         // A step that panicked left data that is still valid: each change is one assignment.
-        self.session.lock().unwrap_or_else(PoisonError::into_inner)
+        let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
+        let result = change(&mut session);
+        let (finished, removed) = (std::mem::take(&mut session.finished), session.cache.take_removed());
+        // Unlock first: dropping these wakes waiting tasks and wipes evicted secrets.
+        drop(session);
+        drop((finished, removed));
+        result
     }
 
     /// Closes the session, and ends all waiting.
@@ -59,16 +55,6 @@ impl SharedSession {
         self.closed.give();
         self.closed.wake(usize::MAX);
     }
-}
-
-/// Lets go of the lock, and only then wakes those who waited for what is over, and wipes what has left the cache.
-///
-/// It is one function for all changes: what travels to browsers is paid by the byte.
-#[inline(never)]
-fn release(mut session: MutexGuard<'_, Session>) {
-    let (finished, removed) = (std::mem::take(&mut session.finished), session.cache.take_removed());
-    drop(session);
-    drop((finished, removed));
 }
 
 /// Carries out a call: does what it asks for and tells it what happened, until it is done.
@@ -123,27 +109,14 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 run.request.take_back();
                 Input::Elapsed
             }
-            Step::Send(request, limit) => match send(host, request, limit, run.request.deadline).await {
+            Step::Send(request, limit) => match dpop::send(host, request, limit, run.request.deadline).await {
                 Some(Ok(response)) => Input::Response(response),
                 Some(Err(failure)) => Input::Failed(failure),
                 None => Input::Failed(Failure::new(
                     FailureKind::Timeout,
-                    format!("no answer within {} ms", limit.as_millis() as u64),
+                    format!("no answer within {} ms", limit.as_millis()),
                 )),
             },
         };
     }
-}
-
-#[cfg(feature = "secrets-api")]
-use dpop::send;
-
-#[cfg(not(feature = "secrets-api"))]
-fn send<H: Host>(
-    host: &H,
-    request: crate::http::Request,
-    limit: std::time::Duration,
-    _deadline: std::time::Duration,
-) -> impl Future<Output = Option<Result<crate::http::Response, Failure>>> {
-    within(host, limit, host.send(request))
 }

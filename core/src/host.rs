@@ -101,7 +101,8 @@ pub trait Host {
         let _ = notice;
     }
 
-    /// The text in lower case. A host can lend its platform's tables of Unicode, so that Rust's are left out of its program.
+    /// Returns `text` in lower case. baokit doesn't call it.
+    #[deprecated(note = "baokit uses `str::to_lowercase`; remove this method from your host")]
     fn lower_case(&self, text: &str) -> String {
         text.to_lowercase()
     }

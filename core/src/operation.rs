@@ -11,7 +11,6 @@
 //! | `RetriedRequest` | the tries of its request, at one node after the other |
 //! | [`Request`](crate::http::Request) | one try, as the host sends it |
 
-#[cfg(feature = "cache")]
 mod cached;
 mod change;
 mod confirm;
@@ -25,7 +24,6 @@ mod read;
 mod rotation;
 mod search;
 mod secrets;
-#[cfg(feature = "secrets-api")]
 mod secrets_api;
 mod send;
 pub(crate) mod sys;
@@ -350,14 +348,12 @@ impl<H: Host + Clone> Client<H> {
 
 /// A change under way. When it is over, however it ended and if its caller dropped it, the cache holds nothing that was
 /// read before it.
-#[cfg(feature = "cache")]
 struct Changes<'a> {
     shared: &'a SharedSession,
     /// The secret that is changed; none where it may be any.
     key: Option<String>,
 }
 
-#[cfg(feature = "cache")]
 impl Drop for Changes<'_> {
     fn drop(&mut self) {
         self.shared.with(|session| match &self.key {
@@ -366,9 +362,6 @@ impl Drop for Changes<'_> {
         });
     }
 }
-
-#[cfg(not(feature = "cache"))]
-struct Changes;
 
 /// One operation under way: its calls share a deadline and a slot.
 struct Operation<'a, H> {
@@ -396,7 +389,6 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a request. This is not generic, so that it is compiled once for all types of results.
     async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
         // Whoever takes a mount away changes secrets too. Tokens come and go without that.
-        #[cfg(feature = "cache")]
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
             .then(|| Changes { shared: &self.client.shared, key: None });
         let answered = match self.send_spec(spec.clone()).await {
@@ -436,7 +428,6 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<(Answer, CallSummary)> {
         self.enter().await?;
         let Client { host, shared, .. } = self.client;
-        #[cfg(feature = "secrets-api")]
         if self.client.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
             return Err(secrets_api::not_offered(spec.path()));
         }
@@ -451,16 +442,8 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Whatever changes a secret holds this until it is done.
-    #[cfg(feature = "cache")]
     fn changes(&self, at: Address<'_>) -> Changes<'_> {
         Changes { shared: &self.client.shared, key: Some(at.key()) }
-    }
-
-    /// The same without a cache.
-    #[cfg(not(feature = "cache"))]
-    #[allow(clippy::unused_self, reason = "the twin above needs it")]
-    fn changes(&self, _at: Address<'_>) -> Changes {
-        Changes
     }
 
     fn session<T>(&self, look: impl FnOnce(&mut Session) -> T) -> T {

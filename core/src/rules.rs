@@ -50,10 +50,8 @@ rules! {
     /// A rotation records what it is going to do before it does it.
     IntentIsFirst = "intent-is-first",
     /// What was read for one partition is not served to another.
-    #[cfg_attr(not(feature = "cache"), allow(dead_code, reason = "there is no cache to ask for it"))]
     CacheIsPartitioned = "cache-is-partitioned",
     /// What a client changes leaves its cache.
-    #[cfg_attr(not(feature = "cache"), allow(dead_code, reason = "there is no cache to ask for it"))]
     CacheIsPurged = "cache-is-purged",
     /// A move deletes the version that it copied, by its number, and not whatever is the newest by then.
     MoveNamesItsVersion = "move-names-its-version",

@@ -5,10 +5,6 @@
 //! [`crate::drive::SharedSession`].
 
 pub(crate) mod breaker;
-#[cfg(feature = "cache")]
-pub(crate) mod cache;
-#[cfg(not(feature = "cache"))]
-#[path = "session/cache_off.rs"]
 pub(crate) mod cache;
 pub(crate) mod consistency;
 pub(crate) mod last_seen;
@@ -70,7 +66,7 @@ impl Session {
             consistency: Consistency::default(),
             seen: SeenVersions::default(),
             mounts: Mounts::default(),
-            cache: Default::default(),
+            cache: Cache::default(),
             breaker: CircuitBreaker::default(),
             retry_budget: RetryBudget::default(),
             watches: Watches::default(),
@@ -87,7 +83,6 @@ impl Session {
     ///
     /// If the table has forgotten the secret, the cache may know it: nothing older may take the place of what is cached.
     pub fn last_seen(&mut self, key: &str) -> (LastSeen, u64) {
-        #[cfg(feature = "cache")]
         if self.seen.get(key).is_none() {
             for observation in self.cache.observations(key) {
                 let revision = self.seen.revision();
@@ -137,7 +132,6 @@ impl Session {
     }
 
     /// This client has changed a secret, or has tried to.
-    #[cfg(feature = "cache")]
     pub fn changed(&mut self, key: &str) {
         if self.rules.is_active(Rule::CacheIsPurged) {
             self.cache.purge(key, &ReadId::default());

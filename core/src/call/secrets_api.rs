@@ -58,11 +58,7 @@ fn query<T>(
 
 /// `POST` these fields. The service may have to wait for an election, so one try may take until the deadline.
 fn change<T>(end_point: &str, replay: Replay, fields: Vec<(&str, Value)>, parser: Parser<T>) -> Result<Call<T>> {
-    let mut body = Map::new();
-    for (name, value) in fields {
-        body.insert(name.to_owned(), value);
-    }
-    let (target, body) = ([SECRETS, end_point].concat(), SecretValue::from(Value::Object(body)));
+    let (target, body) = ([SECRETS, end_point].concat(), SecretValue::from(Value::from_iter(fields)));
     Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
 }
 

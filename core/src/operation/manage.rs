@@ -4,7 +4,6 @@ use serde_json::{Map, Value};
 
 use super::kv2::check_named;
 use super::list::Pages;
-#[cfg(feature = "secrets-api")]
 use super::secrets_api::not_offered;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::list::Folder;
@@ -49,7 +48,6 @@ impl<H: Host> Client<H> {
         let admitted = self.admit_without_version(uri.as_ref())?;
         let (uri, mut changes) = (admitted.uri(), changes.into());
         self.check_value(uri, &changes)?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.write("/patch", uri, changes).await;
         }
@@ -89,7 +87,6 @@ impl<H: Host> Client<H> {
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
         check_named(versions)?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.undelete(admitted.uri(), versions).await;
         }
@@ -118,7 +115,6 @@ impl<H: Host> Client<H> {
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
         check_named(versions)?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.destroy(admitted.uri(), versions).await;
         }
@@ -157,7 +153,6 @@ impl<H: Host> Client<H> {
     /// [`NotSupported`](crate::Code::NotSupported) over a Secrets API, which takes no requirements.
     pub async fn metadata_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Metadata> {
         let admitted = self.admit_bare(uri.as_ref())?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             if options != ReadOptions::new() {
                 return Err(not_offered("metadata of a given state"));
@@ -191,7 +186,6 @@ impl<H: Host> Client<H> {
     /// [`Indeterminate`](crate::Code::Indeterminate), and those of [`Client::metadata`].
     pub async fn set_owner(&self, uri: impl AsRef<str>, owner: &str) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.set_owner(admitted.uri(), owner).await;
         }

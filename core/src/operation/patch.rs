@@ -144,10 +144,8 @@ fn change(written: Written) -> Change {
 /// nulls.
 fn merge(held: &Value, changes: &Value) -> Value {
     let Value::Object(changes) = changes else { return changes.clone() };
-    let mut all = Map::new();
-    for (name, value) in held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name)) {
-        all.insert(name.clone(), value.clone());
-    }
+    let unchanged = held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name));
+    let mut all: Map<_, _> = unchanged.map(|(name, value)| (name.clone(), value.clone())).collect();
     for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
         let there = held.get(name).unwrap_or(&Value::Null);
         all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { merge(there, change) });
@@ -176,11 +174,8 @@ fn without_nulls(value: &Value) -> Value {
     match value {
         Value::Array(items) => Value::Array(items.iter().map(without_nulls).collect()),
         Value::Object(map) => {
-            let mut kept = Map::new();
-            for (name, value) in map.iter().filter(|(_, value)| !value.is_null()) {
-                kept.insert(name.clone(), without_nulls(value));
-            }
-            Value::Object(kept)
+            let kept = map.iter().filter(|(_, value)| !value.is_null());
+            kept.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
         }
         _ => value.clone(),
     }

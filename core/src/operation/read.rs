@@ -59,7 +59,6 @@ pub struct ReadOptions {
     pub(super) strong: bool,
     /// If no leader can be had, a standby may answer that has everything this client has seen and written.
     pub(super) or_caught_up: bool,
-    #[cfg(feature = "cache")]
     pub(super) cached: super::cached::Demands,
 }
 
@@ -67,13 +66,7 @@ impl ReadOptions {
     /// The default requirements.
     #[must_use]
     pub const fn new() -> Self {
-        Self {
-            min_version: 0,
-            strong: false,
-            or_caught_up: false,
-            #[cfg(feature = "cache")]
-            cached: super::cached::Demands::NONE,
-        }
+        Self { min_version: 0, strong: false, or_caught_up: false, cached: super::cached::Demands::NONE }
     }
 
     /// Requires that the newest version is at least this one, so that a process sees what another one wrote. 0, the
@@ -138,14 +131,11 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<(ReadAnswer, CallSummary)> {
         self.enter().await?;
         let result = self.read_not_older(at, pin, &call, options).await;
-        // Compiled in, not switched on: the cache may hold nothing.
-        #[cfg(feature = "cache")]
         self.update_cache(at, pin, &call.spec, &result);
         result
     }
 
     /// Removes from the cache what a read has shown to be gone, old or forbidden.
-    #[cfg(feature = "cache")]
     fn update_cache(
         &self,
         at: Address<'_>,

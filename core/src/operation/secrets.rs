@@ -3,8 +3,6 @@
 
 use std::fmt::Display;
 
-use serde_json::Value;
-
 use super::change::new_data;
 use super::confirm::Purpose;
 use super::read::require_data;
@@ -100,11 +98,9 @@ impl<H: Host> Client<H> {
     }
 
     async fn read_admitted(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.read(admitted.uri(), options).await;
         }
-        #[cfg(feature = "cache")]
         if self.settings.cache().is_some() {
             return self.read_cached(admitted, options).await;
         }
@@ -223,7 +219,6 @@ impl<H: Host> Client<H> {
     /// sent and not answered.
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
         let admitted = self.admit_without_fragment(uri.as_ref())?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.delete(admitted.uri()).await;
         }
@@ -254,7 +249,6 @@ impl<H: Host> Client<H> {
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed).
     pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
         let admitted = self.admit_without_fragment(uri.as_ref())?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.metadata(admitted.uri()).await.map(|metadata| metadata.into_versions());
         }
@@ -324,7 +318,6 @@ impl<H: Host> Client<H> {
         let admitted = self.admit_without_version(uri)?;
         let uri = admitted.uri();
         self.check_value(uri, &value)?;
-        #[cfg(feature = "secrets-api")]
         if let Some(api) = self.via_secrets_api() {
             return api.change(purpose, uri, value).await;
         }
@@ -387,21 +380,10 @@ pub(super) fn require_object(value: &SecretValue, name: &dyn Display) -> Result<
 }
 
 fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
-    let mut whole = secret.value.take();
-    // Taken out of its place, not removed: the map's code for removals is large, and the size of the wasm module
-    // counts.
-    match whole.as_object_mut().and_then(|map| map.get_mut(fragment)).map(Value::take) {
-        Some(value) => {
-            // The other keys are wiped, not just dropped.
-            drop(SecretValue::from(whole));
-            secret.value = SecretValue::from(value);
-            Ok(secret)
-        }
-        None => {
-            drop(SecretValue::from(whole));
-            Err(no_such_key(uri, secret.version))
-        }
-    }
+    let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
+    // The assignment wipes the other keys.
+    secret.value = value.ok_or_else(|| no_such_key(uri, secret.version))?.into();
+    Ok(secret)
 }
 
 pub(super) fn no_such_key(uri: &SecretUri, version: u64) -> Error {

@@ -6,7 +6,6 @@ use serde::Serialize;
 
 use super::confirm::Purpose;
 use super::read::require_data;
-#[cfg(feature = "secrets-api")]
 use super::secrets_api::not_offered;
 use super::{Client, Operation, ReadOptions};
 use crate::call::kv2::{Address, VersionChange, VersionState};
@@ -139,7 +138,6 @@ impl<H: Host> Client<H> {
         let to = self.admit_bare(to.as_ref())?;
         let (from, to) = (from.uri(), to.uri());
         check_apart(from, to)?;
-        #[cfg(feature = "secrets-api")]
         if let Some(copied) = self.transfer_via_secrets_api("/copy", from, to, options).await? {
             return Ok(copied);
         }
@@ -148,7 +146,6 @@ impl<H: Host> Client<H> {
 
     /// Copies or moves over the Secrets API, which doesn't tell which version is the newest of the source. None if the client
     /// asks OpenBao itself.
-    #[cfg(feature = "secrets-api")]
     async fn transfer_via_secrets_api(
         &self,
         end_point: &str,
@@ -230,7 +227,6 @@ impl<H: Host> Client<H> {
         let (from, to) = (self.admit_bare(from.as_ref())?, self.admit_bare(to.as_ref())?);
         let (from, to) = (from.uri(), to.uri());
         check_apart(from, to)?;
-        #[cfg(feature = "secrets-api")]
         if let Some(moved) = self.transfer_via_secrets_api("/move", from, to, options).await? {
             return Ok(moved);
         }

@@ -46,9 +46,8 @@ impl RetriedRequest {
         let left = self.deadline.saturating_sub(now);
         // Snapshots are never forwarded, nor is what the caller forbids to forward.
         let is_forwarded = self.spec.transfer.is_none()
-            && self.spec.headers.iter().all(|header| header.name() != "x-vault-no-request-forwarding");
-        #[cfg(feature = "secrets-api")]
-        let is_forwarded = is_forwarded && !self.spec.is_for_secrets_api();
+            && self.spec.headers.iter().all(|header| header.name() != "x-vault-no-request-forwarding")
+            && !self.spec.is_for_secrets_api();
         let node = self.node.and_then(|node| session.nodes.origin(node)).filter(|_| is_forwarded && !left.is_zero());
         let Some(node) = node.cloned() else { return self.on_trouble(session, now, refused) };
         session.breaker.redirected();

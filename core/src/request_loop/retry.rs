@@ -283,7 +283,6 @@ impl RetriedRequest {
         if let Some(seconds) = self.spec.wrap_ttl {
             headers.push(Header::plain("x-vault-wrap-ttl", format!("{seconds}s")));
         }
-        #[cfg(feature = "secrets-api")]
         if self.spec.is_for_secrets_api() {
             headers = self.spec.headers_for_secrets_api(self.proof.as_ref());
         }

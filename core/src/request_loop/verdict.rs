@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use crate::call::answer::ErrorAnswer;
-#[cfg(feature = "secrets-api")]
 use crate::call::secrets_api;
 use crate::call::{Bearer, RequestSpec};
 use crate::error::{Code, Error};
@@ -91,7 +90,6 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     if matches!(status, 301 | 302 | 303 | 307 | 308) {
         return Verdict::Redirect;
     }
-    #[cfg(feature = "secrets-api")]
     if spec.is_for_secrets_api()
         && let Some(verdict) = of_secrets_api(spec, response)
     {
@@ -146,7 +144,6 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
 
 /// What an error of a Secrets API means; none if something else has answered. Unless the code says that the outcome is not known,
 /// nothing was changed.
-#[cfg(feature = "secrets-api")]
 fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
     let (code, rejects_token) = secrets_api::code_of(spec, response)?;
     let reason = format!("the Secrets API answered {}", response.status());

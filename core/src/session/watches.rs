@@ -108,9 +108,7 @@ impl Watches {
     /// one costs the same, however many are watched.
     fn sweep(&mut self, now: Duration) {
         if self.secrets.len() >= self.sweep_at {
-            // The map's code for removals is large, and the size of the wasm module counts.
-            let all = std::mem::take(&mut self.secrets);
-            self.secrets.extend(all.into_iter().filter(|(_, watched)| now < watched.until));
+            self.secrets.retain(|_, watched| now < watched.until);
             self.sweep_at = 2 * self.secrets.len().max(1);
         }
     }

@@ -2,7 +2,8 @@
 
 use zeroize::Zeroizing;
 
-use super::super::list::in_order;
+use std::collections::BTreeSet;
+
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, fill_random};
 use crate::secret::SecretValue;
@@ -63,9 +64,8 @@ impl Generator {
     /// likelier than the others.
     pub fn alphabet(mut self, characters: &str) -> Result<Self> {
         let alphabet: Vec<char> = characters.chars().collect();
-        let mut sorted = in_order(alphabet.clone());
-        sorted.dedup();
-        if sorted.len() != alphabet.len() || alphabet.len() < 2 {
+        let distinct: BTreeSet<_> = alphabet.iter().collect();
+        if distinct.len() != alphabet.len() || alphabet.len() < 2 {
             return Err(Self::wrong("its alphabet needs at least two characters, and none twice"));
         }
         self.alphabet = alphabet;

@@ -3,8 +3,6 @@
 //! If the version that follows the base is there already, its value tells whether it is this rotation's: the value was
 //! given, or is staged, or has its mark in the record.
 
-use serde_json::Value;
-
 use super::apply::{Apply, ApplyError};
 use super::protocol::{Intent, Protocol};
 use super::record::{Phase, Record};
@@ -209,10 +207,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         let Some(base) = readable(&base) else { return Ok(true) };
         let others = |secret: &Secret| {
             let mut data = secret.value.clone();
-            // Not removed: the map's code for removals is large, and the size of the wasm module counts.
-            data.expose_mut()
-                .as_object_mut()
-                .map(|map| map.insert(fragment.to_string(), Value::Null).map(SecretValue::from));
+            drop(data.expose_mut().as_object_mut().and_then(|map| map.remove(&*fragment)).map(SecretValue::from));
             data
         };
         Ok(is_stored_as(others(base).expose(), others(secret).expose()))
