@@ -1,11 +1,12 @@
 //! Builds the npm package `baokit` into a folder:
 //!
 //! ```sh
-//! npm ci --prefix wasm            # esbuild, and binaryen's wasm-opt
-//! cargo run -p baokit-wasm-build  # wasm/npm and the modules, ready for npm pack, in target/npm
+//! npm ci --prefix wasm                         # esbuild, and binaryen's wasm-opt
+//! cargo run -p baokit-wasm-build               # a quick build, ready for npm pack, in target/npm
+//! cargo run -p baokit-wasm-build -- --release  # the same with fully optimized modules
 //! ```
 //!
-//! cargo compiles the modules, wasm-bindgen writes their glue, wasm-opt makes them small, and esbuild
+//! cargo compiles the modules, wasm-bindgen writes their glue, wasm-opt shrinks those of a release, and esbuild
 //! translates the JavaScript for `require`. The rest of the package is copied from `wasm/npm` as it is,
 //! but for the version and the type of error codes, which come from the workspace and from core's table.
 
@@ -21,10 +22,11 @@ use wasm_bindgen_cli_support::Bindgen;
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-const HELP: &str = "usage: baokit-wasm-build [FOLDER]   (target/npm by default)";
+const HELP: &str = "usage: baokit-wasm-build [--release] [FOLDER]
+
+  FOLDER     where to put the package; target/npm by default
+  --release  optimize the modules fully, which takes several minutes more";
 const TARGET: &str = "wasm32-unknown-unknown";
-/// See the workspace's Cargo.toml.
-const PROFILE: &str = "wasm-release";
 /// Each crate, and the name of its module in the package.
 const MODULES: [(&str, &str); 3] =
     [("baokit-wasm", "baokit"), ("baokit-wasm-service", "service"), ("baokit-wasm-testing", "testing")];
@@ -39,12 +41,12 @@ const FEATURES: [&str; 6] = [
 ];
 
 fn main() -> ExitCode {
-    let argument = env::args().nth(1);
-    if argument.as_deref().is_some_and(|argument| argument.starts_with('-')) {
+    let (flags, folders): (Vec<_>, Vec<_>) = env::args().skip(1).partition(|argument| argument.starts_with('-'));
+    if flags.iter().any(|flag| flag != "--release") {
         println!("{HELP}");
         return ExitCode::SUCCESS;
     }
-    match build(argument.map(PathBuf::from)) {
+    match build(folders.first().map(PathBuf::from), !flags.is_empty()) {
         Ok(folder) => {
             println!("{}", folder.display());
             ExitCode::SUCCESS
@@ -56,7 +58,7 @@ fn main() -> ExitCode {
     }
 }
 
-fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
+fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize()?;
     let built = env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     let folder = folder.unwrap_or_else(|| built.join("npm"));
@@ -83,26 +85,11 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
 
     let glue = folder.join("wasm");
     fs::create_dir_all(&glue)?;
-    // Where the sources lay on the machine that built it is nobody's business.
-    let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".cargo")));
-    let mut flags: Vec<_> = home.iter().flat_map(|home| sources(home)).collect();
-    flags.push(format!("--remap-path-prefix={}/=", root.display()));
+    // The profiles are in the workspace's Cargo.toml.
+    let profile = if is_release { "wasm-release" } else { "wasm-dev" };
+    compile(&root, profile)?;
     for (name, module) in MODULES {
-        // Separate builds, so that cargo doesn't merge the features of their dependencies.
-        let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        cargo.current_dir(&root).args([
-            "build",
-            "--locked",
-            "--lib",
-            "--profile",
-            PROFILE,
-            "--target",
-            TARGET,
-            "-p",
-            name,
-        ]);
-        run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")))?;
-        let compiled = built.join(TARGET).join(PROFILE).join(name.replace('-', "_")).with_extension("wasm");
+        let compiled = built.join(TARGET).join(profile).join(name.replace('-', "_")).with_extension("wasm");
         let mut bindgen = Bindgen::new();
         // Without a default path, since each entry of the package loads the module in its own way.
         bindgen.input_path(compiled).out_name(module).web(true)?.omit_default_module_path(true);
@@ -119,11 +106,25 @@ fn build(folder: Option<PathBuf>) -> Result<PathBuf> {
             fs::write(file, operations)?;
         }
         let binary = glue.join(format!("{module}_bg.wasm"));
-        optimize(&root, &binary)?;
+        if is_release {
+            optimize(&root, &binary)?;
+        }
         fs::write(glue.join(format!("{module}_base64.js")), as_base64(&fs::read(binary)?))?;
     }
     translate(&root, &folder)?;
     Ok(folder)
+}
+
+/// Compiles all modules in one cargo run, so that they share their dependencies.
+fn compile(root: &Path, profile: &str) -> Result<()> {
+    // Keep the paths of the build machine out of the modules.
+    let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".cargo")));
+    let mut flags: Vec<_> = home.iter().flat_map(|home| sources(home)).collect();
+    flags.push(format!("--remap-path-prefix={}/=", root.display()));
+    let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    cargo.current_dir(root).args(["build", "--locked", "--lib", "--profile", profile, "--target", TARGET]);
+    cargo.args(MODULES.iter().flat_map(|(name, _)| ["-p", name]));
+    run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")))
 }
 
 /// Each module has an entry for each platform. Those of the client are the models of the others.

@@ -20,8 +20,3 @@ pub use secrets::{response, secret, secret_value};
 pub use settings::{Lookup, read_environment, settings, warn_of_setting};
 pub use task::{Promise, RawTask, outcome_of, start};
 pub use values::{ErrorTemplate, js_error, json_text, pairs, parse_value, to_js, to_json};
-
-/// Smaller than the standard library's. It serves one thread only, and a module without atomics has no other.
-#[cfg(all(target_family = "wasm", not(target_feature = "atomics")))]
-#[global_allocator]
-static ALLOCATOR: talc::wasm::WasmDynamicTalc = talc::wasm::new_wasm_dynamic_allocator();
