@@ -12,11 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from baokit import BaokitError, Client
+from baokit import Client
 from baokit.testing import DevServer
 
 ROOT = Path(__file__).resolve().parents[2]
 SERVERS = ROOT / "tests" / "openbao" / ".servers"
+LAUNCHER = os.environ.get("BAOKIT_OPENBAO", ROOT / "target" / "debug" / "baokit-openbao")
 
 
 @pytest.fixture(autouse=True)
@@ -41,10 +42,10 @@ def app_role(url, **settings):
 
 
 @pytest.fixture(scope="session")
-def real(tmp_path_factory):
+def real():
     """Returns the address of a real OpenBao of a version, which is started when it is first asked for."""
     with contextlib.ExitStack() as running:
-        yield functools.cache(lambda version: running.enter_context(_started(version, tmp_path_factory.mktemp("bao"))))
+        yield functools.cache(lambda version: running.enter_context(_started(version)))
 
 
 @pytest.fixture(scope="session")
@@ -53,41 +54,13 @@ def real_server(real):
 
 
 @contextlib.contextmanager
-def _started(version, home):
+def _started(version):
     """The address of a real OpenBao in development mode, with the root token `root`."""
-    bao = SERVERS / version / "bao"
-    if not bao.exists():
-        pytest.fail(f"there is no {bao.relative_to(ROOT)}: tests/openbao/fetch gets it")
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{free.getsockname()[1]}"
-    arguments = ["-dev", "-dev-root-token-id=root", "-dev-no-store-token", f"-dev-listen-address={address}"]
-    with open(home / "log", "w") as log:
-        child = subprocess.Popen(
-            [bao, "server", *arguments],
-            env={"HOME": str(home), "PATH": os.defpath},
-            stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT,
-        )
-    try:
-        _wait_until_mounted(f"http://{address}", child, home / "log")
-        yield f"http://{address}"
-    finally:
-        child.kill()
-        child.wait()
-
-
-def _wait_until_mounted(url, child, log):
-    """A dev server is healthy a moment before it mounts secret/."""
-    end = time.monotonic() + 30
-    with Client(url=url, token="root", timeout=2) as client:
-        while True:
-            try:
-                client.request("GET", "secret/config")
-                return
-            except BaokitError:
-                if child.poll() is not None or time.monotonic() > end:
-                    pytest.fail(f"bao did not start: {log.read_text()[-1000:]}")
-                time.sleep(0.1)
+    with subprocess.Popen([LAUNCHER, version], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as child:
+        line = child.stdout.readline()
+        if not line:
+            pytest.fail(f"OpenBao {version} did not start")
+        yield line.split()[-1]
 
 
 def free_port():

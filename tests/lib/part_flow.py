@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import built
 import tools
 from children import ROOT
+from real_server import launcher
 from report import says
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ def flow(part: Part) -> None:
     folder = package(built.module())
     pytest = [sys.executable, "-m", "pytest", "-q", "-p", "baokit._pytest", "-p", "no:cacheprovider", "tests/test_flow.py"]
     path = f"{folder}:{tools.python_packages(FACE / 'tests' / 'requirements-flow.txt')}"
-    part.pytest("the flow in Python", pytest, cwd=FACE, env={"PYTHONPATH": path})
+    part.pytest("the flow in Python", pytest, cwd=FACE, env={**launcher(), "PYTHONPATH": path})
     program = [built.programs("baokit-devserver") / "baokit-devserver", sys.executable, "examples/quickstart.py"]
     part.check("examples/quickstart.py", program, env={"PYTHONPATH": str(folder)}, expect=says("rotated: version 1 -> 2"))
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import built
 import tools
 from children import ROOT, CannotRun, run
+from real_server import launcher
 
 FACE = ROOT / "python"
 VERSIONS = ("3.10", "3.11", "3.12", "3.13", "3.14")
@@ -34,7 +35,7 @@ def python(part):
     tools.python_pip()
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
         return
-    programs = built.programs("flow-server")
+    servers = {**launcher(), "FLOW_SERVER": str(built.programs("flow-server") / "flow-server"), "VECTORS_REPORTS": str(REPORTS)}
     wheel = _build(part, interpreters[newest])
     if not wheel:
         return
@@ -47,9 +48,8 @@ def python(part):
             continue
         suite = [program, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
         if not full:
-            part.pytest(f"every operation on Python {version}", [*suite, *OPERATIONS], timeout=SUITE_LIMIT, cwd=FACE)
+            part.pytest(f"every operation on Python {version}", [*suite, *OPERATIONS], timeout=SUITE_LIMIT, cwd=FACE, env=servers)
             continue
-        servers = {"FLOW_SERVER": str(programs / "flow-server"), "VECTORS_REPORTS": str(REPORTS)}
         # -s: the figures that the tests print (memory, import time, Ctrl-C, vectors) are to be seen.
         part.pytest(f"everything on Python {version}", [*suite, "-s", "tests"], timeout=SUITE_LIMIT, cwd=FACE, env=servers)
 

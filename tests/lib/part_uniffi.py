@@ -15,6 +15,7 @@ from pathlib import Path
 import built
 import tools
 from children import ROOT, CannotRun, run, server
+from real_server import launcher
 from report import says
 
 FACE = ROOT / "bindings" / "uniffi"
@@ -86,6 +87,7 @@ def _test(part, programs):
         project = Path(folder) / "project"
         shutil.copytree(FACE / "kotlin-tests", project, ignore=shutil.ignore_patterns("target"))
         environment = {
+            **launcher(),
             "BAOKIT_BAO": str(ROOT / "tests" / "openbao" / ".servers" / "2.7.2" / "bao"),
             "BAOKIT_DEVSERVER": str(programs / "baokit-devserver"),
             "BAOKIT_FLOWS": _address(child, log),

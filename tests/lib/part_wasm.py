@@ -15,6 +15,7 @@ from pathlib import Path
 import built
 import tools
 from children import ROOT, CannotRun, run
+from real_server import launcher
 from report import says
 from runtimes import runtimes
 
@@ -74,7 +75,7 @@ def wasm(part):
                 "BAOKIT_TOOLS": str(FACE),
                 "BAOKIT_DEVSERVER": str(programs / "baokit-devserver"),
                 "BAOKIT_SECRETS_API": str(programs / "secrets-api"),
-                "BAOKIT_BAO": str(ROOT / "tests" / "openbao" / ".servers" / "2.7.2" / "bao"),
+                **launcher(),
             }
             _test(part, project, programs, environment)
             _from_git(part, project)

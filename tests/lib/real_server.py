@@ -1,45 +1,29 @@
-"""A real OpenBao for programs that need one: `bao server -dev`."""
+"""Starts a real OpenBao in dev mode through the launcher in tests/openbao."""
 
 from __future__ import annotations
 
-import socket
-import tempfile
-import time
-import urllib.request
+import subprocess
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from children import ROOT, CannotRun, server
+import built
+from children import CannotRun, environment
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-LIMIT = 30
+
+def launcher() -> dict[str, str]:
+    """Builds the launcher, and returns the environment variable that tests read its path from."""
+    return {"BAOKIT_OPENBAO": str(built.programs("baokit-openbao") / "baokit-openbao")}
 
 
 @contextmanager
 def real_server() -> Iterator[str]:
-    """Yields its address. The root token is `root`."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{free.getsockname()[1]}"
-    bao = ROOT / "tests" / "openbao" / ".servers" / "2.7.2" / "bao"
-    arguments = ["-dev", "-dev-root-token-id=root", "-dev-no-store-token", f"-dev-listen-address={address}"]
-    with tempfile.TemporaryDirectory() as home, server([bao, "server", *arguments], env={"HOME": home}) as (child, log):
-        end = time.monotonic() + LIMIT
-        while not _mounted(address):
-            if child.poll() is not None or time.monotonic() > end:
-                raise CannotRun(f"bao server -dev did not start:\n{log.read_text()[-2000:]}")
-            time.sleep(0.1)
-        yield f"http://{address}"
-
-
-def _mounted(address: str) -> bool:
-    """A dev server is healthy a moment before it mounts secret/, so this asks for the mount."""
-    request = urllib.request.Request(f"http://{address}/v1/secret/config", headers={"X-Vault-Token": "root"})
-    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    try:
-        with direct.open(request, timeout=5):
-            return True
-    except OSError:
-        return False
+    """Yields the server's URL. The root token is `root`."""
+    command = launcher()["BAOKIT_OPENBAO"]
+    with subprocess.Popen([command], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment()) as child:
+        line = child.stdout.readline() if child.stdout else ""
+        if not line:
+            raise CannotRun("OpenBao did not start")
+        yield line.split()[-1]

@@ -3,18 +3,15 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 /** How long a server may take until it answers. */
 const READY = 30_000;
 
-/** A child; `until` sees its lines and says when it is ready, by what it returns. `signal` ends it. */
+/** A child; `until` sees its lines and says when it is ready, by what it returns. `signal` ends it; with `null`, closing its stdin does. */
 export async function start(command, words, { until, env = {}, signal = "SIGKILL" } = {}) {
-  const child = spawn(command, words, { env: { PATH: process.env.PATH, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn(command, words, { env: { PATH: process.env.PATH, ...env }, stdio: [signal ? "ignore" : "pipe", "pipe", "pipe"] });
   const log = [];
   const ended = once(child, "exit").catch((error) => [error]);
   const ready = new Promise((resolve) => {
@@ -27,7 +24,8 @@ export async function start(command, words, { until, env = {}, signal = "SIGKILL
     }
   });
   const stop = async () => {
-    child.kill(signal);
+    if (signal) child.kill(signal);
+    else child.stdin.end();
     await ended;
   };
   const died = ended.then(([status]) => Promise.reject(new Error(`${command} ended (${status}): ${log.join("\n")}`)));
@@ -42,35 +40,15 @@ export async function start(command, words, { until, env = {}, signal = "SIGKILL
   }
 }
 
-export async function devServer() {
-  const { found, stop } = await start(process.env.BAOKIT_DEVSERVER, [], {
-    until: (line) => line.match(/^listening on (\S+)/)?.[1],
-  });
+async function listening(command, signal) {
+  const { found, stop } = await start(command, [], { until: (line) => line.match(/^listening on (\S+)/)?.[1], signal });
   return { url: found, stop };
 }
 
-/** `bao server -dev`, at home in a folder of its own. */
-export async function realServer() {
-  const home = mkdtempSync(join(tmpdir(), "baokit-"));
-  const address = `127.0.0.1:${await freePort()}`;
-  const words = ["server", "-dev", "-dev-root-token-id=root", "-dev-no-store-token", `-dev-listen-address=${address}`];
-  const server = await start(process.env.BAOKIT_BAO, words, { env: { HOME: home } });
-  const url = `http://${address}`;
-  const stop = async () => {
-    await server.stop();
-    rmSync(home, { recursive: true, force: true });
-  };
-  // It is healthy a moment before it mounts secret/, so this asks for the mount.
-  for (const end = Date.now() + READY; ; ) {
-    const answer = await fetch(`${url}/v1/secret/config`, { headers: { "X-Vault-Token": "root" } }).catch(() => null);
-    if (answer?.ok) return { url, stop };
-    if (Date.now() > end) {
-      await stop();
-      throw new Error(`the real server did not start: ${server.log.join("\n")}`);
-    }
-    await new Promise((resolve) => setTimeout(resolve, 100));
-  }
-}
+export const devServer = () => listening(process.env.BAOKIT_DEVSERVER);
+
+/** A real OpenBao in dev mode, started by the launcher in tests/openbao. */
+export const realServer = () => listening(process.env.BAOKIT_OPENBAO, null);
 
 /**
  * Takes requests and never answers. `open` counts the requests whose connection still stands; a spare

@@ -9,6 +9,8 @@
 //! # Ok::<(), std::io::Error>(())
 //! ```
 //!
+//! Tests in other languages start it through this package's binary.
+//!
 //! The environment variable `BAO_BIN` names another binary, used for every version.
 
 mod server;

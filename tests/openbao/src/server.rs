@@ -63,6 +63,16 @@ impl Server {
     /// The same as [`Server::start`], with a second listener that speaks TLS with this certificate and key, as PEM
     /// texts, and asks for the client's. [`Server::tls_url`] names it.
     pub fn start_with_tls(version: Version, certificate: &str, key: &str) -> io::Result<Server> {
+        Self::start_with_listener(version, certificate, key, &Settings::new())
+    }
+
+    /// Like [`Server::start_with_tls`], with additional `settings` for the TLS listener.
+    pub fn start_with_listener(
+        version: Version,
+        certificate: &str,
+        key: &str,
+        settings: &Settings,
+    ) -> io::Result<Server> {
         retry(|| {
             let (address, folder) = place(version)?;
             let tls = free_address()?;
@@ -70,11 +80,14 @@ impl Server {
                 let path = folder.0.join(name);
                 fs::write(&path, text).map(|()| path)
             });
-            let listener = serde_json::json!({
+            let mut listener = serde_json::json!({
                 "address": tls.to_string(),
                 "tls_cert_file": certificate?,
                 "tls_key_file": key?,
             });
+            if let Some(listener) = listener.as_object_mut() {
+                listener.extend(settings.clone());
+            }
             let config = serde_json::json!({ "listener": [{ "tcp": listener }] });
             let file = folder.0.join("config.json");
             fs::write(&file, config.to_string())?;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use baokit::{Builder, Client, Code};
-use baokit_openbao::{Server, Version};
+use baokit_openbao::{Server, Settings, Version};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use serde_json::json;
 
@@ -100,18 +100,11 @@ fn self_signed() -> (String, String) {
 
 #[tokio::test]
 async fn a_listener_may_require_post_quantum_key_exchange() {
-    let (folder, port, (certificate, key)) = (Folder::new(), free_port(), self_signed());
-    let listener = json!({
-        "address": format!("127.0.0.1:{port}"),
-        "tls_cert_file": folder.file("server.pem", &certificate),
-        "tls_key_file": folder.file("server.key", &key),
-        "tls_key_exchange_preferences": ["X25519MLKEM768"],
-    });
-    let config = folder.file("config.json", &json!({ "listener": [{ "tcp": listener }] }).to_string());
-    let (config, plain) = (format!("-config={config}"), format!("-dev-listen-address=127.0.0.1:{}", free_port()));
-    let arguments = ["server", "-dev", "-dev-root-token-id=root", "-dev-no-store-token", &plain, &config];
-    let mut server = Program::bao(Version::V2_7_2, &arguments, folder);
-    server.serves(Client::builder().url(format!("https://127.0.0.1:{port}")).ca_pem(certificate)).await;
+    let (certificate, key) = self_signed();
+    let settings = Settings::from_iter([("tls_key_exchange_preferences".to_owned(), json!(["X25519MLKEM768"]))]);
+    let server = Server::start_with_listener(Version::V2_7_2, &certificate, &key, &settings).unwrap();
+    let client = Client::builder().url(server.tls_url().unwrap()).token("root").ca_pem(certificate).build().unwrap();
+    assert_eq!(client.lookup_self().await.unwrap().policies(), ["root"]);
 }
 
 #[tokio::test]

@@ -15,6 +15,7 @@ mod compatibility;
 mod conformance;
 mod connections;
 mod kv2;
+mod launcher;
 mod names;
 mod normal;
 mod operator;

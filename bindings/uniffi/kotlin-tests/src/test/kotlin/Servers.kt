@@ -1,12 +1,9 @@
 // Servers for the tests: the dev server, the real one, one that never answers.
 
 import java.io.File
-import java.io.IOException
 import java.net.InetAddress
 import java.net.ServerSocket
 import java.net.SocketException
-import java.net.URI
-import java.nio.file.Files
 import java.util.concurrent.CountDownLatch
 import java.util.concurrent.TimeUnit
 import kotlin.concurrent.thread
@@ -34,27 +31,18 @@ fun start(command: List<String>, home: File): Process {
     return builder.start()
 }
 
-/** Runs against the dev server, or against `bao server -dev`. */
+/** Runs against the dev server, or against a real OpenBao started by the launcher in tests/openbao. */
 fun withServer(kind: String, body: (url: String) -> Unit) {
-    val home = Files.createTempDirectory("baokit").toFile()
-    val port = freePort()
-    val command =
-        when (kind) {
-            "dev server" -> listOf(given("BAOKIT_DEVSERVER"), "--port", "$port", "--root-token", "root")
-            else -> listOf(
-                given("BAOKIT_BAO"), "server", "-dev", "-dev-root-token-id=root", "-dev-no-store-token",
-                "-dev-listen-address=127.0.0.1:$port",
-            )
-        }
-    val process = start(command, home)
+    val isReal = kind != "dev server"
+    val command = given(if (isReal) "BAOKIT_OPENBAO" else "BAOKIT_DEVSERVER")
+    val process = ProcessBuilder(command).redirectErrorStream(true).start()
     try {
-        Child(process).use {
-            val url = "http://127.0.0.1:$port"
-            awaitMount(url)
-            body(url)
-        }
+        val line = process.inputReader().readLine().orEmpty()
+        check(line.startsWith("listening on ")) { "the server did not start: $line" }
+        body(line.removePrefix("listening on "))
     } finally {
-        home.deleteRecursively()
+        if (isReal) process.outputStream.close() else process.destroy()
+        process.waitFor(5, TimeUnit.SECONDS)
     }
 }
 
@@ -63,20 +51,6 @@ fun withClient(body: suspend (Client, String) -> Unit) = withServer("dev server"
     runBlocking {
         Client(url = url, token = "root", allowedMounts = listOf("secret")).use { body(it, url) }
     }
-}
-
-/** A server has started when it has the mount secret/; a real one is healthy a moment before that. */
-private fun awaitMount(url: String) {
-    repeat(300) {
-        try {
-            val request = URI("$url/v1/secret/config").toURL().openConnection()
-            request.setRequestProperty("X-Vault-Token", "root")
-            return request.getInputStream().close()
-        } catch (_: IOException) {
-            Thread.sleep(100)
-        }
-    }
-    error("the server did not start")
 }
 
 /** Accepts, reads, and never answers. [asked] falls when a request came, [gone] when its end did. */
