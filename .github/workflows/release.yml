@@ -34,7 +34,7 @@ jobs:
         with:
           python-version: "3.13"
       - run: python -m pip install --require-hashes -r python/requirements-build.txt
-      - run: python -m maturin build --release --locked --manifest-path python/Cargo.toml --out target/packages
+      - run: python -m maturin build --profile release --locked --manifest-path python/Cargo.toml --out target/packages
       - run: |
           python -m pip install --no-index target/packages/*.whl
           python -c "import baokit; print(baokit.Client)"

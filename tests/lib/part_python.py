@@ -98,10 +98,12 @@ def _build(part, interpreter):
         if not (made and part.check("maturin", _requirements(program, FACE / "requirements-build.txt"), timeout=INSTALL_LIMIT)):
             return None
     shutil.rmtree(wheels, ignore_errors=True)
-    build = [program.with_name("maturin"), "build", "--features", "tests", "--locked", "--manifest-path", FACE / "Cargo.toml"]
-    if not part.check("maturin build", [*build, "--interpreter", interpreter, "--out", wheels], env=built.LINTED):
+    # Other features would recompile the client, and another interpreter would recompile pyo3.
+    options = ["--profile=dev", "--features", "tests,baokit/ring", "--locked", "--interpreter", interpreter]
+    build = [program.with_name("maturin"), "build", "--manifest-path", FACE / "Cargo.toml", "--out", wheels, *options]
+    if not part.check("maturin build", build, env=built.LINTED):
         return None
-    stubs = [program, FACE / "stubs.py", "--check", "--features", "tests", "--locked"]
+    stubs = [program, FACE / "stubs.py", "--check", *options]
     part.check("the types for editors are fresh", stubs, env={**built.LINTED, "MATURIN": str(program.with_name("maturin"))})
     (wheel,) = wheels.glob("baokit-*.whl")
     part.verdict("the wheel is for every Python from 3.10 on", "-cp310-abi3-" not in wheel.name and wheel.name)

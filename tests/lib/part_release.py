@@ -78,7 +78,7 @@ def crates(part: Part) -> None:
 def wheels(part: Part) -> None:
     """wheels for Linux, with glibc and with musl"""
     check = partial(part.check, env=_builders(), timeout=LIMIT)
-    build = ["maturin", "build", "--release", "--locked", "--zig", "--manifest-path", "python/Cargo.toml", "--out", _out()]
+    build = ["maturin", "build", "--profile=release", "--locked", "--zig", "--manifest-path", "python/Cargo.toml", "--out", _out()]
     for target, system in WHEELS.items():
         tools.rust_target(target)
         name = f"{system}_{target.split('-')[0]}"

@@ -47,7 +47,7 @@ def install(part, programs):
     wrong = [str(pom) for pom in poms if f"<version>{version}</version>" not in pom.read_text()]
     part.verdict("the Maven projects have the workspace's version", wrong and f"{version} is not in {', '.join(wrong)}")
 
-    environment = {"BAOKIT_BUILT": str(programs), "MAVEN_OPTS": " ".join([*JVM, "-Dkotlin.compiler.daemon=false", REPOSITORY])}
+    environment = {"BAOKIT_BUILT": str(programs), "MAVEN_OPTS": " ".join([*JVM, REPOSITORY])}
     command = [FACE / "build", "kotlin"]
     if not part.check("bindings/uniffi/build kotlin", command, timeout=MAVEN_LIMIT, env=environment):
         return False
