@@ -23,8 +23,8 @@ PARTS = {
     "tr -d": "service",
     # The Python package, and a first program.
     "python3 -m venv": "python",
-    "target/venv/bin/pip install ./python": "python",
-    "pip install ./python": "python",
+    "target/venv/bin/pip install ./python": "install",
+    "pip install ./python": "install",
     "target/venv/bin/python examples/quickstart.py": "flow",
     "python first.py": "python",
     "target/venv/bin/pip install fastapi": "python",

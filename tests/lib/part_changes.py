@@ -29,6 +29,6 @@ def changes(part: Part) -> None:
         "HA_CLUSTER": str(programs / "ha-cluster"),
         "RUST_CLIENT": str(programs / "examples" / "client"),
         "NPM_PACKAGE": str(npm),
-        "PYTHONPATH": str(part_flow.package(built.module())),
+        "PYTHONPATH": str(part_flow.debug_package()),
     }
     part.check("clients notice nothing", [sys.executable, "tests/openbao/chaos/changes.py"], env=environment)

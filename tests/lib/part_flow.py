@@ -5,6 +5,7 @@ The package is put together from the source and what the tests have compiled; th
 
 from __future__ import annotations
 
+import functools
 import shutil
 import sys
 from typing import TYPE_CHECKING
@@ -28,7 +29,7 @@ def flow(part: Part) -> None:
     tools.python_pip()
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
         return
-    folder = package(built.module())
+    folder = debug_package()
     pytest = [sys.executable, "-m", "pytest", "-q", "-p", "baokit._pytest", "-p", "no:cacheprovider", "tests/test_flow.py"]
     path = f"{folder}:{tools.python_packages(FACE / 'tests' / 'requirements-flow.txt')}"
     part.pytest("the flow in Python", pytest, cwd=FACE, env={**launcher(), "PYTHONPATH": path})
@@ -38,7 +39,13 @@ def flow(part: Part) -> None:
 
 def with_hvac_and_fastapi() -> dict[str, str]:
     """The environment of a program that uses the package with what goes well with it."""
-    return {"PYTHONPATH": f"{package(built.module())}:{tools.python_packages(FACE / 'tests' / 'requirements-full.txt')}"}
+    return {"PYTHONPATH": f"{debug_package()}:{tools.python_packages(FACE / 'tests' / 'requirements-full.txt')}"}
+
+
+@functools.cache
+def debug_package() -> Path:
+    """Returns the package with the debug build. Cached, because after maturin has run, cargo would recompile pyo3."""
+    return package(built.module())
 
 
 def package(library: Path) -> Path:

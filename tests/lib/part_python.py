@@ -1,6 +1,6 @@
 """The part python: the wheel as users get it, but compiled as the tests are, in a fraction of the time.
 
-Builds it once, then installs it into a clean virtual environment for each Python that the machine has: the whole suite runs on
+Builds it once, then installs it into a clean virtual environment for each Python under test: the whole suite runs on
 the newest; the flow and every operation, on the dev server and real ones, on the others. What is installed lies in
 tests/.tools/python.
 """
@@ -22,8 +22,13 @@ OPERATIONS = [f"tests/test_{name}.py" for name in ("flow", "operations", "sys")]
 REPORTS = ROOT / "target" / "vectors"
 
 
-def python(part):
-    """the wheel in a new environment of each Python from 3.10 on"""
+def all_pythons(part):
+    """like python, on every installed version from 3.10 on"""
+    python(part, every_version=True)
+
+
+def python(part, every_version=False):
+    """the wheel in a new environment of the oldest and the newest installed Python"""
     REPORTS.mkdir(parents=True, exist_ok=True)
     for name in ("python.json", "python-asyncio.json"):
         # However this run ends, an older one's must not pass for its own.
@@ -31,7 +36,9 @@ def python(part):
     interpreters = _interpreters()
     if not interpreters:
         raise CannotRun(f"install one of Python {', '.join(VERSIONS)} with the modules venv and ensurepip")
-    newest = max(interpreters, key=VERSIONS.index)
+    oldest, newest = min(interpreters, key=VERSIONS.index), max(interpreters, key=VERSIONS.index)
+    if not every_version:
+        interpreters = {version: interpreters[version] for version in (oldest, newest)}
     tools.python_pip()
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
         return

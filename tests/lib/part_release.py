@@ -78,7 +78,7 @@ def crates(part: Part) -> None:
 def wheels(part: Part) -> None:
     """wheels for Linux, with glibc and with musl"""
     check = partial(part.check, env=_builders(), timeout=LIMIT)
-    build = ["maturin", "build", "--profile=release", "--locked", "--zig", "--manifest-path", "python/Cargo.toml", "--out", _out()]
+    build = ["maturin", "build", "--profile=release", "--locked", "--zig", "--manifest-path=python/Cargo.toml", "--out", _out()]
     for target, system in WHEELS.items():
         tools.rust_target(target)
         name = f"{system}_{target.split('-')[0]}"
@@ -96,7 +96,7 @@ def npm(part: Part) -> None:
     """the tarball for npm"""
     tools.rust_target("wasm32-unknown-unknown")
     part.check("npm ci", ["npm", "ci", "--prefix", "wasm", "--ignore-scripts", "--no-audit", "--no-fund"])
-    part.check("baokit-wasm-build", ["cargo", "run", "--locked", "-p", "baokit-wasm-build"], timeout=LIMIT)
+    part.check("baokit-wasm-build", ["cargo", "run", "--locked", "-p", "baokit-wasm-build", "--", "--release"], timeout=LIMIT)
     part.check("npm pack", ["npm", "pack", tools.target_folder() / "npm", "--pack-destination", _out()])
     with tempfile.TemporaryDirectory() as folder:
         # By an absolute path, npx would run the file itself; and from the same folder, what an older tarball had.

@@ -2,7 +2,7 @@
 
 Builds the package, packs it, installs the tarball in a project outside the tree that finds nothing
 but that, and runs the tests there: in Node, and in workerd through a bundler as users have it. Then
-in all other runtimes and bundlers.
+in other runtimes and bundlers.
 """
 
 import json
@@ -23,6 +23,8 @@ FACE = ROOT / "wasm"
 REPORT = ROOT / "target" / "vectors" / "javascript.json"
 INSTALL_LIMIT = 600
 TEST_LIMIT = 300
+# The client module after brotli, in bytes.
+SIZE_LIMIT = 350 * 1024
 TYPES = ["--strict", "--noEmit", "--target", "esnext", "--module", "nodenext", "--types", ""]
 # The newest names of the language, and what projects with an older target still have.
 LIBS = ["esnext,dom", "es2022,dom"]
@@ -36,29 +38,35 @@ for (const file of process.argv.slice(1)) {
 _ONE_AT_A_TIME, _built = threading.Lock(), []
 
 
+def build(part, *arguments):
+    """Runs baokit-wasm-build. Returns whether it succeeded."""
+    _node()
+    tools.rust_target("wasm32-unknown-unknown")
+    install = ["npm", "ci", "--prefix", FACE, "--ignore-scripts", "--no-audit", "--no-fund"]
+    builder = built.programs("baokit-wasm-build") / "baokit-wasm-build"
+    return part.check("npm ci", install) and part.check("baokit-wasm-build", [builder, *arguments])
+
+
 def package(part):
-    """The folder of the npm package, which is built once in a run; nothing where that fails."""
+    """The folder of the npm package, which is built once in a run, as for a release; nothing where that fails."""
     with _ONE_AT_A_TIME:
-        if _built:
-            return _built[0]
-        _node()
-        tools.rust_target("wasm32-unknown-unknown")
-        install = ["npm", "ci", "--prefix", FACE, "--ignore-scripts", "--no-audit", "--no-fund"]
-        programs = built.programs("baokit-wasm-build")
-        steps = [("npm ci", install), ("baokit-wasm-build", [programs / "baokit-wasm-build"])]
-        if not all(part.check(title, command) for title, command in steps):
-            return None
-        _built.append(programs.parent / "npm")
-        return _built[0]
+        if not _built and build(part, "--release"):
+            _built.append(tools.target_folder() / "npm")
+        return _built[0] if _built else None
 
 
-def wasm(part):
-    """the npm package in new projects, in all runtimes and bundlers"""
+def all_runtimes(part):
+    """like wasm, in every runtime and bundler"""
+    wasm(part, every_runtime=True)
+
+
+def wasm(part, every_runtime=False):
+    """the npm package in new projects: in Node, workerd and Chromium, with esbuild"""
     npm = package(part)
     if not npm:
         return
     programs = built.programs("baokit-devserver", "flow-server", "secrets-api")
-    _size(npm)
+    _size(part, npm)
     with tempfile.TemporaryDirectory() as folder:
         project = Path(folder)
         shutil.copytree(FACE / "tests", project, dirs_exist_ok=True)
@@ -79,7 +87,7 @@ def wasm(part):
             }
             _test(part, project, programs, environment)
             _from_git(part, project)
-            runtimes(part, tarball, environment)
+            runtimes(part, tarball, environment, every=every_runtime)
 
 
 def _from_git(part, project):
@@ -125,12 +133,14 @@ def _test(part, project, programs, environment):
     part.check("examples/quickstart.mjs", program, cwd=project, expect=says("rotated: version 1 -> 2"))
 
 
-def _size(package):
+def _size(part, package):
     modules = [package / "wasm" / f"{name}_bg.wasm" for name in ("baokit", "service", "testing")]
     _, text = run(["node", "-e", BROTLI, *modules], timeout=60, quiet=True)
     found = re.findall(r"^(\S+)_bg.wasm (\d+) (\d+)$", text, re.MULTILINE)
     for name, raw, small in found:
         print(f"{name}: {raw} bytes, {small} ({int(small) / 1024:.1f} KB) after brotli")
+    fits = any(name == "baokit" and int(small) < SIZE_LIMIT for name, _, small in found)
+    part.verdict("the size of the client module", not fits and f"it must stay under {SIZE_LIMIT // 1024} KB after brotli")
 
 
 def _node():

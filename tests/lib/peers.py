@@ -67,7 +67,8 @@ def _npm_package() -> bool:
     """Builds the npm package."""
     tools.rust_target("wasm32-unknown-unknown")
     install = ["npm", "ci", "--prefix", part_wasm.FACE, "--ignore-scripts", "--no-audit", "--no-fund"]
-    return all(run(it, timeout=LIMIT)[0] == 0 for it in (install, ["cargo", "run", "--locked", "-p", "baokit-wasm-build"]))
+    build = ["cargo", "run", "--locked", "-p", "baokit-wasm-build", "--", "--release"]
+    return all(run(it, timeout=LIMIT)[0] == 0 for it in (install, build))
 
 
 def _rust() -> Language:

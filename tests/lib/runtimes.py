@@ -17,9 +17,11 @@ if TYPE_CHECKING:
 
 TESTS = ROOT / "wasm" / "tests"
 LIMIT = 600
+# Matches the tests that run in CI, which are named "RUNTIME, TOOL". The others run nightly.
+REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|workerd), esbuild$"
 
 
-def runtimes(part: Part, tarball: Path, environment: dict[str, str]) -> None:
+def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: bool) -> None:
     """Installs the tarball in a new project below the tools, which finds both."""
     if (platform.system(), platform.machine()) != ("Linux", "x86_64"):
         print("the runtimes and bundlers are tested on Linux with x86-64 only")
@@ -40,6 +42,7 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str]) -> None:
         (project / "package.json").write_text(json.dumps({"private": True, "type": "module"}))
         add = ["npm", "install", "--offline", "--no-audit", "--no-fund", "--no-package-lock", tarball]
         if part.check("npm install beside the tools", add, cwd=project, timeout=LIMIT):
-            test = ["node", "--test-reporter=tap", "runtimes.test.mjs"]
+            only = [] if every else [f"--test-name-pattern={REPRESENTATIVE}"]
+            test = ["node", "--test-reporter=tap", *only, "runtimes.test.mjs"]
             environment = environment | {"BAOKIT_RUNTIMES": str(packages)}
             part.tap("runtimes and bundlers", test, cwd=project, env=environment, timeout=LIMIT)
