@@ -48,8 +48,8 @@ pub mod sys {
     pub use crate::operation::sys::{
         AppRole, AuditDevice, AutopilotConfiguration, AutopilotServer, AutopilotState, EncryptionKey, HaNode, Health,
         Initialization, InstalledVersion, Join, Leader, Lease, LeaseInfo, Mount, MountConfig, Raft, RaftConfiguration,
-        RaftServer, Rekey, Role, SealStatus, SecretId, SecretIdInfo, SnapshotInfo, SnapshotVerifier, Token, Wrapped,
-        WrappingInfo,
+        RaftServer, Rekey, Role, SealStatus, SecretId, SecretIdInfo, SnapshotInfo, SnapshotVerifier, SysHandle, Token,
+        Wrapped, WrappingInfo,
     };
 }
 

@@ -20,7 +20,7 @@ use crate::rotation::{Rotation, rotation};
 use crate::run::background;
 use crate::send::complete;
 use crate::settings;
-use crate::sys::{AsyncSys, Place, Sys};
+use crate::sys::{AsyncSys, Sys};
 use crate::values::unpicklable;
 use crate::watch::{AsyncWatch, Watch};
 
@@ -282,7 +282,7 @@ macro_rules! client {
             /// The operations for operators: the nodes' state, seals, Raft, mounts, policies, AppRole, wrapping and leases.
             #[getter]
             fn sys(&self) -> $sys {
-                Place::from(self.0.clone()).into()
+                baokit::sys::SysHandle::new(self.0.clone()).into()
             }
 
             /// Parses a prefix and checks that the tenant may use its mount. Returns its canonical text, and sends nothing.

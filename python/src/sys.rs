@@ -6,8 +6,8 @@ use std::sync::mpsc::channel;
 
 use baokit::sys::{
     self, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion,
-    Join, Lease, LeaseInfo, MountConfig, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token,
-    Wrapped, WrappingInfo,
+    Join, Lease, LeaseInfo, MountConfig, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, SysHandle,
+    Token, Wrapped, WrappingInfo,
 };
 use baokit::{Error, NativeHost, SecretValue};
 use pyo3::prelude::*;
@@ -24,27 +24,8 @@ use crate::process::ProcessClient;
 use crate::run::attached;
 use crate::values::unpicklable;
 
-/// What the operations are for: a client, or the one of its nodes that was named; and the mount of AppRole.
-#[derive(Clone)]
-pub struct Place<C = ProcessClient> {
-    client: C,
-    node: Option<String>,
-    mount: String,
-}
-
-impl Place {
-    fn within(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<Place<baokit::Client>> {
-        let client = self.client.within(py, timeout)?;
-        Ok(Place { client, node: self.node.clone(), mount: self.mount.clone() })
-    }
-}
-
-impl Place<baokit::Client> {
-    fn sys(&self) -> Result<baokit::Sys<'_>, Error> {
-        let sys = self.client.sys();
-        self.node.as_deref().map_or(Ok(sys), |url| sys.at(url))
-    }
-}
+/// The client is resolved for each call, because a forked process gets its own.
+type Handle = SysHandle<ProcessClient>;
 
 /// What to mount.
 fn mount(kind: Kind, description: Option<Description>, options: Option<MountOptions>) -> MountConfig {
@@ -136,22 +117,22 @@ async fn snapshot(raft: baokit::sys::Raft<'_, NativeHost>, file: Option<File>) -
 /// Makes two classes, whose operations block or return coroutines. Each row is one operation: its arguments, then in
 /// `[]` and `{}` those that may be left out, the latter only by name; its answer; and the call.
 macro_rules! operations {
-    ($(#[$about:meta])* $class:ident $async_class:ident |$place:ident| $it:ident = $open:expr; $($rows:tt)*) => {
-        operations!(@ $class Made, $(#[$about])* |$place| $it = $open; $($rows)*);
-        operations!(@ $async_class Coroutine, $(#[$about])* |$place| $it = $open; $($rows)*);
+    ($(#[$about:meta])* $class:ident $async_class:ident |$handle:ident| $it:ident = $open:expr; $($rows:tt)*) => {
+        operations!(@ $class Made, $(#[$about])* |$handle| $it = $open; $($rows)*);
+        operations!(@ $async_class Coroutine, $(#[$about])* |$handle| $it = $open; $($rows)*);
     };
-    (@ $class:ident $of:ident, $(#[$about:meta])* |$place:ident| $it:ident = $open:expr; {$($methods:tt)*}
+    (@ $class:ident $of:ident, $(#[$about:meta])* |$handle:ident| $it:ident = $open:expr; {$($methods:tt)*}
         $($(#[$doc:meta])* $name:ident($($argument:ident: $type:ident),*)
             $([$($optional:ident: $optional_type:ident),*])? $({$($named:ident: $named_type:ident),*})?
             -> $answer:ty = $call:expr;)*
     ) => {
         $(#[$about])*
         #[pyclass(module = "baokit", frozen, dict)]
-        pub struct $class(Place);
+        pub struct $class(Handle);
 
-        impl From<Place> for $class {
-            fn from(place: Place) -> Self {
-                Self(place)
+        impl From<Handle> for $class {
+            fn from(handle: Handle) -> Self {
+                Self(handle)
             }
         }
 
@@ -169,7 +150,7 @@ macro_rules! operations {
                 $($($named: Option<$named_type>,)*)?
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<$answer>> {
-                $of::run(py, self.0.within(py, timeout)?, |$place| async move {
+                $of::run(py, self.0.with_client(self.0.client().within(py, timeout)?), |$handle| async move {
                     let $it = $open;
                     $call.await
                 })
@@ -178,7 +159,7 @@ macro_rules! operations {
             $($methods)*
 
             fn __repr__(&self) -> String {
-                format!("{}({})", stringify!($class), self.0.node.as_deref().unwrap_or_default())
+                format!("{}({})", stringify!($class), self.0.node().unwrap_or_default())
             }
 
             fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -190,8 +171,8 @@ macro_rules! operations {
 
 /// The classes that the operations for operators lead to.
 pub trait Parts {
-    type Raft: From<Place>;
-    type AppRole: From<Place>;
+    type Raft: From<Handle>;
+    type AppRole: From<Handle>;
 }
 
 impl Parts for Sys {
@@ -204,21 +185,15 @@ impl Parts for AsyncSys {
     type AppRole = AsyncAppRole;
 }
 
-impl From<ProcessClient> for Place {
-    fn from(client: ProcessClient) -> Self {
-        Self { client, node: None, mount: String::new() }
-    }
-}
-
 operations! {
     /// The operations for operators.
-    Sys AsyncSys |place| sys = place.sys()?;
+    Sys AsyncSys |handle| sys = handle.sys()?;
     {
         /// Returns the same operations for one node, which must be one of the client's: sys.at(url).health().
         fn at(&self, py: Python<'_>, url: Url) -> PyResult<Self> {
-            let place = Place { node: Some(url.0), ..self.0.clone() };
-            place.within(py, None)?.sys().map_err(|error| raise(py, error))?;
-            Ok(Self(place))
+            let handle = self.0.clone().at(url.0);
+            handle.with_client(handle.client().get(py)?).sys().map_err(|error| raise(py, error))?;
+            Ok(Self(handle))
         }
 
         /// The operations on the Raft cluster: members, autopilot and snapshots.
@@ -229,7 +204,7 @@ operations! {
 
         /// Returns the operations on AppRole at a mount below auth/, by default "approle" in OpenBao.
         fn app_role(&self, mount: Mount) -> <Self as Parts>::AppRole {
-            Place { mount: mount.0, ..self.0.clone() }.into()
+            self.0.clone().with_app_role_mount(mount.0).into()
         }
     }
 
@@ -350,7 +325,7 @@ operations! {
 
 operations! {
     /// The operations on the Raft cluster.
-    Raft AsyncRaft |place| raft = place.sys()?.raft();
+    Raft AsyncRaft |handle| raft = handle.sys()?.raft();
     {}
 
     /// Joins one node to a cluster, through any node of that cluster, whose address is leader. With retry, the node tries
@@ -392,7 +367,7 @@ operations! {
 
 operations! {
     /// The operations on AppRole at one mount.
-    AppRole AsyncAppRole |place| app_role = place.sys()?.app_role(&place.mount)?;
+    AppRole AsyncAppRole |handle| app_role = handle.app_role()?;
     {}
 
     /// Lists the names of the roles.

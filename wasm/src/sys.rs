@@ -4,9 +4,7 @@ mod app_role;
 mod raft;
 mod shapes;
 
-use std::rc::Rc;
-
-use baokit_core::sys::AppRole as CoreAppRole;
+use baokit_core::sys::SysHandle;
 use baokit_core::{Result, Sys as CoreSys};
 use baokit_wasm_host::{FetchHost, Promise, js_error, secret_value};
 use wasm_bindgen::prelude::*;
@@ -14,60 +12,38 @@ use wasm_bindgen::prelude::*;
 pub use self::app_role::AppRole;
 pub use self::raft::Raft;
 use self::shapes::{MountOptions, Number, initialized, mounted, period, rekeyed, small, table, wrapped};
-use crate::client::{Client, Core};
+use crate::client::Client;
 use crate::shapes::{CallOptions, IncrementOptions, Path, Text, Whatever, time};
 use crate::values::answer;
 
-/// What operations are for: a client, or the one of its nodes that was named; and the mount of AppRole.
-#[derive(Clone)]
-struct Place {
-    client: Client,
-    node: Option<Rc<str>>,
-    mount: Rc<str>,
-}
-
-impl Place {
-    /// As [`Client::run`], with the place.
-    fn run<F: Future<Output = Promise> + 'static>(
-        &self,
-        options: impl Into<JsValue>,
-        operation: impl FnOnce(Open) -> F,
-    ) -> Promise {
-        let (node, mount) = (self.node.clone(), self.mount.clone());
-        self.client.run(options, |core| operation(Open { core, node, mount }))
-    }
-}
-
-/// The place of an operation under way.
-struct Open {
-    core: Rc<Core>,
-    node: Option<Rc<str>>,
-    mount: Rc<str>,
-}
-
-impl Open {
-    fn sys(&self) -> Result<CoreSys<'_, FetchHost>, JsValue> {
-        let sys = self.core.sys();
-        self.node.as_deref().map_or(Ok(sys), |node| sys.at(node)).map_err(js_error)
-    }
-
-    fn app_role(&self) -> Result<CoreAppRole<'_, FetchHost>, JsValue> {
-        self.sys()?.app_role(&self.mount).map_err(js_error)
-    }
-}
+type Handle = SysHandle<Client>;
 
 #[wasm_bindgen]
 impl Client {
     /// The operations for operators.
     #[wasm_bindgen(skip_typescript)]
     pub fn sys(&self) -> Sys {
-        Sys(Place { client: self.clone(), node: None, mount: Rc::default() })
+        Sys(Handle::new(self.clone()))
     }
 }
 
 /// The operations for operators.
 #[wasm_bindgen]
-pub struct Sys(Place);
+pub struct Sys(Handle);
+
+impl Sys {
+    /// Like [`Client::run`](crate::Client::run), but passes core's operations for this handle.
+    fn run(
+        &self,
+        options: impl Into<JsValue>,
+        operation: impl AsyncFnOnce(CoreSys<'_, FetchHost>) -> Promise + 'static,
+    ) -> Promise {
+        self.0.client().run(options, |core| {
+            let handle = self.0.with_client(core);
+            async move { operation(handle.sys().map_err(js_error)?).await }
+        })
+    }
+}
 
 #[wasm_bindgen]
 impl Sys {
@@ -75,8 +51,8 @@ impl Sys {
     #[wasm_bindgen(skip_typescript)]
     pub fn at(&self, node: &Text) -> Result<Sys, JsValue> {
         let node = node.text("node")?;
-        self.0.client.core().sys().at(&node).map_err(js_error)?;
-        Ok(Self(Place { node: Some(node.into()), ..self.0.clone() }))
+        self.0.client().core().sys().at(&node).map_err(js_error)?;
+        Ok(Self(self.0.clone().at(node)))
     }
 
     /// The operations on the Raft cluster: members, autopilot and snapshots.
@@ -88,37 +64,37 @@ impl Sys {
     /// The operations on AppRole at a mount below `auth/`.
     #[wasm_bindgen(js_name = appRole, skip_typescript)]
     pub fn app_role(&self, mount: &Path) -> Result<AppRole, JsValue> {
-        Ok(AppRole(Place { mount: mount.text()?.into(), ..self.0.clone() }))
+        Ok(AppRole(self.0.clone().with_app_role_mount(mount.text()?)))
     }
 
     /// Reads the state of a node, even if it is sealed.
     #[wasm_bindgen(unchecked_return_type = "Promise<Health>")]
     pub fn health(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.health().await) })
+        self.run(options, async move |sys| answer(sys.health().await))
     }
 
     /// Reads whether a node is sealed, and how many unseal keys are missing.
     #[wasm_bindgen(js_name = sealStatus, unchecked_return_type = "Promise<SealStatus>")]
     pub fn seal_status(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.seal_status().await) })
+        self.run(options, async move |sys| answer(sys.seal_status().await))
     }
 
     /// Reads which node is the leader, as one node sees it.
     #[wasm_bindgen(unchecked_return_type = "Promise<Leader>")]
     pub fn leader(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.leader().await) })
+        self.run(options, async move |sys| answer(sys.leader().await))
     }
 
     /// Lists the unsealed nodes, as the leader sees them.
     #[wasm_bindgen(js_name = haStatus, unchecked_return_type = "Promise<HaNode[]>")]
     pub fn ha_status(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.ha_status().await) })
+        self.run(options, async move |sys| answer(sys.ha_status().await))
     }
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
     #[wasm_bindgen(js_name = versionHistory, unchecked_return_type = "Promise<InstalledVersion[]>")]
     pub fn version_history(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.version_history().await) })
+        self.run(options, async move |sys| answer(sys.version_history().await))
     }
 
     /// Initialises a new cluster at one node: makes an unseal key in so many shares, of which `threshold` unseal a node, and a
@@ -126,32 +102,32 @@ impl Sys {
     #[wasm_bindgen(unchecked_return_type = "Promise<Initialization>")]
     pub fn init(&self, shares: &Number, threshold: &Number, options: Option<CallOptions>) -> Promise {
         let (shares, threshold) = (small(shares, "shares")?, small(threshold, "threshold")?);
-        self.0.run(options, |open| async move { initialized(open.sys()?.init(shares, threshold).await) })
+        self.run(options, async move |sys| initialized(sys.init(shares, threshold).await))
     }
 
     /// Gives a node one share of the unseal key. The last one unseals it; a share that comes twice counts once.
     #[wasm_bindgen(unchecked_return_type = "Promise<SealStatus>")]
     pub fn unseal(&self, share: &Text, options: Option<CallOptions>) -> Promise {
         let share = share.text("share")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.unseal(share).await) })
+        self.run(options, async move |sys| answer(sys.unseal(share).await))
     }
 
     /// Discards the shares that a sealed node has received so far.
     #[wasm_bindgen(js_name = resetUnseal, unchecked_return_type = "Promise<SealStatus>")]
     pub fn reset_unseal(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.reset_unseal().await) })
+        self.run(options, async move |sys| answer(sys.reset_unseal().await))
     }
 
     /// Reads the age and use of the key that encrypts what the server stores.
     #[wasm_bindgen(js_name = encryptionKey, unchecked_return_type = "Promise<EncryptionKey>")]
     pub fn encryption_key(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.encryption_key().await) })
+        self.run(options, async move |sys| answer(sys.encryption_key().await))
     }
 
     /// Rotates the encryption key. Nobody needs a share for it, and nothing is interrupted.
     #[wasm_bindgen(js_name = rotateEncryptionKey, unchecked_return_type = "Promise<void>")]
     pub fn rotate_encryption_key(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.rotate_encryption_key().await) })
+        self.run(options, async move |sys| answer(sys.rotate_encryption_key().await))
     }
 
     /// Starts to replace the unseal key by a new one in so many shares, of which `threshold` unseal a node. With auto-unseal it
@@ -159,7 +135,7 @@ impl Sys {
     #[wasm_bindgen(js_name = startRekey, unchecked_return_type = "Promise<Rekey>")]
     pub fn start_rekey(&self, shares: &Number, threshold: &Number, options: Option<CallOptions>) -> Promise {
         let (shares, threshold) = (small(shares, "shares")?, small(threshold, "threshold")?);
-        self.0.run(options, |open| async move { rekeyed(open.sys()?.start_rekey(shares, threshold).await) })
+        self.run(options, async move |sys| rekeyed(sys.start_rekey(shares, threshold).await))
     }
 
     /// Gives one share to a rekeying: first those of today's key, then the new ones, which count from then on. Each answer has
@@ -167,165 +143,165 @@ impl Sys {
     #[wasm_bindgen(unchecked_return_type = "Promise<Rekey>")]
     pub fn rekey(&self, share: &Text, nonce: &Text, options: Option<CallOptions>) -> Promise {
         let (share, nonce) = (share.text("share")?, nonce.text("nonce")?);
-        self.0.run(options, |open| async move { rekeyed(open.sys()?.rekey(share, &nonce).await) })
+        self.run(options, async move |sys| rekeyed(sys.rekey(share, &nonce).await))
     }
 
     /// Reads how far a rekeying is.
     #[wasm_bindgen(js_name = rekeyStatus, unchecked_return_type = "Promise<Rekey>")]
     pub fn rekey_status(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { rekeyed(open.sys()?.rekey_status().await) })
+        self.run(options, async move |sys| rekeyed(sys.rekey_status().await))
     }
 
     /// Cancels a rekeying, if one is under way. Today's key stays valid.
     #[wasm_bindgen(js_name = cancelRekey, unchecked_return_type = "Promise<void>")]
     pub fn cancel_rekey(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.cancel_rekey().await) })
+        self.run(options, async move |sys| answer(sys.cancel_rekey().await))
     }
 
     /// Seals one node. It serves no secrets until it is unsealed.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn seal(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.seal().await) })
+        self.run(options, async move |sys| answer(sys.seal().await))
     }
 
     /// Makes the leader step down, so that another one is elected.
     #[wasm_bindgen(js_name = stepDown, unchecked_return_type = "Promise<void>")]
     pub fn step_down(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.step_down().await) })
+        self.run(options, async move |sys| answer(sys.step_down().await))
     }
 
     /// Renews a lease for `increment` seconds from now, up to the engine's limit, or for its original length.
     #[wasm_bindgen(js_name = renewLease, unchecked_return_type = "Promise<Lease>")]
     pub fn renew_lease(&self, lease_id: &Text, options: Option<IncrementOptions>) -> Promise {
         let (lease_id, increment) = (lease_id.text("leaseId")?, time(options.as_deref(), "increment")?);
-        self.0.run(options, |open| async move { answer(open.sys()?.renew_lease(&lease_id, increment).await) })
+        self.run(options, async move |sys| answer(sys.renew_lease(&lease_id, increment).await))
     }
 
     /// Revokes a lease and what belongs to it, such as a database user. A missing lease is no error.
     #[wasm_bindgen(js_name = revokeLease, unchecked_return_type = "Promise<void>")]
     pub fn revoke_lease(&self, lease_id: &Text, options: Option<CallOptions>) -> Promise {
         let lease_id = lease_id.text("leaseId")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.revoke_lease(&lease_id).await) })
+        self.run(options, async move |sys| answer(sys.revoke_lease(&lease_id).await))
     }
 
     /// Reads what the server knows about a lease.
     #[wasm_bindgen(js_name = lookupLease, unchecked_return_type = "Promise<LeaseInfo>")]
     pub fn lookup_lease(&self, lease_id: &Text, options: Option<CallOptions>) -> Promise {
         let lease_id = lease_id.text("leaseId")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.lookup_lease(&lease_id).await) })
+        self.run(options, async move |sys| answer(sys.lookup_lease(&lease_id).await))
     }
 
     /// Lists the secrets engines by their mounts, which end in a slash.
     #[wasm_bindgen(unchecked_return_type = "Promise<Record<string, Mount>>")]
     pub fn mounts(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { table(open.sys()?.mounts().await) })
+        self.run(options, async move |sys| table(sys.mounts().await))
     }
 
     /// Mounts a secrets engine of a kind such as `kv`. KVv2 is `kv` with `{ options: { version: 2 } }`.
     #[wasm_bindgen(js_name = enableMount, unchecked_return_type = "Promise<void>")]
     pub fn enable_mount(&self, path: &Path, kind: &Text, options: Option<MountOptions>) -> Promise {
         let (path, config) = (path.text()?, mounted(kind, options.as_ref())?);
-        self.0.run(options, |open| async move { answer(open.sys()?.enable_mount(&path, &config).await) })
+        self.run(options, async move |sys| answer(sys.enable_mount(&path, &config).await))
     }
 
     /// Unmounts a secrets engine and deletes all its data. A missing mount is no error.
     #[wasm_bindgen(js_name = disableMount, unchecked_return_type = "Promise<void>")]
     pub fn disable_mount(&self, path: &Path, options: Option<CallOptions>) -> Promise {
         let path = path.text()?;
-        self.0.run(options, |open| async move { answer(open.sys()?.disable_mount(&path).await) })
+        self.run(options, async move |sys| answer(sys.disable_mount(&path).await))
     }
 
     /// Lists the auth methods by their mounts, which end in a slash.
     #[wasm_bindgen(unchecked_return_type = "Promise<Record<string, Mount>>")]
     pub fn auths(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { table(open.sys()?.auths().await) })
+        self.run(options, async move |sys| table(sys.auths().await))
     }
 
     /// Mounts an auth method of a kind such as `approle` below `auth/`.
     #[wasm_bindgen(js_name = enableAuth, unchecked_return_type = "Promise<void>")]
     pub fn enable_auth(&self, path: &Path, kind: &Text, options: Option<MountOptions>) -> Promise {
         let (path, config) = (path.text()?, mounted(kind, options.as_ref())?);
-        self.0.run(options, |open| async move { answer(open.sys()?.enable_auth(&path, &config).await) })
+        self.run(options, async move |sys| answer(sys.enable_auth(&path, &config).await))
     }
 
     /// Unmounts an auth method and revokes the tokens that it issued.
     #[wasm_bindgen(js_name = disableAuth, unchecked_return_type = "Promise<void>")]
     pub fn disable_auth(&self, path: &Path, options: Option<CallOptions>) -> Promise {
         let path = path.text()?;
-        self.0.run(options, |open| async move { answer(open.sys()?.disable_auth(&path).await) })
+        self.run(options, async move |sys| answer(sys.disable_auth(&path).await))
     }
 
     /// Lists the audit devices by their paths, which end in a slash.
     #[wasm_bindgen(js_name = auditDevices, unchecked_return_type = "Promise<Record<string, AuditDevice>>")]
     pub fn audit_devices(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { table(open.sys()?.audit_devices().await) })
+        self.run(options, async move |sys| table(sys.audit_devices().await))
     }
 
     /// Lists the names of the ACL policies.
     #[wasm_bindgen(unchecked_return_type = "Promise<string[]>")]
     pub fn policies(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.policies().await) })
+        self.run(options, async move |sys| answer(sys.policies().await))
     }
 
     /// Reads the text of a policy, in HCL or JSON as it was written.
     #[wasm_bindgen(unchecked_return_type = "Promise<string>")]
     pub fn policy(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.policy(&name).await) })
+        self.run(options, async move |sys| answer(sys.policy(&name).await))
     }
 
     /// Creates or replaces a policy. Standbys apply it up to 100 ms later.
     #[wasm_bindgen(js_name = putPolicy, unchecked_return_type = "Promise<void>")]
     pub fn put_policy(&self, name: &Text, policy: &Text, options: Option<CallOptions>) -> Promise {
         let (name, policy) = (name.text("name")?, policy.text("policy")?);
-        self.0.run(options, |open| async move { answer(open.sys()?.put_policy(&name, &policy).await) })
+        self.run(options, async move |sys| answer(sys.put_policy(&name, &policy).await))
     }
 
     /// Deletes a policy. A missing policy is no error.
     #[wasm_bindgen(js_name = deletePolicy, unchecked_return_type = "Promise<void>")]
     pub fn delete_policy(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.delete_policy(&name).await) })
+        self.run(options, async move |sys| answer(sys.delete_policy(&name).await))
     }
 
     /// Lists the accessors of all tokens.
     #[wasm_bindgen(js_name = tokenAccessors, unchecked_return_type = "Promise<string[]>")]
     pub fn token_accessors(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.token_accessors().await) })
+        self.run(options, async move |sys| answer(sys.token_accessors().await))
     }
 
     /// Reads what the server knows about a token, by its accessor.
     #[wasm_bindgen(unchecked_return_type = "Promise<Token>")]
     pub fn token(&self, accessor: &Text, options: Option<CallOptions>) -> Promise {
         let accessor = accessor.text("accessor")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.token(&accessor).await) })
+        self.run(options, async move |sys| answer(sys.token(&accessor).await))
     }
 
     /// Wraps an object for `ttl` seconds: whoever has the token can read the object once.
     #[wasm_bindgen(unchecked_return_type = "Promise<Wrapped>")]
     pub fn wrap(&self, value: &Whatever, ttl: &Number, options: Option<CallOptions>) -> Promise {
         let (value, ttl) = (value.secret()?, period(ttl, "ttl")?);
-        self.0.run(options, |open| async move { wrapped(open.sys()?.wrap(value, ttl).await) })
+        self.run(options, async move |sys| wrapped(sys.wrap(value, ttl).await))
     }
 
     /// Reads what the server knows about a wrapping token, without using it up.
     #[wasm_bindgen(js_name = wrappingLookup, unchecked_return_type = "Promise<WrappingInfo>")]
     pub fn wrapping_lookup(&self, token: &Text, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.wrapping_lookup(token).await) })
+        self.run(options, async move |sys| answer(sys.wrapping_lookup(token).await))
     }
 
     /// Exchanges a wrapping token for a new one with the same time to live.
     #[wasm_bindgen(unchecked_return_type = "Promise<Wrapped>")]
     pub fn rewrap(&self, token: &Text, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
-        self.0.run(options, |open| async move { wrapped(open.sys()?.rewrap(token).await) })
+        self.run(options, async move |sys| wrapped(sys.rewrap(token).await))
     }
 
     /// Unwraps the answer behind a wrapping token, once, as the whole JSON document. A wrapped object is its `data`.
     #[wasm_bindgen(unchecked_return_type = "Promise<SecretValue>")]
     pub fn unwrap(&self, token: &Text, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
-        self.0.run(options, |open| async move { secret_value(open.sys()?.unwrap(token).await) })
+        self.run(options, async move |sys| secret_value(sys.unwrap(token).await))
     }
 }

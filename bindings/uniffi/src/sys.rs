@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use baokit::sys::MountConfig;
 
-use self::table::{Place, operations};
+use self::table::{Handle, operations};
 use crate::answers::record;
 use crate::client::Client;
 use crate::secret::Hidden;
@@ -26,13 +26,13 @@ pub use raft::Raft;
 
 /// The operations for operators. They go to any node of the client, or to the one that `at` names.
 #[derive(Debug, uniffi::Object)]
-pub struct Sys(Place);
+pub struct Sys(Handle);
 
 #[uniffi::export]
 impl Client {
     /// The operations for operators: the state of the nodes, unsealing, Raft, mounts, policies and AppRole.
     pub fn sys(&self) -> Sys {
-        Sys(Place { client: self.0.clone(), node: None, mount: String::new() })
+        Sys(Handle::new(self.0.clone()))
     }
 }
 
@@ -40,7 +40,7 @@ impl Client {
 impl Sys {
     /// The same operations on one node, `https://host:port`. If it isn't one of the client's, they fail with `INVALID_NODE`.
     pub fn at(&self, node: String) -> Self {
-        Self(Place { node: Some(node), ..self.0.clone() })
+        Self(self.0.clone().at(node))
     }
 
     /// The operations on the Raft cluster: members, autopilot and snapshots.
@@ -51,12 +51,12 @@ impl Sys {
     /// The operations on AppRole at a mount below `auth/`, usually `approle`.
     #[uniffi::method(default(mount = "approle"))]
     pub fn app_role(&self, mount: String) -> AppRole {
-        AppRole(Place { mount, ..self.0.clone() })
+        AppRole(self.0.clone().with_app_role_mount(mount))
     }
 }
 
 operations! {
-    Sys |place| sys = place.sys()?;
+    Sys |handle| sys = handle.sys()?;
 
     /// Reads the state of a node, even if it is sealed.
     health() -> Health = record(sys.health().await?);

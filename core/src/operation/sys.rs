@@ -8,6 +8,7 @@
 
 mod app_role;
 mod cluster;
+mod handle;
 mod keys;
 mod leases;
 mod mounts;
@@ -30,6 +31,7 @@ use crate::uri::path::ApiPath;
 
 pub use app_role::{AppRole, Role, SecretId, SecretIdInfo};
 pub use cluster::{HaNode, Health, Initialization, InstalledVersion, Leader, SealStatus};
+pub use handle::SysHandle;
 pub use keys::{EncryptionKey, Rekey};
 pub use leases::{Lease, LeaseInfo, Reply};
 pub use mounts::{AuditDevice, Mount, MountConfig};

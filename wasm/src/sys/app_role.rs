@@ -1,60 +1,75 @@
 //! AppRole: its roles, their role ids, and the secret ids that are given out.
 
-use baokit_wasm_host::{Promise, js_error, secret_value};
+use baokit_core::sys::AppRole as CoreAppRole;
+use baokit_wasm_host::{FetchHost, Promise, js_error, secret_value};
 use serde_json::json;
 use wasm_bindgen::prelude::*;
 
-use super::Place;
+use super::Handle;
 use super::shapes::{Number, RoleFields, period, with_secret, wrapped};
 use crate::shapes::{CallOptions, Text};
 use crate::values::answer;
 
 /// The operations on AppRole at one mount.
 #[wasm_bindgen]
-pub struct AppRole(pub(super) Place);
+pub struct AppRole(pub(super) Handle);
+
+impl AppRole {
+    /// Like [`Client::run`](crate::Client::run), but passes core's operations for this handle.
+    fn run(
+        &self,
+        options: impl Into<JsValue>,
+        operation: impl AsyncFnOnce(CoreAppRole<'_, FetchHost>) -> Promise + 'static,
+    ) -> Promise {
+        self.0.client().run(options, |core| {
+            let handle = self.0.with_client(core);
+            async move { operation(handle.app_role().map_err(js_error)?).await }
+        })
+    }
+}
 
 #[wasm_bindgen]
 impl AppRole {
     /// Lists the names of the roles.
     #[wasm_bindgen(unchecked_return_type = "Promise<string[]>")]
     pub fn roles(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.app_role()?.roles().await) })
+        self.run(options, async move |app_role| answer(app_role.roles().await))
     }
 
     /// Reads a role.
     #[wasm_bindgen(unchecked_return_type = "Promise<Role>")]
     pub fn role(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move { answer(open.app_role()?.role(&name).await) })
+        self.run(options, async move |app_role| answer(app_role.role(&name).await))
     }
 
     /// Creates or changes a role. Its role id and existing secret ids stay valid.
     #[wasm_bindgen(js_name = putRole, unchecked_return_type = "Promise<void>")]
     pub fn put_role(&self, name: &Text, role: &RoleFields, options: Option<CallOptions>) -> Promise {
         let (name, role) = (name.text("name")?, role.read()?);
-        self.0.run(options, |open| async move { answer(open.app_role()?.put_role(&name, &role).await) })
+        self.run(options, async move |app_role| answer(app_role.put_role(&name, &role).await))
     }
 
     /// Deletes a role with its secret ids.
     #[wasm_bindgen(js_name = deleteRole, unchecked_return_type = "Promise<void>")]
     pub fn delete_role(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move { answer(open.app_role()?.delete_role(&name).await) })
+        self.run(options, async move |app_role| answer(app_role.delete_role(&name).await))
     }
 
     /// Reads a role's id.
     #[wasm_bindgen(js_name = roleId, unchecked_return_type = "Promise<SecretValue>")]
     pub fn role_id(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move { secret_value(open.app_role()?.role_id(&name).await) })
+        self.run(options, async move |app_role| secret_value(app_role.role_id(&name).await))
     }
 
     /// Creates a secret id.
     #[wasm_bindgen(js_name = secretId, unchecked_return_type = "Promise<SecretId>")]
     pub fn secret_id(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move {
-            let made = open.app_role()?.secret_id(&name).await.map_err(js_error)?;
+        self.run(options, async move |app_role| {
+            let made = app_role.secret_id(&name).await.map_err(js_error)?;
             let others = json!({ "accessor": made.accessor, "ttl": made.ttl, "num_uses": made.num_uses });
             with_secret(&others, "secretId", made.secret_id)
         })
@@ -64,27 +79,27 @@ impl AppRole {
     #[wasm_bindgen(js_name = wrappedSecretId, unchecked_return_type = "Promise<Wrapped>")]
     pub fn wrapped_secret_id(&self, name: &Text, ttl: &Number, options: Option<CallOptions>) -> Promise {
         let (name, ttl) = (name.text("name")?, period(ttl, "ttl")?);
-        self.0.run(options, |open| async move { wrapped(open.app_role()?.wrapped_secret_id(&name, ttl).await) })
+        self.run(options, async move |app_role| wrapped(app_role.wrapped_secret_id(&name, ttl).await))
     }
 
     /// Lists the accessors of a role's secret ids.
     #[wasm_bindgen(js_name = secretIdAccessors, unchecked_return_type = "Promise<string[]>")]
     pub fn secret_id_accessors(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.0.run(options, |open| async move { answer(open.app_role()?.secret_id_accessors(&name).await) })
+        self.run(options, async move |app_role| answer(app_role.secret_id_accessors(&name).await))
     }
 
     /// Reads how long a secret id is valid, by its accessor.
     #[wasm_bindgen(js_name = secretIdInfo, unchecked_return_type = "Promise<SecretIdInfo>")]
     pub fn secret_id_info(&self, name: &Text, accessor: &Text, options: Option<CallOptions>) -> Promise {
         let (name, accessor) = (name.text("name")?, accessor.text("accessor")?);
-        self.0.run(options, |open| async move { answer(open.app_role()?.secret_id_info(&name, &accessor).await) })
+        self.run(options, async move |app_role| answer(app_role.secret_id_info(&name, &accessor).await))
     }
 
     /// Destroys a secret id, by its accessor.
     #[wasm_bindgen(js_name = destroySecretId, unchecked_return_type = "Promise<void>")]
     pub fn destroy_secret_id(&self, name: &Text, accessor: &Text, options: Option<CallOptions>) -> Promise {
         let (name, accessor) = (name.text("name")?, accessor.text("accessor")?);
-        self.0.run(options, |open| async move { answer(open.app_role()?.destroy_secret_id(&name, &accessor).await) })
+        self.run(options, async move |app_role| answer(app_role.destroy_secret_id(&name, &accessor).await))
     }
 }

@@ -2,17 +2,32 @@
 
 use std::io::Cursor;
 
-use baokit_wasm_host::{Promise, js_error, to_json};
+use baokit_core::sys::Raft as CoreRaft;
+use baokit_wasm_host::{FetchHost, Promise, js_error, to_json};
 use wasm_bindgen::prelude::*;
 
-use super::Place;
+use super::Handle;
 use super::shapes::{AutopilotFields, JoinOptions, Snapshot, autopilot_state, bytes, copied, joining};
 use crate::shapes::{CallOptions, Text};
 use crate::values::answer;
 
 /// The operations on the Raft cluster.
 #[wasm_bindgen]
-pub struct Raft(pub(super) Place);
+pub struct Raft(pub(super) Handle);
+
+impl Raft {
+    /// Like [`Client::run`](crate::Client::run), but passes core's operations for this handle.
+    fn run(
+        &self,
+        options: impl Into<JsValue>,
+        operation: impl AsyncFnOnce(CoreRaft<'_, FetchHost>) -> Promise + 'static,
+    ) -> Promise {
+        self.0.client().run(options, |core| {
+            let handle = self.0.with_client(core);
+            async move { operation(handle.sys().map_err(js_error)?.raft()).await }
+        })
+    }
+}
 
 #[wasm_bindgen]
 impl Raft {
@@ -21,41 +36,41 @@ impl Raft {
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn join(&self, leader: &Text, options: Option<JoinOptions>) -> Promise {
         let join = joining(leader, options.as_deref())?;
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().join(join).await) })
+        self.run(options, async move |raft| answer(raft.join(join).await))
     }
 
     /// Lists the members of the cluster.
     #[wasm_bindgen(unchecked_return_type = "Promise<RaftConfiguration>")]
     pub fn configuration(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().configuration().await) })
+        self.run(options, async move |raft| answer(raft.configuration().await))
     }
 
     /// Removes a member by its id. A missing member is no error. Stop the node first.
     #[wasm_bindgen(js_name = removePeer, unchecked_return_type = "Promise<void>")]
     pub fn remove_peer(&self, id: &Text, options: Option<CallOptions>) -> Promise {
         let id = id.text("id")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().remove_peer(&id).await) })
+        self.run(options, async move |raft| answer(raft.remove_peer(&id).await))
     }
 
     /// Allows a member to vote.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn promote(&self, id: &Text, options: Option<CallOptions>) -> Promise {
         let id = id.text("id")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().promote(&id).await) })
+        self.run(options, async move |raft| answer(raft.promote(&id).await))
     }
 
     /// Takes a member's vote away.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn demote(&self, id: &Text, options: Option<CallOptions>) -> Promise {
         let id = id.text("id")?;
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().demote(&id).await) })
+        self.run(options, async move |raft| answer(raft.demote(&id).await))
     }
 
     /// Reads the state of the cluster, as autopilot sees it.
     #[wasm_bindgen(js_name = autopilotState, unchecked_return_type = "Promise<AutopilotState>")]
     pub fn autopilot_state(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move {
-            let state = open.sys()?.raft().autopilot_state().await.map_err(js_error)?;
+        self.run(options, async move |raft| {
+            let state = raft.autopilot_state().await.map_err(js_error)?;
             Ok(autopilot_state(&to_json(&state)?))
         })
     }
@@ -63,7 +78,7 @@ impl Raft {
     /// Reads the settings of autopilot.
     #[wasm_bindgen(js_name = autopilotConfiguration, unchecked_return_type = "Promise<AutopilotConfiguration>")]
     pub fn autopilot_configuration(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().autopilot_configuration().await) })
+        self.run(options, async move |raft| answer(raft.autopilot_configuration().await))
     }
 
     /// Writes the settings of autopilot. Read them first, and change some of them.
@@ -74,16 +89,14 @@ impl Raft {
         options: Option<CallOptions>,
     ) -> Promise {
         let configuration = configuration.read()?;
-        self.0.run(options, |open| async move {
-            answer(open.sys()?.raft().set_autopilot_configuration(&configuration).await)
-        })
+        self.run(options, async move |raft| answer(raft.set_autopilot_configuration(&configuration).await))
     }
 
     /// Returns a snapshot of the cluster's whole storage, encrypted with the key that the unseal key protects.
     #[wasm_bindgen(unchecked_return_type = "Promise<Uint8Array>")]
     pub fn snapshot(&self, options: Option<CallOptions>) -> Promise {
-        self.0.run(options, |open| async move {
-            let snapshot = open.sys()?.raft().snapshot(Vec::new()).await;
+        self.run(options, async move |raft| {
+            let snapshot = raft.snapshot(Vec::new()).await;
             Ok(copied(&snapshot.map_err(js_error)?))
         })
     }
@@ -92,13 +105,13 @@ impl Raft {
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn restore(&self, snapshot: &Snapshot, options: Option<CallOptions>) -> Promise {
         let snapshot = Cursor::new(bytes(snapshot)?);
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().restore(snapshot).await) })
+        self.run(options, async move |raft| answer(raft.restore(snapshot).await))
     }
 
     /// Replaces the cluster's whole storage by a snapshot of another cluster, whose unseal key is valid from then on.
     #[wasm_bindgen(js_name = restoreForce, unchecked_return_type = "Promise<void>")]
     pub fn restore_force(&self, snapshot: &Snapshot, options: Option<CallOptions>) -> Promise {
         let snapshot = Cursor::new(bytes(snapshot)?);
-        self.0.run(options, |open| async move { answer(open.sys()?.raft().restore_force(snapshot).await) })
+        self.run(options, async move |raft| answer(raft.restore_force(snapshot).await))
     }
 }

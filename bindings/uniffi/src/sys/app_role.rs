@@ -1,17 +1,17 @@
 //! AppRole: its roles, their role ids, and the secret ids that are given out.
 
 use super::answers::{Role, SecretId, SecretIdInfo, Wrapped};
-use super::table::{Place, operations};
+use super::table::{Handle, operations};
 use crate::answers::record;
 use crate::secret::Hidden;
 use crate::timeout::Seconds;
 
 /// The operations on AppRole at one mount.
 #[derive(Debug, uniffi::Object)]
-pub struct AppRole(pub(super) Place);
+pub struct AppRole(pub(super) Handle);
 
 operations! {
-    AppRole |place| app_role = place.sys()?.app_role(&place.mount)?;
+    AppRole |handle| app_role = handle.app_role()?;
 
     /// Lists the names of the roles.
     roles() -> Vec<String> = Ok(app_role.roles().await?);

@@ -7,15 +7,15 @@ use baokit::sys::Join;
 use baokit::{Code, Error};
 
 use super::answers::{AutopilotConfiguration, AutopilotState, RaftConfiguration};
-use super::table::{Place, operations};
+use super::table::{Handle, operations};
 use crate::answers::record;
 
 /// The operations on the Raft cluster.
 #[derive(Debug, uniffi::Object)]
-pub struct Raft(pub(super) Place);
+pub struct Raft(pub(super) Handle);
 
 operations! {
-    Raft |place| raft = place.sys()?.raft();
+    Raft |handle| raft = handle.sys()?.raft();
 
     /// Joins one node to a cluster, through any node of that cluster. `ca_pem` is the authority that signed that node's
     /// certificate. With `retry`, the node tries by itself until it has joined.
