@@ -1,6 +1,7 @@
 // Every call into the module passes through here, so that its errors point at the caller and its temporary objects are freed.
 
 import { BaokitError } from "./error.js";
+import { checkOptions } from "./options.js";
 import { SETTING, URI, VALUE } from "./shapes.js";
 
 /** Errors that already have their caller's stack. One can come back as the reason of an abort signal. @type {WeakSet<Error>} */
@@ -30,6 +31,16 @@ export async function operate(work) {
   } catch (error) {
     throw explained(error, site);
   }
+}
+
+/**
+ * Starts an operation after checking the names of its options.
+ * @param {string} owner How messages name the object, such as `kv2`.
+ * @param {any} raw @param {string} name @param {unknown[]} values The arguments, with the options last.
+ */
+export function invoke(owner, raw, name, values) {
+  checkOptions(`${owner}.${name}`, values.at(-1));
+  return raw[name](...values);
 }
 
 /**

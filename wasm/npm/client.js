@@ -1,7 +1,7 @@
 // What users import: the operations with the names and the manners of JavaScript. Types of arguments
 // are checked here, since those mistakes are the language's; every rule of baokit is in the module.
 
-import { borrow, call, operate, release } from "./boundary.js";
+import { borrow, call, invoke, operate, release } from "./boundary.js";
 import { lookup, ownEnvironment } from "./environment.js";
 import { DpopKey } from "./dpop.js";
 import { BaokitError } from "./error.js";
@@ -12,40 +12,14 @@ import {
   ApiResponse, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional, ours, pairs,
   string, strings, wrong,
 } from "./shapes.js";
-import { Client as RawClient, Kv2 as RawKv2, Notation, describeSettings, escape as escaped, parse } from "./wasm/baokit.js";
+import { sys } from "./sys-methods.js";
+import { Client as RawClient, Notation, describeSettings, escape as escaped, parse } from "./wasm/baokit.js";
 
 export { ApiResponse, BaokitError, Secret, SecretValue, Versions };
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
 const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
-
-/** The operations that list something, and where their answers have it. */
-const LISTS = new Map([["list", "names"], ["listDetailed", "entries"], ["scan", "names"], ["search", "uris"]]);
-
-/** What a class of the module's has beside what wasm-bindgen needs. */
-const operationNames = (prototype) =>
-  Object.getOwnPropertyNames(prototype).filter((name) => !["constructor", "free"].includes(name) && !name.startsWith("__"));
-
-/** Starts an operation of the module's. Its last parameter is always the options. */
-function start(owner, raw, name, values) {
-  checkOptions(`${owner}.${name}`, values[raw[name].length - 1]);
-  return raw[name](...values);
-}
-
-/** Gives a class the operations of the module's, whose object `lend` passes to a function. A mistake rejects the promise, too. */
-function adopt(Class, { prototype }, owner, lend) {
-  for (const name of operationNames(prototype)) {
-    if (Object.hasOwn(Class.prototype, name)) continue;
-    const methods = {
-      [name](...values) {
-        const answer = operate(() => lend(this, (raw) => start(owner, raw, name, values)));
-        return LISTS.has(name) ? iterable(answer, LISTS.get(name)) : answer;
-      },
-    };
-    Object.defineProperty(Class.prototype, name, { value: methods[name], configurable: true, writable: true });
-  }
-}
 
 /** Lets `for await` go over what a promise's list has, without awaiting it first. */
 function iterable(answer, items) {
@@ -55,22 +29,6 @@ function iterable(answer, items) {
   return Object.assign(answer, { [Symbol.asyncIterator]: each });
 }
 
-/** What the operations for operators lead to: others of them, and no promise. */
-const PARTS = ["at", "raft", "appRole"];
-
-/**
- * Operations of the module's for operators. A mistake rejects the promise, as with the client's own. `open` creates the module's
- * object, which lives for one call.
- */
-function operations(owner, open) {
-  const method = (name) => {
-    if (!PARTS.includes(name)) return (...values) => operate(() => borrow(open(), (raw) => start(owner, raw, name, values)));
-    return (...values) => operations(name === "at" ? owner : name, () => borrow(open(), (raw) => raw[name](...values)));
-  };
-  const names = call(() => borrow(open(), (raw) => operationNames(Object.getPrototypeOf(raw))));
-  return Object.freeze(Object.fromEntries(names.map((name) => [name, method(name)])));
-}
-
 /** The options of each rotation that a client has prepared. */
 const rotations = new WeakMap();
 
@@ -78,10 +36,6 @@ const rotations = new WeakMap();
 export class Client {
   #raw;
   #revokes;
-
-  static {
-    adopt(Client, RawClient, "client", (client, work) => work(client.#raw));
-  }
 
   constructor(options = {}) {
     const { [OURS]: env, fetch, revokeOnClose, dpopKey, ...settings } = object(options, "options", SETTING);
@@ -113,7 +67,7 @@ export class Client {
   }
 
   sys() {
-    return operations("sys", () => this.#raw.sys());
+    return sys(() => this.#raw.sys());
   }
 
   kv2(mount) {
@@ -124,6 +78,30 @@ export class Client {
   admitPrefix(text) {
     return new SecretPrefix(OURS, call(() => this.#raw.admitPrefix(string(text, "text", URI))));
   }
+
+  #run(name, ...values) {
+    return operate(() => invoke("client", this.#raw, name, values));
+  }
+
+  read(uri, options) { return this.#run("read", uri, options); }
+  write(uri, value, options) { return this.#run("write", uri, value, options); }
+  patch(uri, changes, options) { return this.#run("patch", uri, changes, options); }
+  rotate(uri, value, options) { return this.#run("rotate", uri, value, options); }
+  delete(uri, options) { return this.#run("delete", uri, options); }
+  undelete(uri, versions, options) { return this.#run("undelete", uri, versions, options); }
+  destroy(uri, versions, options) { return this.#run("destroy", uri, versions, options); }
+  versions(uri, options) { return this.#run("versions", uri, options); }
+  metadata(uri, options) { return this.#run("metadata", uri, options); }
+  setOwner(uri, owner, options) { return this.#run("setOwner", uri, owner, options); }
+  list(prefix, options) { return iterable(this.#run("list", prefix, options), "names"); }
+  search(prefix, text, options) { return iterable(this.#run("search", prefix, text, options), "uris"); }
+  copy(from, to, options) { return this.#run("copy", from, to, options); }
+  move(from, to, options) { return this.#run("move", from, to, options); }
+  request(method, path, body, options) { return this.#run("request", method, path, body, options); }
+  lookupSelf(options) { return this.#run("lookupSelf", options); }
+  renewSelf(options) { return this.#run("renewSelf", options); }
+  revokeSelf(options) { return this.#run("revokeSelf", options); }
+  logOut(options) { return this.#run("logOut", options); }
 
   rotation(options) {
     checkOptions("client.rotation", options);
@@ -204,15 +182,33 @@ class Kv2 {
   #client;
   #mount;
 
-  static {
-    adopt(Kv2, RawKv2, "kv2", (kv2, work) => borrow(kv2.#client.kv2(kv2.#mount), work));
-  }
-
   constructor(key, client, mount) {
     ours(key);
     this.#client = client;
     this.#mount = mount;
   }
+
+  #run(name, ...values) {
+    return operate(() => borrow(this.#client.kv2(this.#mount), (raw) => invoke("kv2", raw, name, values)));
+  }
+
+  read(path, options) { return this.#run("read", path, options); }
+  write(path, data, options) { return this.#run("write", path, data, options); }
+  patch(path, changes, options) { return this.#run("patch", path, changes, options); }
+  delete(path, options) { return this.#run("delete", path, options); }
+  undelete(path, versions, options) { return this.#run("undelete", path, versions, options); }
+  destroy(path, versions, options) { return this.#run("destroy", path, versions, options); }
+  deleteKey(path, options) { return this.#run("deleteKey", path, options); }
+  versions(path, options) { return this.#run("versions", path, options); }
+  metadata(path, options) { return this.#run("metadata", path, options); }
+  writeMetadata(path, change, options) { return this.#run("writeMetadata", path, change, options); }
+  patchMetadata(path, change, options) { return this.#run("patchMetadata", path, change, options); }
+  subkeys(path, options) { return this.#run("subkeys", path, options); }
+  list(folder, options) { return iterable(this.#run("list", folder, options), "names"); }
+  listDetailed(folder, options) { return iterable(this.#run("listDetailed", folder, options), "entries"); }
+  scan(folder, options) { return iterable(this.#run("scan", folder, options), "names"); }
+  config(options) { return this.#run("config", options); }
+  writeConfig(config, options) { return this.#run("writeConfig", config, options); }
 
   toString() {
     return `Kv2(${this.#mount})`;
@@ -227,7 +223,7 @@ class Kv2 {
 class SecretUri extends Name {
   constructor(key, parsed) {
     ours(key);
-    const [text, provider, mount, path, fragment, version] = parsed.split("\n");
+    const { text, provider, mount, path, fragment, version } = parsed;
     // A bigint only where a number would not be exact.
     const exact = Number.isSafeInteger(Number(version)) ? Number(version) : BigInt(version);
     super(key, text, { provider, mount, path, fragment: fragment || undefined, version: exact || undefined });
@@ -243,8 +239,8 @@ class SecretUri extends Name {
 class SecretPrefix extends Name {
   constructor(key, parsed) {
     ours(key);
-    const [text, provider, mount, path, wildcard] = parsed.split("\n");
-    super(key, text, { provider, mount, path, wildcard: wildcard !== "" });
+    const { text, provider, mount, path, wildcard } = parsed;
+    super(key, text, { provider, mount, path, wildcard });
   }
 
   static parse(text, options = {}) {
@@ -266,11 +262,11 @@ class SecretPointer extends Name {
 const SecretRef = Object.freeze({
   parse(text) {
     const reference = parsed(Notation.Ref, text);
-    return reference.includes("\n") ? new SecretUri(OURS, reference) : new SecretPointer(OURS, reference);
+    return typeof reference === "string" ? new SecretPointer(OURS, reference) : new SecretUri(OURS, reference);
   },
 });
 
-/** The canonical text of what core accepts; of URIs and prefixes also their parts, in lines. */
+/** Returns the canonical string of a pointer, or the parts of a URI or prefix. */
 function parsed(notation, text, options = {}) {
   const { acceptLegacy, mount, mounts } = object(options, "options");
   const lenient = optional(boolean)(acceptLegacy, "acceptLegacy") ?? false;

@@ -1,36 +1,30 @@
-// One request and its answer, over `fetch` or what lies below it. How far a failed request had come is all that this file judges.
+// Sends one request with `fetch`, and classifies a failure by how far the request got.
 
 /**
- * A request, how many bytes its answer may have, and what ends it.
- * @typedef {{
- *   method: string, node: string, target: string, headers: [string, string][], body?: Uint8Array<ArrayBuffer>, limit: number, abort(): void,
- * }} Sent
- * @typedef {{ status: number, text: string, body: Uint8Array } | { failure: string }} Outcome
+ * @typedef {[name: string, value: string]} Header
+ * @typedef {{ method: string, headers: Header[], body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
+ * @typedef {{ failure: string, reason: string }} Failure
+ * @typedef {{ status: number, headers: Header[], body: Uint8Array } | Failure} Outcome
  */
 /**
- * What sends requests in Node's own `fetch`, and in undici, the library that it comes from.
- * @typedef {{ dispatch(options: Dispatched, handler: Handler): unknown }} Dispatcher
- * @typedef {{ origin: string, path: string, method: string, headers: Record<string, string>, body?: Uint8Array }} Dispatched
- * @typedef {{
- *   onConnect(abort: () => void): void, onHeaders(status: number, fields: { toString(encoding: string): string }[]): boolean,
- *   onData(chunk: Uint8Array): boolean, onComplete(): void, onError(error: unknown): void,
- * }} Handler
+ * The part of `fetch` and `Response` that the client uses.
+ * @typedef {{ type?: string, status: number, headers: Iterable<Header>, body: ReadableStream<Uint8Array<ArrayBuffer>> | null }} Reply
+ * @typedef {(url: string, init: Init & Omit<RequestInit, keyof Init>) => Promise<Reply>} Fetch
  */
 
 /** Workers have no `navigator.userAgent` where the compatibility date is old. */
 export const isWorker = "WebSocketPair" in globalThis;
 
+const versions = /** @type {any} */ (globalThis).process?.versions;
+/** Bun, Deno and Workers report a version of Node too. */
+export const isNode = Boolean(versions?.node) && !versions.bun && !versions.deno && !isWorker;
+
 /**
  * What every request is sent with: no redirect is followed, nothing goes along or is kept. On Workers there are no cookies and no
  * referrer to leave out, OpenBao itself says what may not be cached, and old compatibility dates refuse the options about all three.
- * @type {RequestInit}
+ * @type {Omit<RequestInit, keyof Init>}
  */
 const INIT = { redirect: "manual", ...(isWorker ? {} : { credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer" }) };
-
-/** The origins of nodes as URLs have them, without a port that is the scheme's own. @type {Map<string, string>} */
-const origins = new Map();
-/** A path that every parser leaves as it is. */
-const PLAIN = /^[\w/=?&-]*$/;
 
 /** Whether a page's request to this address is one to another origin, for which browsers ask the server. @param {string} url */
 export const isForeign = (url) => new URL(url).origin !== globalThis.location.origin;
@@ -38,109 +32,42 @@ export const isForeign = (url) => new URL(url).origin !== globalThis.location.or
 export const isPage = () => globalThis.location !== undefined && !("Deno" in globalThis);
 
 /**
- * Carries out a request, by a function like `fetch` or by a dispatcher.
- * @param {typeof globalThis.fetch | Dispatcher} fetch @param {Sent} request @returns {Promise<Outcome>}
+ * Sends a request and reads a response of at most `limit` bytes.
+ * @param {Fetch | undefined} fetch @param {string} node @param {string} target The path and query.
+ * @param {Init} init @param {number} limit @returns {Promise<Outcome>}
  */
-export async function exchange(fetch, request) {
-  const { node, target } = request;
-  const origin = origins.get(node) ?? new URL(node).origin;
-  origins.set(node, origin);
-  const url = origin + target;
-  // A parser that changes the path would ask for something else.
-  if (!PLAIN.test(target) && new URL(url).href !== url) return { failure: "before-send the runtime's URL parser changes this path" };
-  if (!fetch) return { failure: "no-fetch this environment has no global fetch: pass one as the option fetch" };
-  const dispatcher = typeof fetch === "function" ? below(fetch) : fetch;
-  return dispatcher ? dispatched(dispatcher, origin, request) : fetched(/** @type {typeof globalThis.fetch} */ (fetch), url, request);
-}
-
-/** Node's own `fetch`, once it was seen. @type {unknown} */
-let own;
-
-/**
- * What Node's own `fetch` sends its requests with, in half the time: the global dispatcher, which is the program's if it has set one.
- * Nothing where this is another `fetch`, such as one that a framework or a test has put in its place.
- * @param {typeof globalThis.fetch} fetch @returns {Dispatcher | undefined}
- */
-function below(fetch) {
-  if (fetch !== own && !String(fetch).includes("internal/deps/undici")) return undefined;
-  own = fetch;
-  return /** @type {any} */ (globalThis)[Symbol.for("undici.globalDispatcher.1")];
-}
-
-/** @param {Dispatcher} dispatcher @param {string} origin @param {Sent} request @returns {Promise<Outcome>} */
-function dispatched(dispatcher, origin, request) {
-  const { method, target: path, body, limit } = request;
-  // Nothing asks for a compressed answer, which would come as it is.
-  const headers = { "user-agent": "baokit", ...Object.fromEntries(request.headers) };
-  return new Promise((resolve) => {
-    let [status, text, length, isAborted] = [0, "", 0, false];
-    /** @type {Uint8Array[]} */
-    const chunks = [];
-    request.abort = () => (isAborted = true);
-    const check = (/** @type {number} */ bytes) => {
-      if (!(bytes > limit)) return;
-      resolve(tooLarge(limit));
-      request.abort();
-    };
-    dispatcher.dispatch({ origin, path, method, headers, body }, {
-      onConnect(abort) {
-        request.abort = abort;
-        if (isAborted) abort();
-      },
-      onHeaders(code, fields) {
-        // A lower status only announces the answer.
-        if (code < 200) return true;
-        status = code;
-        for (let at = 0; at < fields.length; at += 2) text += `${fields[at]?.toString("latin1").toLowerCase()}:${fields[at + 1]?.toString("latin1")}\n`;
-        const [, announced] = /^content-length:(.*)/m.exec(text) ?? [];
-        if (method !== "HEAD") check(Number(announced));
-        return true;
-      },
-      onData(chunk) {
-        chunks.push(chunk);
-        length += chunk.length;
-        check(length);
-        return true;
-      },
-      onComplete: () => resolve({ status, text, body: joined(chunks, length) }),
-      onError: (error) => resolve({ failure: status ? cutOff(error) : refused(error) }),
-    });
-  });
-}
-
-/** @param {typeof globalThis.fetch} fetch @param {string} url @param {Sent} request @returns {Promise<Outcome>} */
-async function fetched(fetch, url, request) {
-  const { method, headers, body, limit } = request;
-  const controller = new AbortController();
-  const { signal } = controller;
-  request.abort = () => controller.abort();
+export async function exchange(fetch, node, target, init, limit) {
+  const url = new URL(node).origin + target;
+  // A changed path would address a different secret.
+  if (new URL(url).href !== url) return { failure: "before-send", reason: "the runtime's URL parser changes this path" };
+  if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
   let response;
   try {
-    // Spread last: V8 takes 20 µs to add fields to what was spread.
-    response = await fetch(url, { method, headers, body, signal, ...INIT });
+    response = await fetch(url, { ...INIT, ...init });
   } catch (error) {
-    if (isPage() && isForeign(url) && !signal.aborted && (await answers(fetch, url))) {
-      return { failure: "cors the browser refused the request or hid its answer" };
+    if (isPage() && isForeign(url) && !init.signal.aborted && (await answers(fetch, url, init.signal))) {
+      return { failure: "cors", reason: "the browser refused the request or hid its answer" };
     }
-    return { failure: refused(error) };
+    return refused(error);
   }
   // A browser hides the status and the target of a redirect. It was one, to an unknown place.
-  if (response?.type === "opaqueredirect") return { status: 307, text: "", body: new Uint8Array() };
+  if (response?.type === "opaqueredirect") return { status: 307, headers: [], body: new Uint8Array() };
   try {
-    const announced = Number(response.headers.get("content-length"));
-    const content = await read(response.body, announced, limit);
-    if (!content) return tooLarge(limit);
-    let text = "";
-    for (const [name, value] of response.headers) text += `${name}:${value}\n`;
-    return { status: response.status, text, body: content };
+    /** @type {Header[]} */
+    const headers = Array.from(response.headers, ([name, value]) => [name.toLowerCase(), String(value)]);
+    const announced = Number(new Map(headers).get("content-length") ?? 0);
+    const body = await read(response.body, announced, limit);
+    if (!body) return { failure: "too-large", reason: `the answer is longer than ${limit} bytes` };
+    return { status: response.status, headers, body };
   } catch (error) {
-    return { failure: cutOff(error) };
+    return { failure: "body", reason: name(causes(error).pop()) };
   }
 }
 
-/** Whether a server answers there, though a page may not see what. @param {typeof globalThis.fetch} fetch @param {string} url */
-function answers(fetch, url) {
-  return fetch(new URL("/v1/sys/health", url).href, { mode: "no-cors", credentials: "omit" }).then(() => true, () => false);
+/** Whether a server answers there, though a page may not see what. @param {Fetch} fetch @param {string} url @param {AbortSignal} signal */
+function answers(fetch, url, signal) {
+  const probe = fetch(new URL("/v1/sys/health", url).href, { method: "GET", headers: [], signal, mode: "no-cors", credentials: "omit" });
+  return probe.then(() => true, () => false);
 }
 
 /**
@@ -165,13 +92,6 @@ export async function read(stream, announced, limit) {
       return undefined;
     }
   }
-  return joined(chunks, length);
-}
-
-/** @param {Uint8Array[]} chunks @param {number} length */
-function joined(chunks, length) {
-  const [first] = chunks;
-  if (first && chunks.length === 1) return first;
   const whole = new Uint8Array(length);
   let at = 0;
   for (const chunk of chunks) {
@@ -180,9 +100,6 @@ function joined(chunks, length) {
   }
   return whole;
 }
-
-/** @param {number} limit */
-const tooLarge = (limit) => ({ failure: `too-large the answer is longer than ${limit} bytes` });
 
 // What a system call was doing when it failed, and the codes of runtimes that do not tell so.
 const CONNECTING = new Set(["connect", "getaddrinfo"]);
@@ -212,21 +129,20 @@ const HANDSHAKE = new Set([
   "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
 ]);
 
-/** The failure of an answer that breaks off. @param {unknown} error */
-const cutOff = (error) => `body ${name(causes(error).pop())}`;
-
-/** How far a request had come that got no answer, and why. What can't be told counts as sent. @param {unknown} error */
+/** How far a request had come that got no answer, and why. What can't be told counts as sent. @param {unknown} error @returns {Failure} */
 function refused(error) {
   const chain = causes(error);
   const reason = name(chain[chain.length - 1]);
-  if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return `tls ${reason}`;
+  if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: "tls", reason };
   const unconnected = (/** @type {any} */ cause) =>
     CONNECTING.has(cause?.syscall) || NOT_CONNECTED.has(cause?.code) || NOT_CONNECTED_TEXT.test(cause?.message);
-  if (chain.some(unconnected)) return `connect ${reason}`;
+  if (chain.some(unconnected)) return { failure: "connect", reason };
+  // The Fetch standard blocks the ports of some other protocols, such as 25 and 6000. Node gives no code for that.
+  if (chain.some((cause) => cause?.message === "bad port")) return { failure: "connect", reason: "fetch blocks this port" };
   // What Node's parser says of bytes that are no HTTP; the newest gives no code.
-  if (reason.startsWith("HPE_") || reason === "HTTPParserError") return `not-http ${reason}`;
+  if (reason.startsWith("HPE_") || reason === "HTTPParserError") return { failure: "not-http", reason };
   const isPlain = reason === "ERR_SSL_WRONG_VERSION_NUMBER" || reason === "ERR_SSL_PACKET_LENGTH_TOO_LONG";
-  return `after-send ${reason}${isPlain ? ": if the port doesn't use TLS, use http://" : ""}`;
+  return { failure: "after-send", reason: isPlain ? `${reason}: if the port doesn't use TLS, use http://` : reason };
 }
 
 /** The error and what lies behind it: Node wraps the system's errors, those of several addresses too. @param {any} error */

@@ -3,7 +3,7 @@
 // The module has no loop of its own: `run` polls its tasks, and each `Effect` wakes the task that
 // waits for it.
 
-import { exchange, isWorker, name } from "./exchange.js";
+import { exchange, isNode, isWorker, name } from "./exchange.js";
 
 export { isForeign, isPage } from "./exchange.js";
 
@@ -82,35 +82,32 @@ function withCause(error, token) {
   return Object.defineProperty(error, "cause", { value: exception.cause, configurable: true, writable: true });
 }
 
-/** The token that a function of the program returns, at once or later. */
+/** Calls a function, such as the one that returns the token. The outcome is `{ value }` or `{ failure, reason }`. */
 export function obtain(token) {
   return new Effect((settle) => {
-    const returned = (text) => settle(typeof text === "string" ? { text } : { failure: "it returned no string" });
+    const returned = (value) => settle({ value });
     let isAbandoned = false;
     const failed = (cause) => {
       const reason = name(cause, "it gave no reason");
       if (!isAbandoned && typeof token === "function") exceptions.set(token, { cause, reason });
-      settle({ failure: reason });
+      settle({ failure: "thrown", reason });
     };
     Promise.resolve().then(token).then(returned).catch(failed).catch(() => failed());
     return () => (isAbandoned = true);
   });
 }
 
-/**
- * Sends a request. Its lines are: the method, the node, path and query, and then the headers' names and values. The outcome is
- * `{ status, text, body }`, where the text has a line `name:value` for each header; or `{ failure }`, a kind and a reason.
- */
-export function send(fetch, lines, body, limit) {
-  const [method, node, target, ...texts] = lines.split("\n");
-  const headers = [];
-  for (let at = 0; at < texts.length; at += 2) headers.push([texts[at], texts[at + 1]]);
+/** Sends a request. Headers are `[name, value]` pairs. The outcome is `{ status, headers, body }` or `{ failure, reason }`. */
+export function send(fetch, method, node, target, headers, body, limit) {
+  // Audit logs would otherwise show Node's default, `node`.
+  if (isNode && !fetch && !new Map(headers).has("user-agent")) headers.push(["user-agent", "baokit"]);
+  const controller = new AbortController();
   // `body` is the module's own memory.
-  const request = { method, node, target, headers, body: body?.slice(), limit, abort() {} };
+  const init = { method, headers, body: body?.slice(), signal: controller.signal };
   return new Effect((settle) => {
-    const odd = () => settle({ failure: "after-send fetch gave no reason" });
-    exchange(fetch ?? globalThis.fetch, request).then(settle, odd);
-    return () => request.abort();
+    const odd = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
+    exchange(fetch ?? globalThis.fetch, node, target, init, limit).then(settle, odd);
+    return () => controller.abort();
   });
 }
 

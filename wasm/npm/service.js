@@ -59,7 +59,7 @@ export class SecretsApi {
   read(uri, request, given) {
     return operate(() => {
       const [service, peer] = this.#serving(request, given);
-      return service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers].flat(), peer);
+      return service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer);
     });
   }
 
@@ -97,7 +97,7 @@ export class SecretsApi {
     const { pathname, search } = new URL(request.url);
     const body = await read(request.body, Number(headers.get("content-length")), longestBody());
     if (!body) return service.tooLarge(headers.get("origin") ?? undefined);
-    const response = await service.handle(method, pathname, search.slice(1), [...headers].flat(), body, peer);
+    const response = await service.handle(method, pathname, search.slice(1), [...headers], body, peer);
     return method === "HEAD" ? new Response(null, response) : response;
   }
 }
@@ -144,17 +144,17 @@ function verifier(jwk, algorithm, message, signature) {
   return async () => {
     const rules = ALGORITHMS[algorithm];
     const key = await crypto.subtle.importKey("jwk", JSON.parse(jwk), rules, false, ["verify"]);
-    return (await crypto.subtle.verify(rules, key, signed, text)) ? "valid" : "invalid";
+    return crypto.subtle.verify(rules, key, signed, text);
   };
 }
 
-/** @param {number} status @param {string[]} headers @param {Uint8Array<ArrayBuffer>} body */
+/** @param {number} status @param {[string, string][]} headers @param {Uint8Array<ArrayBuffer>} body */
 function answer(status, headers, body) {
   // `body` is the module's own memory. Some statuses allow not even an empty one.
-  return new Response(body.length > 0 ? body.slice() : null, { status, headers: entries(headers) });
+  return new Response(body.length > 0 ? body.slice() : null, { status, headers });
 }
 
-/** @param {number} status @param {string[]} headers @param {{ next(): Promise<string | undefined>, free(): void }} events */
+/** @param {number} status @param {[string, string][]} headers @param {{ next(): Promise<string | undefined>, free(): void }} events */
 function stream(status, headers, events) {
   const encoder = new TextEncoder();
   let isOpen = true;
@@ -172,10 +172,5 @@ function stream(status, headers, events) {
     },
     cancel: close,
   });
-  return new Response(body, { status, headers: entries(headers) });
-}
-
-/** Pairs of what comes in turn. @param {string[]} texts @returns {[string, string][]} */
-function entries(texts) {
-  return texts.flatMap((name, at) => (at % 2 ? [] : [[name, texts[at + 1] ?? ""]]));
+  return new Response(body, { status, headers });
 }

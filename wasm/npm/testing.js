@@ -42,12 +42,11 @@ export class DevServer {
     const headers = [...request.headers];
     const { method } = request;
     // Once more, since the body took its time.
-    const answer = this.#server().handle(Date.now() + this.#advanced, method, target, headers.flat(), body);
+    const answer = this.#server().handle(Date.now() + this.#advanced, method, target, headers, body);
     const { status } = answer;
     this.#requests.push({ method, target, headers: headers.map(([name]) => name), status });
     if (this.#requests.length > LOG_LENGTH) this.#requests.shift();
-    const list = answer.headers;
-    const pairs = list.flatMap((name, at) => (at % 2 ? [] : [[name, list[at + 1]]]));
+    const pairs = answer.headers;
     const content = answer.body;
     answer.free();
     return new Response([204, 205, 304].includes(status) ? null : content, { status, headers: pairs });

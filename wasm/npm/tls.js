@@ -1,13 +1,13 @@
 // Connections as the settings say, which the runtime's own `fetch` can't make: with a private CA, a client certificate, or
 // another name. Node alone can. Files are read again when they change.
 
-import { name } from "./exchange.js";
+import { isNode, name } from "./exchange.js";
 import { warn } from "./host.js";
 
-/** @import { Dispatched, Handler } from "./exchange.js" */
+/** @import { Fetch, Header, Reply } from "./exchange.js" */
 
 /**
- * A dispatcher that connects so. Certificates and the key are PEM text or files, the authorities also a folder. Undefined in another
+ * Returns a `fetch` function over `node:https` that uses these settings. Certificates and the key are PEM text or files, the authorities also a folder. Undefined in another
  * runtime; a text such as `key ENOENT` says which of the three can't be used, and why.
  *
  * @param {string | undefined} ca
@@ -15,12 +15,12 @@ import { warn } from "./host.js";
  * @param {string | undefined} key
  * @param {string | undefined} servername
  * @param {boolean} rejectUnauthorized
+ * @returns {Fetch | string | undefined}
  */
 export function connected(ca, certificate, key, servername, rejectUnauthorized) {
-  const { process, navigator } = /** @type {any} */ (globalThis);
-  const { versions, getBuiltinModule: load } = process ?? {};
-  if (!load || !versions?.node || versions.bun || versions.deno || navigator?.userAgent === "Cloudflare-Workers") return undefined;
-  const [fs, http, https, tls] = ["fs", "http", "https", "tls"].map((module) => load(`node:${module}`));
+  const load = /** @type {any} */ (globalThis).process?.getBuiltinModule;
+  if (!isNode || !load) return undefined;
+  const [fs, http, https, tls, streams] = ["fs", "http", "https", "tls", "stream/web"].map((module) => load(`node:${module}`));
   const isText = (/** @type {string} */ text) => text.includes("-----BEGIN ");
   const stat = (/** @type {string} */ file) => fs.statSync(file, { throwIfNoEntry: false });
   const inside = (/** @type {string} */ folder) => fs.readdirSync(folder).map((/** @type {string} */ file) => `${folder}/${file}`);
@@ -91,22 +91,40 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     return agent;
   };
   let agent = connect();
-  return {
-    dispatch(/** @type {Dispatched} */ { origin, path, body, ...options }, /** @type {Handler} */ handler) {
+  return (url, { method, headers, body, signal }) =>
+    new Promise((resolve, reject) => {
       const now = trace(own);
       if (now !== shown) {
         // Open connections keep the old client certificate, and a log-in by an expired one fails.
         shown = now;
         agent = connect();
       }
-      const [module, ours] = origin.startsWith("https:") ? [https, agent] : [http, undefined];
-      const request = module.request(origin + path, { ...options, agent: ours });
-      handler.onConnect(() => request.destroy());
-      request.on("error", handler.onError).on("response", (/** @type {any} */ answer) => {
-        handler.onHeaders(answer.statusCode, answer.rawHeaders);
-        answer.on("data", handler.onData).on("end", handler.onComplete).on("error", handler.onError);
-      });
+      const [module, ours] = url.startsWith("https:") ? [https, agent] : [http, undefined];
+      const request = module.request(url, { method, headers: { "user-agent": "baokit", ...Object.fromEntries(headers) }, agent: ours });
+      signal.addEventListener("abort", () => request.destroy());
+      request.on("error", reject).on("response", (/** @type {any} */ message) => resolve(reply(message, method, streams.ReadableStream)));
       request.end(body);
+    });
+}
+
+/**
+ * Converts an `http.IncomingMessage`. `Readable.toWeb` is experimental in Node 20.
+ * @param {any} message @param {string} method @param {typeof ReadableStream} Stream Node's class, which jsdom hides.
+ * @returns {Reply}
+ */
+function reply(message, method, Stream) {
+  /** @type {[string, string[]][]} */
+  const fields = Object.entries(message.headersDistinct);
+  const headers = fields.flatMap(([name, values]) => values.map((value) => /** @type {Header} */ ([name, value])));
+  if (method === "HEAD") return { status: message.resume().statusCode, headers, body: null };
+  const chunks = message[Symbol.asyncIterator]();
+  const body = new Stream({
+    async pull(controller) {
+      const { done, value } = await chunks.next();
+      if (done) controller.close();
+      else controller.enqueue(value);
     },
-  };
+    cancel: () => void message.destroy(),
+  });
+  return { status: message.statusCode, headers, body };
 }

@@ -30,22 +30,18 @@ impl Client {
     }
 
     /// Runs an operation on the client, and returns its promise. It begins before this returns. All operations have the options
-    /// `signal` and `timeout`. Arguments are converted before: the code of a future costs more.
+    /// `signal` and `timeout`.
     pub(crate) fn run<F: Future<Output = Promise> + 'static>(
         &self,
         options: impl Into<JsValue>,
         operation: impl FnOnce(Rc<Core>) -> F,
     ) -> Promise {
         let (core, signal) = self.limited(&options.into())?;
-        Ok(start(Box::pin(operation(core)), signal, self.0.host().token_function()))
+        Ok(start(operation(core), signal, self.0.host().token_function()))
     }
 
     /// The client with the deadline of one call, and the signal that ends the call.
     fn limited(&self, options: &JsValue) -> Result<(Rc<Core>, JsValue), JsValue> {
-        if options.is_undefined() {
-            // Most calls have none. Asking JavaScript for each takes a microsecond.
-            return Ok((self.0.clone(), JsValue::UNDEFINED));
-        }
         let timeout = shapes::time(Some(options), "timeout")?;
         let core = timeout.map_or_else(|| self.0.clone(), |timeout| Rc::new(self.0.timeout(timeout)));
         Ok((core, shapes::signal(options)?))
@@ -71,7 +67,7 @@ impl Client {
         let options = Zeroizing::new(options);
         let settings = settings(provider, &options, urls, mounts, env.as_ref(), !token.is_undefined())?;
         for warning in settings.warnings() {
-            warn_of_setting(&[warning.code().as_str(), ": ", warning.text()].concat());
+            warn_of_setting(&format!("{}: {}", warning.code().as_str(), warning.text()));
         }
         Ok(Client(Rc::new(Core::new(
             FetchHost::new(fetch, token).with_dpop_key(dpop_key).connecting(&settings)?,
@@ -85,12 +81,11 @@ impl Client {
         to_js(&self.0.settings().describe())
     }
 
-    /// Parses a prefix, and checks with the tenant guard that its mount is allowed. Returns text and parts as `parse`
-    /// does.
+    /// Parses a prefix, and checks with the tenant guard that its mount is allowed. Returns its parts.
     #[wasm_bindgen(js_name = admitPrefix, skip_typescript)]
-    pub fn admit_prefix(&self, text: &str) -> Result<String, JsValue> {
+    pub fn admit_prefix(&self, text: &str) -> Result<JsValue, JsValue> {
         let admitted = self.0.settings().admit_prefix(text).map_err(js_error)?;
-        Ok(parts_of_prefix(admitted.prefix()))
+        to_js(&parts_of_prefix(admitted.prefix()))
     }
 
     /// Wipes token and credential.

@@ -3,16 +3,16 @@
 use baokit_core::Result;
 use baokit_core::uri::path::Mount;
 use baokit_core::uri::{ParseOptions, SecretPointer, SecretPrefix, SecretRef, SecretUri};
-use baokit_wasm_host::{Promise, js_error, json_text};
+use baokit_wasm_host::{Promise, js_error, to_js, to_json};
 use serde::Serialize;
+use serde_json::{Value, json};
 use wasm_bindgen::prelude::*;
 
 use crate::shapes;
 
 /// What an operation answers, by the names that JavaScript gives to its fields.
 pub(crate) fn answer<T: Serialize>(result: Result<T>) -> Promise {
-    let json = json_text(result.and_then(|answer| baokit_core::to_json(&answer)))?;
-    Ok(shapes::answer(&json))
+    Ok(shapes::answer(&to_json(&result.map_err(js_error)?)?))
 }
 
 /// The notations that [`parse`] reads.
@@ -31,7 +31,7 @@ pub enum Notation {
     Ref,
 }
 
-/// The canonical text of a pointer; of a URI and a prefix also their parts, each on a line of its own.
+/// Returns the canonical string of a pointer, or the parts of a URI or prefix.
 #[wasm_bindgen]
 pub fn parse(
     notation: Notation,
@@ -39,23 +39,23 @@ pub fn parse(
     accept_legacy: bool,
     mount: Option<String>,
     mounts: Vec<String>,
-) -> Result<String, JsValue> {
+) -> Result<JsValue, JsValue> {
     let mounts = mounts.iter().map(|mount| Mount::parse(mount)).collect::<Result<Vec<_>>>();
     let mounts = mounts.map_err(js_error)?;
     let options = ParseOptions::new().accept_legacy(accept_legacy).mount(mount.as_deref()).mounts(&mounts);
     let wildcard = matches!(notation, Notation::Wildcard);
-    match notation {
+    let parsed = match notation {
         Notation::Uri => options.parse(text).map(|it| parts_of_uri(&it)),
         Notation::Prefix | Notation::Wildcard => {
             options.wildcard(wildcard).parse_prefix(text).map(|it| parts_of_prefix(&it))
         }
-        Notation::Pointer => SecretPointer::parse(text).map(|it| it.as_str().to_owned()),
+        Notation::Pointer => SecretPointer::parse(text).map(|it| it.as_str().into()),
         Notation::Ref => options.parse_ref(text).map(|it| match it {
             SecretRef::Uri(it) => parts_of_uri(&it),
-            it => it.as_str().to_owned(),
+            it => it.as_str().into(),
         }),
-    }
-    .map_err(js_error)
+    };
+    to_js(&parsed.map_err(js_error)?)
 }
 
 /// Plain text as it is written below the level of URIs.
@@ -64,16 +64,24 @@ pub fn escape(name: &str) -> String {
     baokit_core::uri::escape(name).into_owned()
 }
 
-/// The text, provider, mount, path, fragment and version of a URI, one on each line. No name has a line break. The last two
-/// may be empty.
-fn parts_of_uri(uri: &SecretUri) -> String {
-    let version = uri.version().map(|version| version.to_string()).unwrap_or_default();
-    let (mount, path, fragment) = (uri.mount(), uri.path(), uri.fragment().unwrap_or_default());
-    [uri.as_str(), uri.provider().as_str(), &mount, &path, &fragment, &version].join("\n")
+fn parts_of_uri(uri: &SecretUri) -> Value {
+    json!({
+        "text": uri.as_str(),
+        "provider": uri.provider().as_str(),
+        "mount": uri.mount(),
+        "path": uri.path(),
+        "fragment": uri.fragment(),
+        // A string, because JavaScript would round a number above 2^53.
+        "version": uri.version().map(|version| version.to_string()),
+    })
 }
 
-/// The text, provider, mount and path of a prefix, and something else than an empty line if it is a wildcard.
-pub(crate) fn parts_of_prefix(prefix: &SecretPrefix) -> String {
-    let wildcard = if prefix.is_wildcard() { "*" } else { "" };
-    [prefix.as_str(), prefix.provider().as_str(), &prefix.mount(), &prefix.path(), wildcard].join("\n")
+pub(crate) fn parts_of_prefix(prefix: &SecretPrefix) -> Value {
+    json!({
+        "text": prefix.as_str(),
+        "provider": prefix.provider().as_str(),
+        "mount": prefix.mount(),
+        "path": prefix.path(),
+        "wildcard": prefix.is_wildcard(),
+    })
 }

@@ -353,11 +353,10 @@ test("a fetch that misbehaves is an error, not a crash", async () => {
   assert.deepEqual({ mode, credentials, cache, referrerPolicy }, { mode: "manual", credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer" });
 });
 
-test("requests go past Node's own fetch, but through what a program has put in the place of fetch or below it", async (t) => {
+test("requests use the fetch option, a mocked global fetch and the global dispatcher", async (t) => {
   const seen = [];
   const server = createHttpServer(({ headers }, response) => {
-    // Only fetch sends this one.
-    seen.push("sec-fetch-mode" in headers ? "fetch" : headers["user-agent"]);
+    seen.push(headers["user-agent"]);
     response.writeHead(404, { "content-type": "application/json" }).end('{"errors":[]}');
   });
   server.listen(0, "127.0.0.1");
@@ -365,20 +364,27 @@ test("requests go past Node's own fetch, but through what a program has put in t
   t.after(() => (server.closeAllConnections(), server.close()));
   const url = `http://127.0.0.1:${server.address().port}`;
   const { client } = fresh({ fetch: undefined, url });
-  const read = async () => {
-    assert.equal(await code(() => client.read(URI)), "SECRET_NOT_FOUND");
-    return seen.pop();
-  };
-  await fetch(url);
-  assert.equal(await read(), "baokit");
-  const replaced = t.mock.method(globalThis, "fetch");
-  assert.equal(await read(), "fetch");
-  assert.equal(replaced.mock.callCount(), 1);
-  replaced.mock.restore();
+  const read = async (reader) => assert.equal(await code(() => reader.read(URI)), "SECRET_NOT_FOUND");
+  await read(client);
+  assert.deepEqual(seen, ["baokit"]);
+
+  const missing = async () => Response.json({ errors: [] }, { status: 404 });
+  const own = t.mock.fn(missing);
+  await read(fresh({ fetch: own, url }).client);
+  const mocked = t.mock.method(globalThis, "fetch", missing);
+  await read(client);
+  assert.deepEqual([own.mock.callCount(), mocked.mock.callCount(), seen.length], [1, 1, 1]);
+  mocked.mock.restore();
+
   // Where undici's setGlobalDispatcher puts one.
   const dispatch = t.mock.method(globalThis[Symbol.for("undici.globalDispatcher.1")], "dispatch");
-  assert.equal(await read(), "baokit");
-  assert.equal(dispatch.mock.callCount(), 1);
+  await read(client);
+  assert.deepEqual([dispatch.mock.callCount(), seen.length], [1, 2]);
+});
+
+test("a request to a port that fetch blocks counts as unsent", async () => {
+  const { client } = fresh({ fetch: undefined, url: "http://127.0.0.1:1", timeout: 1 });
+  await assert.rejects(client.request("POST", "sys/tools/hash", {}), { code: "SERVER_UNREACHABLE", message: /fetch blocks this port/ });
 });
 
 // ---- what may not be left behind

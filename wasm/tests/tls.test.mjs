@@ -98,6 +98,29 @@ test("a client shows the certificate that is in its files, on a new connection",
   assert.deepEqual(peers, ["old", "old", "old", "next"]);
 });
 
+test("with a private CA, headers arrive, and oversized, cut-off and aborted responses close their connection", async (t) => {
+  const { old } = authorities(t);
+  const { server, env } = await serve(t, old, true);
+  const client = Client.fromEnv(env, { caPem: old.cert, timeout: 5 });
+  const closed = [];
+  const respond = (handler) =>
+    server.removeAllListeners("request").on("request", (request, response) => {
+      closed.push(new Promise((resolve) => request.socket.once("close", resolve)));
+      handler(response);
+    });
+
+  respond((response) => response.writeHead(200, { "X-Note": ["a:1", "b"], "content-length": 2 ** 31 }).end());
+  assert.equal((await client.send("HEAD", "sys/health")).headers.get("x-note"), "a:1, b");
+  respond((response) => response.writeHead(200, { "content-length": 2 ** 31 }).write("{"));
+  await assert.rejects(client.read(URI), { code: "ANSWER_TOO_LARGE" });
+  respond((response) => response.writeHead(200, { "content-length": 9 }).write("{", () => response.destroy()));
+  await assert.rejects(client.request("POST", "sys/tools/hash", {}), { code: "INDETERMINATE" });
+  const controller = new AbortController();
+  respond((response) => response.write("{", () => controller.abort(new Error("enough"))));
+  await assert.rejects(client.read(URI, { signal: controller.signal }), { message: "enough" });
+  await Promise.all(closed);
+});
+
 test("a private CA and a proxy variable together cause a warning, unless NO_PROXY lists the nodes", (t) => {
   const caPem = authorities(t).old.cert;
   const warned = t.mock.method(console, "warn", () => {});

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::settings::connect;
 use crate::task::{Effect, Outcome, outcome_of};
+use crate::values::Header;
 
 #[wasm_bindgen(raw_module = "../host.js")]
 extern "C" {
@@ -22,13 +23,21 @@ extern "C" {
     /// Logs a warning.
     pub fn warn(text: &str);
     fn sleep(milliseconds: f64) -> Effect;
-    /// Calls a function that returns a token.
-    fn obtain(token: &JsValue) -> Effect;
+    /// Calls a function without arguments.
+    fn obtain(function: &JsValue) -> Effect;
     #[wasm_bindgen(js_name = wakesAcrossTasks)]
     fn wakes_across_tasks() -> bool;
 
-    /// Sends a request: its parts and headers, each on a line.
-    fn send(fetch: &JsValue, lines: &str, body: Option<&[u8]>, limit: usize) -> Effect;
+    /// Sends a request, and reads a response of at most `limit` bytes.
+    fn send(
+        fetch: &JsValue,
+        method: &str,
+        node: &str,
+        target: &str,
+        headers: Vec<Header>,
+        body: Option<&[u8]>,
+        limit: usize,
+    ) -> Effect;
     /// Whether this is a web page, or a worker of one.
     #[wasm_bindgen(js_name = isPage)]
     fn is_page() -> bool;
@@ -86,18 +95,24 @@ impl FetchHost {
     pub fn connecting(self, settings: &Settings) -> Result<Self, JsValue> {
         Ok(Self { fetch: connect(settings, self.fetch)?, ..self })
     }
-}
 
-impl FetchHost {
+    /// Sends the request with this body, and reads a response of at most `limit` bytes.
+    async fn exchange(&self, request: &Request, body: Option<&[u8]>, limit: usize) -> Result<Response, Failure> {
+        let (method, node) = (request.method(), request.node());
+        let target = format!("{}{}", node.prefix(), request.target());
+        let headers = request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
+        response(&outcome_of(send(&self.fetch, method.as_str(), node.as_str(), &target, headers, body, limit)).await)
+    }
+
     /// Sends a request whose body, or that of its answer, is a snapshot. Here it passes through memory all the same.
-    async fn carry(&self, lines: &str, transfer: &Transfer) -> Result<Response, Failure> {
+    async fn carry(&self, request: &Request, transfer: &Transfer) -> Result<Response, Failure> {
         let mut body = None;
         if let Transfer::Upload(source) = transfer {
             let mut bytes = vec![0; usize::try_from(source.rewind()?).unwrap_or_default()];
             source.read(&mut bytes)?;
             body = Some(bytes);
         }
-        let response = answer(&outcome_of(send(&self.fetch, lines, body.as_deref(), usize::MAX)).await)?;
+        let response = self.exchange(request, body.as_deref(), usize::MAX).await?;
         match transfer {
             Transfer::Download(sink) if (200..300).contains(&response.status()) => sink.write(response.body())?,
             _ => {}
@@ -133,21 +148,10 @@ impl Host for FetchHost {
             },
             false => request,
         };
-        let node = request.node();
-        let mut lines = Zeroizing::new(String::with_capacity(1024));
-        for part in [request.method().as_str(), "\n", node.as_str(), "\n", node.prefix(), request.target()] {
-            lines.push_str(part);
+        match request.transfer() {
+            Some(transfer) => self.carry(&request, transfer).await,
+            None => self.exchange(&request, request.body().map(AsRef::as_ref), MAX_ANSWER_BYTES).await,
         }
-        for header in request.headers() {
-            for part in ["\n", header.name(), "\n", header.expose()] {
-                lines.push_str(part);
-            }
-        }
-        if let Some(transfer) = request.transfer() {
-            return self.carry(&lines, transfer).await;
-        }
-        let body = request.body().map(AsRef::as_ref);
-        answer(&outcome_of(send(&self.fetch, &lines, body, MAX_ANSWER_BYTES)).await)
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
@@ -177,23 +181,25 @@ impl Host for FetchHost {
     }
 }
 
-/// The text that a function returns, or why there is none.
-async fn returned(function: &JsValue, kind: FailureKind) -> Result<String, Failure> {
+/// Calls a JavaScript function and awaits its result. The error is the code or class of its exception.
+pub async fn call(function: &JsValue) -> Result<JsValue, String> {
     let outcome = outcome_of(obtain(function)).await;
-    match outcome.failure() {
-        Some(reason) => Err(Failure::new(kind, reason)),
-        None => Ok(outcome.text()),
-    }
+    if outcome.failure().is_some() { Err(outcome.reason()) } else { Ok(outcome.value()) }
+}
+
+/// Calls a function that must return a string.
+async fn returned(function: &JsValue, kind: FailureKind) -> Result<String, Failure> {
+    let value = call(function).await.map_err(|reason| Failure::new(kind, reason))?;
+    value.as_string().ok_or_else(|| Failure::new(kind, "it returned no string"))
 }
 
 fn milliseconds(milliseconds: f64) -> Duration {
     Duration::try_from_secs_f64(milliseconds / 1000.0).unwrap_or_default()
 }
 
-fn answer(outcome: &Outcome) -> Result<Response, Failure> {
+fn response(outcome: &Outcome) -> Result<Response, Failure> {
     if let Some(failure) = outcome.failure() {
-        let (kind, reason) = failure.split_once(' ').unwrap_or_default();
-        let kind = match kind {
+        let kind = match failure.as_str() {
             "connect" => FailureKind::Connect,
             "tls" => FailureKind::Tls,
             "before-send" => FailureKind::BeforeSend,
@@ -205,7 +211,9 @@ fn answer(outcome: &Outcome) -> Result<Response, Failure> {
             "cors" => FailureKind::Cors,
             _ => FailureKind::AfterSend,
         };
-        return Err(Failure::new(kind, reason.to_owned()));
+        return Err(Failure::new(kind, outcome.reason()));
     }
-    Ok(Response::new(outcome.status(), Zeroizing::new(outcome.body())).with_header_lines(outcome.text()))
+    let response = Response::new(outcome.status(), Zeroizing::new(outcome.body()));
+    let headers = outcome.headers().into_iter().map(Header::into_parts);
+    Ok(headers.fold(response, |response, (name, value)| response.header(&name, value.as_bytes())))
 }

@@ -15,8 +15,8 @@ mod settings;
 mod task;
 mod values;
 
-pub use host::{DpopKey, FetchHost, warn};
+pub use host::{DpopKey, FetchHost, call, warn};
 pub use secrets::{response, secret, secret_value};
 pub use settings::{Lookup, read_environment, settings, warn_of_setting};
-pub use task::{Promise, RawTask, outcome_of, start};
-pub use values::{ErrorTemplate, js_error, json_text, pairs, parse_value, to_js, to_json};
+pub use task::{Promise, RawTask, start};
+pub use values::{ErrorTemplate, Header, js_error, pairs, parse_value, to_js, to_json};

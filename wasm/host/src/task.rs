@@ -12,6 +12,8 @@ use std::task::{Context, Poll, Wake};
 
 use wasm_bindgen::prelude::*;
 
+use crate::values::Header;
+
 /// What an operation returns to JavaScript: a promise, or what it throws.
 pub type Promise = Result<JsValue, JsValue>;
 
@@ -34,17 +36,21 @@ extern "C" {
     #[wasm_bindgen(method)]
     fn end(this: &Effect);
 
-    /// Of a request `{ status, text, body }`, of a function `{ text }`, of a timer `{}`; or `{ failure }`.
+    /// `{ status, headers, body }` for a request, `{ value }` for a function, `{}` for a timer, or `{ failure, reason }`.
     pub type Outcome;
 
     #[wasm_bindgen(method, getter)]
     pub fn status(this: &Outcome) -> u16;
     #[wasm_bindgen(method, getter)]
-    pub fn text(this: &Outcome) -> String;
+    pub fn headers(this: &Outcome) -> Vec<Header>;
     #[wasm_bindgen(method, getter)]
     pub fn body(this: &Outcome) -> Vec<u8>;
     #[wasm_bindgen(method, getter)]
+    pub fn value(this: &Outcome) -> JsValue;
+    #[wasm_bindgen(method, getter)]
     pub fn failure(this: &Outcome) -> Option<String>;
+    #[wasm_bindgen(method, getter)]
+    pub fn reason(this: &Outcome) -> String;
 }
 
 thread_local! {
@@ -64,12 +70,11 @@ impl Wake for TaskWaker {
 #[wasm_bindgen]
 pub struct RawTask(Pin<Box<dyn Future<Output = Promise>>>);
 
-/// Starts an operation, and returns its promise. All operations share this code.
+/// Starts an operation, and returns its promise.
 ///
 /// `token` is the function that returns the token, or undefined. Its exception becomes the `cause` of the operation's error.
-#[inline(never)]
-pub fn start(future: Pin<Box<dyn Future<Output = Promise>>>, signal: JsValue, token: &JsValue) -> JsValue {
-    run(RawTask(future), signal, token)
+pub fn start(future: impl Future<Output = Promise> + 'static, signal: JsValue, token: &JsValue) -> JsValue {
+    run(RawTask(Box::pin(future)), signal, token)
 }
 
 #[wasm_bindgen]
@@ -98,7 +103,7 @@ impl Drop for CancelOnDrop {
 }
 
 /// Waits for what comes of an effect.
-pub async fn outcome_of(effect: Effect) -> Outcome {
+pub(crate) async fn outcome_of(effect: Effect) -> Outcome {
     let running = CancelOnDrop(effect);
     poll_fn(|_| match running.0.poll(CURRENT.get()) {
         Some(outcome) => Poll::Ready(outcome),

@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use baokit_core::{Code, Error, Result, SecretValue, from_json};
+use baokit_core::{Code, Error, SecretValue, from_json};
 use serde::Serialize;
 use serde_json::Value;
 use wasm_bindgen::prelude::*;
@@ -34,10 +34,32 @@ extern "C" {
     pub fn create(this: &ErrorTemplate) -> JsValue;
 }
 
-#[wasm_bindgen(raw_module = "../shapes.js")]
+#[wasm_bindgen]
 extern "C" {
-    #[wasm_bindgen(catch, js_name = parseJson)]
+    #[wasm_bindgen(catch, js_namespace = JSON, js_name = parse)]
     fn parse_json(text: &str) -> Result<JsValue, JsValue>;
+
+    /// A `[name, value]` pair, as `fetch` and `Headers` use it.
+    pub type Header;
+
+    #[wasm_bindgen(js_namespace = Array, js_name = of)]
+    fn header(name: &str, value: &str) -> Header;
+    #[wasm_bindgen(method, indexing_getter)]
+    fn get(this: &Header, index: u32) -> String;
+}
+
+impl Header {
+    /// Creates the pair in JavaScript, without a copy in the module's memory.
+    #[must_use]
+    pub fn new(name: &str, value: &str) -> Self {
+        header(name, value)
+    }
+
+    /// Returns the name and the value.
+    #[must_use]
+    pub fn into_parts(self) -> (String, String) {
+        (self.get(0), self.get(1))
+    }
 }
 
 /// Converts core's error into the one that JavaScript throws.
@@ -78,14 +100,9 @@ pub fn to_js(value: &Value) -> Result<JsValue, JsValue> {
 
 /// The JSON text of a value.
 pub fn to_json(value: &impl Serialize) -> Result<String, JsValue> {
-    // As core writes it, so that the writer is compiled once.
-    json_text(baokit_core::to_json(value))
-}
-
-/// What core has written, as text. This isn't generic, so that it is compiled once for all answers.
-pub fn json_text(json: Result<Zeroizing<Vec<u8>>>) -> Result<String, JsValue> {
-    let json = json.map(|mut json| String::from_utf8(mem::take(&mut *json)));
-    json.map_err(js_error)?.map_err(|_| js_error(Error::new(Code::Internal)))
+    // Core's writer leaves no unwiped copy behind.
+    let mut json = baokit_core::to_json(value).map_err(js_error)?;
+    String::from_utf8(mem::take(&mut *json)).map_err(|_| js_error(Error::new(Code::Internal)))
 }
 
 /// Pairs of name and value, from a list where they alternate.

@@ -42,7 +42,7 @@ impl Events {
             state.replace(Some(taken));
             Ok(text.into())
         };
-        Ok(start(Box::pin(work), JsValue::UNDEFINED, &JsValue::UNDEFINED))
+        Ok(start(work, JsValue::UNDEFINED, &JsValue::UNDEFINED))
     }
 }
 

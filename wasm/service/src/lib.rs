@@ -14,7 +14,7 @@ use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
 use baokit_service::settings::misspelled;
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
-use baokit_wasm_host::{ErrorTemplate, FetchHost, Lookup, Promise, js_error, pairs, secret_value, start, warn};
+use baokit_wasm_host::{ErrorTemplate, FetchHost, Header, Lookup, Promise, js_error, secret_value, start, warn};
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
@@ -27,13 +27,13 @@ extern "C" {
     #[derive(Clone)]
     pub type Platform;
 
-    /// Makes an answer; its headers are names and values in turn.
+    /// Creates a `Response`.
     #[wasm_bindgen(method)]
-    fn answer(this: &Platform, status: u16, headers: Vec<String>, body: &[u8]) -> JsValue;
+    fn answer(this: &Platform, status: u16, headers: Vec<Header>, body: &[u8]) -> JsValue;
     /// Makes an answer whose body is a stream.
     #[wasm_bindgen(method)]
-    fn stream(this: &Platform, status: u16, headers: Vec<String>, events: Events) -> JsValue;
-    /// Makes a function that returns `valid` if the key signed the message.
+    fn stream(this: &Platform, status: u16, headers: Vec<Header>, events: Events) -> JsValue;
+    /// Makes a function that returns `true` if the key signed the message.
     #[wasm_bindgen(method)]
     fn verifier(this: &Platform, key: &str, algorithm: &str, message: &[u8], signature: &[u8]) -> JsValue;
     /// Records an audit event.
@@ -64,7 +64,7 @@ impl Service {
         let host = FetchHost::new(fetch, token.clone());
         let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), !token.is_undefined())?;
         let enforced = settings::read(env)?;
-        let warnings = client.warnings().iter().map(|it| [it.code().as_str(), ": ", it.text()].concat());
+        let warnings = client.warnings().iter().map(|it| format!("{}: {}", it.code().as_str(), it.text()));
         for warning in warnings.chain(enforced.warnings().into_iter().map(str::to_owned)) {
             warn(&warning);
         }
@@ -83,26 +83,27 @@ impl Service {
         Ok(Self { api: if is_open { api.only_local() } else { api }, host, platform })
     }
 
-    /// Answers a request. `path` and `query` are escaped; `headers` are names and values in turn; `peer` is the address of the
+    /// Answers a request. `path` and `query` are escaped; `peer` is the address of the
     /// other end, if it is known.
     pub fn handle(
         &self,
         method: String,
         path: String,
         query: String,
-        headers: Vec<String>,
+        headers: Vec<Header>,
         body: Vec<u8>,
         peer: Option<String>,
     ) -> Promise {
         let (api, host, platform) = (self.api.clone(), self.host.clone(), self.platform.clone());
         let body = Zeroizing::new(body);
         let work = async move {
+            let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, &query);
             (request.headers, request.peer) = (each(&headers), peer.and_then(|peer| peer.parse().ok()));
             request.body = body;
             Ok(show(&platform, api.handle(request).await, host))
         };
-        Ok(start(Box::pin(work), JsValue::UNDEFINED, self.host.token_function()))
+        Ok(start(work, JsValue::UNDEFINED, self.host.token_function()))
     }
 
     /// Reads a secret for the sender of a request that came to an end point of the program itself.
@@ -111,11 +112,12 @@ impl Service {
         uri: String,
         method: String,
         path: String,
-        headers: Vec<String>,
+        headers: Vec<Header>,
         peer: Option<String>,
     ) -> Promise {
         let api = self.api.clone();
         let work = async move {
+            let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, "");
             (request.headers, request.peer) = (each(&headers), peer.and_then(|peer| peer.parse().ok()));
             match api.run(request, &uri, Operation::Read).await {
@@ -124,7 +126,7 @@ impl Service {
                 Err(error) => Err(thrown(&error)),
             }
         };
-        Ok(start(Box::pin(work), JsValue::UNDEFINED, self.host.token_function()))
+        Ok(start(work, JsValue::UNDEFINED, self.host.token_function()))
     }
 
     /// The answer to a request from this origin whose body is too long.
@@ -144,9 +146,9 @@ pub fn longest_body() -> usize {
 }
 
 /// The headers, without those that aren't ASCII: the API needs none. The platform has joined headers of one name.
-fn each(headers: &[String]) -> Vec<(&str, &str)> {
-    let headers = pairs(headers).filter(|(_, value)| value.is_ascii());
-    headers.flat_map(|(name, values)| values.split(", ").map(move |value| (name, value))).collect()
+fn each(headers: &[(String, String)]) -> Vec<(&str, &str)> {
+    let headers = headers.iter().filter(|(_, value)| value.is_ascii());
+    headers.flat_map(|(name, values)| values.split(", ").map(move |value| (name.as_str(), value))).collect()
 }
 
 /// The error that JavaScript throws. Those of checks have codes that the client's table doesn't know.
@@ -162,9 +164,9 @@ fn thrown(error: &Error) -> JsValue {
 
 fn show(platform: &Platform, response: api::Response, host: FetchHost) -> JsValue {
     if let Some(error) = response.failure.filter(|error| error.code().status() >= 500) {
-        warn(&["a request failed: ", &error.without_path()].concat());
+        warn(&format!("a request failed: {}", error.without_path()));
     }
-    let headers = response.headers.into_iter().flat_map(|(name, value)| [name.to_owned(), value]).collect();
+    let headers = response.headers.iter().map(|(name, value)| Header::new(name, value)).collect();
     match response.body {
         Body::Bytes(body) => platform.answer(response.status, headers, &body),
         Body::Events(subscription) => platform.stream(response.status, headers, Events::new(host, subscription)),

@@ -8,6 +8,17 @@ use std::time::Duration;
 use baokit_devserver::model::{Model, Request, Response};
 use wasm_bindgen::prelude::*;
 
+#[wasm_bindgen]
+extern "C" {
+    /// A `[name, value]` pair, as `Headers` uses it.
+    pub type Header;
+
+    #[wasm_bindgen(js_namespace = Array, js_name = of)]
+    fn header(name: &str, value: &str) -> Header;
+    #[wasm_bindgen(method, indexing_getter)]
+    fn get(this: &Header, index: u32) -> String;
+}
+
 /// The state of one server.
 #[wasm_bindgen]
 pub struct RawServer(Model);
@@ -21,20 +32,17 @@ impl RawServer {
         Self(Model::new(seed.into(), root_token))
     }
 
-    /// Answers a request. `headers` are names and values in turn; `now` is the time since 1970.
+    /// Answers a request. `now` is the time since 1970.
     pub fn handle(
         &mut self,
         now_milliseconds: f64,
         method: String,
         target: String,
-        headers: Vec<String>,
+        headers: Vec<Header>,
         body: Vec<u8>,
     ) -> RawResponse {
         let now = Duration::try_from_secs_f64(now_milliseconds / 1000.0).unwrap_or_default();
-        let headers = headers.chunks(2).filter_map(|pair| match pair {
-            [name, value] => Some((name.clone(), value.clone())),
-            _ => None,
-        });
+        let headers = headers.iter().map(|header| (header.get(0), header.get(1)));
         let request = Request { method, target, headers: headers.collect(), body };
         RawResponse(self.0.handle(now, &request))
     }
@@ -68,11 +76,11 @@ impl RawResponse {
         self.0.status
     }
 
-    /// Names and values in turn.
+    /// The headers.
     #[wasm_bindgen(getter)]
     #[must_use]
-    pub fn headers(&self) -> Vec<String> {
-        self.0.headers.iter().flat_map(|(name, value)| [name.clone(), value.clone()]).collect()
+    pub fn headers(&self) -> Vec<Header> {
+        self.0.headers.iter().map(|(name, value)| header(name, value)).collect()
     }
 
     /// The body.
