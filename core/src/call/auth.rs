@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use secrecy::{ExposeSecret, SecretString};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Answer, Bearer, Call, Fields, Replay, RequestSpec};
@@ -182,8 +182,8 @@ fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
         return Err(Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason));
     }
     let grant = answer.auth_as(spec, |mut auth| {
-        let (lease_duration, renewable) = (auth.number("lease_duration")?, auth.flag("renewable")?);
-        let num_uses = auth.number("num_uses").filter(|uses| *uses > 0);
+        let Renewal { lease_duration, renewable } = auth.parse()?;
+        let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
         let Value::String(token) = auth.take("client_token").take() else { return None };
         Some((SecretString::from(token), lease_duration, renewable, num_uses))
     });
@@ -284,18 +284,33 @@ impl fmt::Debug for TokenInfo {
     }
 }
 
+/// The fields of a token lookup that describe its lease.
+#[derive(Deserialize)]
+struct TokenLease {
+    ttl: u64,
+    #[serde(default)]
+    creation_ttl: u64,
+    #[serde(default)]
+    period: u64,
+    #[serde(default)]
+    renewable: bool,
+    /// 0 if unlimited, and negative if the lookup was the last use.
+    #[serde(default)]
+    num_uses: i64,
+}
+
 /// `GET auth/token/lookup-self`. It takes one use from a token that counts its uses.
 pub(crate) fn lookup_self() -> Call<TokenInfo> {
     Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, answer| {
         answer.data_as(spec, |data| {
+            let TokenLease { ttl, renewable, num_uses, .. } = data.parse()?;
             Some(TokenInfo {
-                accessor: data.text("accessor")?.to_owned(),
-                policies: data.list("policies")?,
+                accessor: data.get("accessor")?,
+                policies: data.get("policies")?,
                 // OpenBao rounds the last half second to 0, which would mean "never expires".
-                ttl: data.number("ttl")?.max(data.text("expire_time").is_some().into()),
-                renewable: data.flag("renewable")?,
-                // The count is negative if this request was the last use. 0 would mean "unlimited".
-                num_uses: data.number_or_zero("num_uses").unwrap_or(1),
+                ttl: ttl.max(data.get::<&str>("expire_time").is_some().into()),
+                renewable,
+                num_uses: num_uses.try_into().unwrap_or(1),
             })
         })
     })
@@ -306,18 +321,14 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
 /// A token that counts its uses passes for one that can't be renewed: each renewal would take one.
 pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LogInAnswer> {
     let call = Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, answer| {
-        let (left, whole, renewable) = answer.data_as(spec, |data| {
-            let whole = data.number_or_zero("creation_ttl")?.max(data.number_or_zero("period")?);
-            let counts_uses = data.number_or_zero("num_uses") != Some(0);
-            Some((data.number("ttl")?, whole, data.flag("renewable")? && !counts_uses))
-        })?;
+        let lease: TokenLease = answer.data_as(spec, |data| data.parse())?;
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
         let proof = Proof::Token(token.clone());
         Ok(LogInAnswer::Proof(LeasedProof {
             proof,
-            lease_duration: left,
-            whole_lease: whole,
-            renewable,
+            lease_duration: lease.ttl,
+            whole_lease: lease.creation_ttl.max(lease.period),
+            renewable: lease.renewable && lease.num_uses == 0,
             num_uses: None,
         }))
     });
@@ -335,9 +346,10 @@ pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LogInAnswer> {
 /// # Ok(())
 /// # });
 /// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Renewal {
     lease_duration: u64,
+    #[serde(default)]
     renewable: bool,
 }
 
@@ -368,9 +380,7 @@ pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
     let increment = increment.map(|seconds| ("increment", format!("{seconds}s")));
     let body = Fields(increment.as_slice());
     Call::with_body(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, &body, |spec, answer| {
-        answer.auth_as(spec, |auth| {
-            Some(Renewal { lease_duration: auth.number("lease_duration")?, renewable: auth.flag("renewable")? })
-        })
+        answer.auth_as(spec, |auth| auth.parse())
     })
 }
 

@@ -13,14 +13,15 @@ pub(crate) mod list;
 pub(crate) mod mount;
 mod versions;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::metadata::Metadata;
 use super::object::Object;
-use super::time::since_epoch;
+use super::time::{since_epoch, timestamp};
 use super::{Answer, Call, Fields, Parser, Replay, RequestSpec};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
@@ -196,7 +197,7 @@ pub(super) fn parse_kv2<T>(
         return Err(answer.into_error(spec));
     }
     let parsed = answer.parse(spec, |mut document| {
-        if document.number_or_zero("lease_duration") != Some(0) {
+        if document.has("lease_duration") && document.get("lease_duration") != Some(0_u64) {
             return Some(None);
         }
         let data = document.object("data")?;
@@ -217,23 +218,33 @@ fn parse_version(mut data: Object, part: &str, is_found: bool) -> Option<Option<
     }
     let value = data.take(part);
     let metadata = data.object("metadata")?;
-    let (version, created_time) = (metadata.number("version")?, metadata.time("created_time")?);
+    let version = metadata.get("version")?;
+    let VersionFields { created_time, deletion_time, destroyed } = metadata.parse()?;
     // The data may be null although the version is there: somebody wrote null.
-    if is_found || !value.expose().is_null() {
-        let custom_metadata = metadata.texts("custom_metadata")?;
-        return Some(Some(VersionState::Data(Secret {
-            version,
-            created_time,
-            custom_metadata,
-            value,
-            expires_at: expires_at(&metadata.time("deletion_time")?),
-        })));
-    }
-    Some(Some(if metadata.flag("destroyed")? {
+    Some(Some(if is_found || !value.expose().is_null() {
+        let (custom_metadata, expires_at) = (custom_metadata(&metadata)?, expires_at(&deletion_time));
+        VersionState::Data(Secret { version, created_time, custom_metadata, value, expires_at })
+    } else if destroyed {
         VersionState::Destroyed { version, created_time }
     } else {
-        VersionState::Deleted { version, created_time, deletion_time: metadata.time("deletion_time")? }
+        VersionState::Deleted { version, created_time, deletion_time }
     }))
+}
+
+/// The fields that describe a version in the responses to reads, writes and metadata requests.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct VersionFields {
+    #[serde(deserialize_with = "timestamp")]
+    created_time: String,
+    #[serde(deserialize_with = "timestamp")]
+    deletion_time: String,
+    destroyed: bool,
+}
+
+/// Parses `custom_metadata`, which is null or missing if it was never set.
+fn custom_metadata(metadata: &Object) -> Option<BTreeMap<String, String>> {
+    if metadata.is_null("custom_metadata") { Some(BTreeMap::new()) } else { metadata.get("custom_metadata") }
 }
 
 /// When a version deletes itself. If the time can't be parsed, it counts as past, so that the version isn't cached.
@@ -337,7 +348,8 @@ fn change_data(
 
 fn parse_write(spec: &RequestSpec, answer: Answer) -> Result<WriteAnswer> {
     if answer.is_success() {
-        let written = |data: Object| Some(Written::new(data.number("version")?, data.time("created_time")?));
+        let written =
+            |data: Object| Some(Written::new(data.get("version")?, data.parse::<VersionFields>()?.created_time));
         return answer.data_as(spec, written).map(WriteAnswer::Version);
     }
     let error = answer.into_error(spec);

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::kv2::{Address, ReadAnswer, Versions, parse_kv2};
 use super::object::Object;
+use super::time::timestamp;
 use super::{Answer, Call, MOST_SECONDS, Replay, RequestSpec, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
@@ -128,23 +129,38 @@ impl Metadata {
 
     /// Parses the data of a metadata answer; `Some(None)` if KVv2 can't have sent it.
     pub(super) fn parse(data: Object) -> Option<Option<Self>> {
-        let delete_after = data.text("delete_version_after").map_or(Some(0), nanoseconds_of)?;
-        let (created_time, updated_time) = (data.time("created_time")?, data.time("updated_time")?);
-        let (oldest_version, max_versions) =
-            (data.number_or_zero("oldest_version")?, data.number_or_zero("max_versions")?);
-        let (cas_required, metadata_cas_required) = (data.flag("cas_required")?, data.flag("metadata_cas_required")?);
-        let Some(versions) = Versions::parse(data)? else { return Some(None) };
-        Some(Some(Self {
+        let fields: MetadataFields = data.parse()?;
+        let delete_after = delete_version_after(&data)?;
+        Some(Versions::parse(data)?.map(|versions| Self {
             versions,
-            created_time,
-            updated_time,
-            oldest_version,
-            max_versions,
-            cas_required,
-            metadata_cas_required,
+            created_time: fields.created_time,
+            updated_time: fields.updated_time,
+            oldest_version: fields.oldest_version,
+            max_versions: fields.max_versions,
+            cas_required: fields.cas_required,
+            metadata_cas_required: fields.metadata_cas_required,
             delete_version_after: Duration::from_nanos(delete_after.max(0).unsigned_abs()),
         }))
     }
+}
+
+/// The optional fields of a secret's metadata. A mount's configuration has a subset of them.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct MetadataFields {
+    #[serde(deserialize_with = "timestamp")]
+    created_time: String,
+    #[serde(deserialize_with = "timestamp")]
+    updated_time: String,
+    oldest_version: u64,
+    pub max_versions: u64,
+    pub cas_required: bool,
+    pub metadata_cas_required: bool,
+}
+
+/// Parses `delete_version_after` into nanoseconds; 0 if it is missing.
+pub(super) fn delete_version_after(data: &Object) -> Option<i64> {
+    data.get("delete_version_after").map_or(Some(0), nanoseconds_of)
 }
 
 impl fmt::Debug for Metadata {
@@ -167,9 +183,9 @@ pub(crate) fn read(at: Address<'_>) -> Call<ReadAnswer> {
     })
 }
 
-/// A duration as Go writes it, such as `768h0m0s` or `-1s`, in nanoseconds. Parsing a float
-/// would add 13 KB to the npm module.
-pub(super) fn nanoseconds_of(text: &str) -> Option<i64> {
+/// Parses a Go duration, such as `768h0m0s` or `-1s`, into nanoseconds. humantime's grammar differs: it has no sign, and more
+/// units.
+fn nanoseconds_of(text: &str) -> Option<i64> {
     let (sign, mut rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let mut sum = 0_i64;
     while !rest.is_empty() {
@@ -342,13 +358,9 @@ impl MetadataChange {
     /// The same change as a replacement of this `custom_metadata`, for servers and tokens without patches.
     pub(crate) fn onto(&self, held: &BTreeMap<String, String>) -> Self {
         let Some(custom) = &self.custom else { return self.clone() };
-        let mut all = Map::new();
-        for (key, value) in held.iter().filter(|(key, _)| !custom.contains_key(*key)) {
-            all.insert(key.clone(), value.as_str().into());
-        }
-        for (key, value) in custom.iter().filter(|(_, value)| !value.is_null()) {
-            all.insert(key.clone(), value.clone());
-        }
+        let kept = held.iter().filter(|(key, _)| !custom.contains_key(*key));
+        let mut all: Map<_, _> = kept.map(|(key, value)| (key.clone(), value.as_str().into())).collect();
+        all.extend(custom.clone().into_iter().filter(|(_, value)| !value.is_null()));
         Self { custom: Some(all), ..self.clone() }
     }
 

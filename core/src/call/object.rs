@@ -1,10 +1,9 @@
-//! JSON objects in OpenBao's answers, whose fields are taken by name.
+//! JSON objects in responses, which may contain secrets.
 //!
-//! A derived `Deserialize` for each type would make the npm module a fifth larger. So answers that it needs are parsed as
-//! plain JSON, and their fields are taken from that.
+//! The whole response is held in a [`SecretValue`], so it is wiped even if it has an unexpected shape. Move secrets out with
+//! [`Object::take`], and deserialize the other fields with [`Object::parse`] or [`Object::get`].
 
-use std::collections::BTreeMap;
-
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::secret::SecretValue;
@@ -18,18 +17,28 @@ impl Object {
         document.expose().is_object().then_some(Self(document))
     }
 
-    fn get(&self, name: &str) -> Option<&Value> {
+    /// Deserializes a copy of the fields that `T` declares. serde's error is dropped, because it may quote a value.
+    pub fn parse<'a, T: Deserialize<'a>>(&'a self) -> Option<T> {
+        T::deserialize(self.0.expose()).ok()
+    }
+
+    /// Deserializes one field. Returns `None` if it is missing or has another type.
+    pub fn get<'a, T: Deserialize<'a>>(&'a self, name: &str) -> Option<T> {
+        T::deserialize(self.value(name)?).ok()
+    }
+
+    fn value(&self, name: &str) -> Option<&Value> {
         self.0.expose().get(name)
     }
 
     /// Whether there is such a field, even if it is null.
     pub fn has(&self, name: &str) -> bool {
-        self.get(name).is_some()
+        self.value(name).is_some()
     }
 
     /// Whether a field is absent or null.
     pub fn is_null(&self, name: &str) -> bool {
-        self.get(name).is_none_or(Value::is_null)
+        self.value(name).is_none_or(Value::is_null)
     }
 
     /// Takes a field out; null if it is absent.
@@ -49,54 +58,21 @@ impl Object {
 
     /// A whole number that is not negative.
     pub fn number(&self, name: &str) -> Option<u64> {
-        self.get(name)?.as_u64()
-    }
-
-    /// The same; `Some(None)` if it is absent.
-    pub fn number_if_any(&self, name: &str) -> Option<Option<u64>> {
-        self.get(name).map_or(Some(None), |value| value.as_u64().map(Some))
-    }
-
-    /// The same; 0 if it is absent.
-    pub fn number_or_zero(&self, name: &str) -> Option<u64> {
-        self.number_if_any(name).map(Option::unwrap_or_default)
+        self.get(name)
     }
 
     /// True or false; false if it is absent.
     pub fn flag(&self, name: &str) -> Option<bool> {
-        self.get(name).map_or(Some(false), Value::as_bool)
+        self.value(name).map_or(Some(false), Value::as_bool)
     }
 
     /// Text.
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.get(name)?.as_str()
-    }
-
-    /// A time in RFC 3339, or an empty text if it is absent or empty. Errors and `Debug` show times, so any other text is
-    /// refused.
-    pub fn time(&self, name: &str) -> Option<String> {
-        let text = self.get(name).map_or(Some(""), Value::as_str)?;
-        let legal = |byte: u8| byte.is_ascii_digit() || matches!(byte, b'-' | b':' | b'.' | b'+' | b'T' | b'Z');
-        (text.len() <= 35 && text.bytes().all(legal)).then(|| text.to_owned())
-    }
-
-    /// A map of texts; empty if it is absent or null.
-    pub fn texts(&self, name: &str) -> Option<BTreeMap<String, String>> {
-        match self.get(name) {
-            None | Some(Value::Null) => Some(BTreeMap::new()),
-            Some(Value::Object(map)) => {
-                let mut texts = BTreeMap::new();
-                for (key, value) in map {
-                    texts.insert(key.clone(), value.as_str()?.to_owned());
-                }
-                Some(texts)
-            }
-            Some(_) => None,
-        }
+        self.get(name)
     }
 
     /// A list of texts.
     pub fn list(&self, name: &str) -> Option<Vec<String>> {
-        self.get(name)?.as_array()?.iter().map(|item| item.as_str().map(str::to_owned)).collect()
+        self.get(name)
     }
 }

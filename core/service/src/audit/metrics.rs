@@ -1,14 +1,13 @@
 //! What is counted and timed, as text that Prometheus reads. The names are the contract; every label has a bounded
 //! set of values, so that no caller can make series.
 //!
-//! No library writes the text: `prometheus-client` would add 14 KB to the module for Workers, which may have 300.
+//! The text is written here because the libraries would change it: `prometheus-client` writes only OpenMetrics, with other
+//! `TYPE` lines and `le` labels, and `prometheus` reorders metrics and labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-
-use serde_json::Number;
 
 use super::event::Effect;
 
@@ -215,19 +214,19 @@ impl Metrics {
             let kind = if bounds.is_empty() { "counter" } else { "histogram" };
             text += &format!("# HELP {name} {help}.\n# TYPE {name} {kind}\n");
             for ((_, labels), Series { counts, sum }) in series {
-                let total = counts.last().copied().unwrap_or_default().to_string();
+                let total = counts.last().copied().unwrap_or_default();
                 if bounds.is_empty() {
-                    text += &line(name, labels, &total);
+                    text += &line(name, labels, total);
                     continue;
                 }
-                let bounds = bounds.iter().map(|bound| shown(*bound)).chain(["+Inf".to_owned()]);
+                let bounds = bounds.iter().map(f64::to_string).chain(["+Inf".to_owned()]);
                 for (bound, count) in bounds.zip(counts) {
                     let comma = if labels.is_empty() { "" } else { "," };
                     let labels = format!("{labels}{comma}le=\"{bound}\"");
-                    text += &line(&format!("{name}_bucket"), &labels, &count.to_string());
+                    text += &line(&format!("{name}_bucket"), &labels, count);
                 }
-                text += &line(&format!("{name}_sum"), labels, &shown(*sum));
-                text += &line(&format!("{name}_count"), labels, &total);
+                text += &line(&format!("{name}_sum"), labels, sum);
+                text += &line(&format!("{name}_count"), labels, total);
             }
         }
         text
@@ -263,14 +262,8 @@ impl Metrics {
 }
 
 /// One line: the value of a series.
-fn line(name: &str, labels: &str, value: &str) -> String {
+fn line(name: &str, labels: &str, value: impl fmt::Display) -> String {
     if labels.is_empty() { format!("{name} {value}\n") } else { format!("{name}{{{labels}}} {value}\n") }
-}
-
-/// A number as JSON has it. The standard library's way would add 9 KB to the module for Workers.
-fn shown(number: f64) -> String {
-    let text = Number::from_f64(number).map(|number| number.to_string()).unwrap_or_default();
-    text.strip_suffix(".0").unwrap_or(&text).to_owned()
 }
 
 impl fmt::Debug for Metrics {

@@ -1,9 +1,8 @@
-//! A time of the wall clock as text, without a library for calendars.
+//! Formats wall-clock times.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-const DAY: u64 = 24 * 60 * 60;
-/// The end of the year 9999: what follows has no such text.
+/// The last second of the year 9999. RFC 3339 can't represent later times.
 const LAST: u64 = 253_402_300_799;
 
 /// A time of the wall clock, given as the time since the beginning of 1970, in RFC 3339 and UTC with milliseconds.
@@ -18,21 +17,6 @@ const LAST: u64 = 253_402_300_799;
 /// ```
 #[must_use]
 pub fn rfc3339(wall: Duration) -> String {
-    let seconds = wall.as_secs().min(LAST);
-    let (year, month, day) = civil(seconds / DAY);
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", wall.subsec_millis())
-}
-
-/// Year, month and day, from days since the beginning of 1970: Howard Hinnant's `civil_from_days`, in which a year
-/// begins in March, so that the leap day is its last.
-fn civil(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let shifted = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * shifted + 2) / 5 + 1;
-    let month = if shifted < 10 { shifted + 3 } else { shifted - 9 };
-    (year_of_era + era * 400 + u64::from(month <= 2), month, day)
+    let wall = Duration::new(wall.as_secs().min(LAST), wall.subsec_nanos());
+    humantime::format_rfc3339_millis(UNIX_EPOCH + wall).to_string()
 }

@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
+use baokit_core::config::parse;
 use baokit_core::{Code, Error, Result};
+use ipnet::IpNet;
 
 /// A range of addresses, such as `10.0.0.0/8` or `fd00::/8`; an address alone is a range of one.
 ///
@@ -19,10 +21,7 @@ use baokit_core::{Code, Error, Result};
 /// # }
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Network {
-    address: IpAddr,
-    bits: u8,
-}
+pub struct Network(IpNet);
 
 impl Network {
     /// Parses a range.
@@ -30,47 +29,54 @@ impl Network {
     /// # Errors
     /// [`Code::InvalidSetting`].
     pub fn parse(text: &str) -> Result<Self> {
-        let refused = || {
+        // `IpNet::from_str` accepts leading zeros, which other tools read as octal.
+        let network = || match text.split_once('/') {
+            Some((address, bits)) => IpNet::new(address.parse().ok()?, parse::whole(bits).ok()?.try_into().ok()?).ok(),
+            None => text.parse::<IpAddr>().ok().map(IpNet::from),
+        };
+        network().filter(|network| network.addr() == network.network()).map(Self).ok_or_else(|| {
             let reason = "write a range as its first address and a number of bits, such as 10.0.0.0/8";
             Error::new(Code::InvalidSetting).because(reason)
-        };
-        let (address, bits) = text.split_once('/').map_or((text, None), |(address, bits)| (address, Some(bits)));
-        let address: IpAddr = address.parse().map_err(|_| refused())?;
-        let longest = if address.is_ipv4() { 32 } else { 128 };
-        let bits = match bits {
-            None => longest,
-            Some(digits) => {
-                let bits = baokit_core::config::parse::whole(digits).ok().and_then(|bits| u8::try_from(bits).ok());
-                bits.filter(|bits| *bits <= longest).ok_or_else(refused)?
-            }
-        };
-        let network = Self { address, bits };
-        if network.prefix(address) == number(address) { Ok(network) } else { Err(refused()) }
+        })
     }
 
     /// Whether an address is in it. An IPv4 address that is written as an IPv6 one counts as what it is.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
-        let address = address.to_canonical();
-        address.is_ipv4() == self.address.is_ipv4() && self.prefix(address) == number(self.address)
+        self.0.contains(&address.to_canonical())
     }
 
     /// Whether every address of its kind is in it.
     #[must_use]
     pub fn is_everything(&self) -> bool {
-        self.bits == 0
-    }
-
-    fn prefix(&self, address: IpAddr) -> u128 {
-        let unused = if address.is_ipv4() { 32 } else { 128 } - u32::from(self.bits);
-        // A shift by all bits overflows, and leaves nothing.
-        number(address).checked_shr(unused).and_then(|kept| kept.checked_shl(unused)).unwrap_or_default()
+        self.0.prefix_len() == 0
     }
 }
 
-fn number(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => u32::from(address).into(),
-        IpAddr::V6(address) => address.into(),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_contains_only_addresses_of_its_family_and_prefix() {
+        for (range, inside, outside) in [
+            ("10.1.2.3", "10.1.2.3", "10.1.2.2"),
+            ("0.0.0.0/0", "::ffff:10.1.2.3", "::1"),
+            ("fd00::/8", "fdff::1", "fe00::"),
+            ("::/0", "::1", "::ffff:10.1.2.3"),
+        ] {
+            let network = Network::parse(range).unwrap();
+            assert!(
+                network.contains(inside.parse().unwrap()) && !network.contains(outside.parse().unwrap()),
+                "{range}"
+            );
+        }
+    }
+
+    #[test]
+    fn malformed_ranges_are_rejected() {
+        for range in ["", "10/8", "010.0.0.0/8", "10.0.0.0/08", "10.0.0.0/+8", "10.0.0.0/33", "::/129", "fd00::1/8"] {
+            assert!(Network::parse(range).is_err(), "{range}");
+        }
     }
 }

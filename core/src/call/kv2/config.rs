@@ -4,7 +4,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::parse_kv2;
-use crate::call::metadata::nanoseconds_of;
+use crate::call::metadata::{MetadataFields, delete_version_after};
 use crate::call::object::Object;
 use crate::call::{Answer, Call, Replay};
 use crate::error::Result;
@@ -52,12 +52,9 @@ fn config(data: Object) -> Option<Option<Kv2Config>> {
     if !data.has("max_versions") {
         return Some(None);
     }
-    Some(Some(Kv2Config {
-        max_versions: data.number("max_versions")?,
-        cas_required: data.flag("cas_required")?,
-        metadata_cas_required: data.flag("metadata_cas_required")?,
-        delete_version_after: data.text("delete_version_after").map_or(Some(0), nanoseconds_of)? / 1_000_000_000,
-    }))
+    let MetadataFields { max_versions, cas_required, metadata_cas_required, .. } = data.parse()?;
+    let delete_version_after = delete_version_after(&data)? / 1_000_000_000;
+    Some(Some(Kv2Config { max_versions, cas_required, metadata_cas_required, delete_version_after }))
 }
 
 /// `POST mount/config`. A late one would undo a newer change.

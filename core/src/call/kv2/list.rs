@@ -117,7 +117,7 @@ fn parse(spec: &RequestSpec, answer: Answer, items: fn(Object) -> Option<Vec<Ite
 
 /// The names; none if the data has other fields only, which is no answer to a list. An empty scan is an empty object.
 fn names(data: Object) -> Option<Vec<Item>> {
-    let names = if data.entries()?.is_empty() { Vec::new() } else { data.list("keys")? };
+    let names: Vec<String> = if data.entries()?.is_empty() { Vec::new() } else { data.get("keys")? };
     Some(names.into_iter().map(|name| Item { name, metadata: None }).collect())
 }
 

@@ -35,10 +35,10 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
     let target = ["/v1/sys/internal/ui/mounts/", path].concat();
     Call::new(Method::Get, target, Replay::Harmless, |spec, answer| {
         answer.data_as(spec, |mut data| {
-            let path = data.text("path")?.to_owned();
-            let is_kv = data.text("type") == Some("kv");
+            let path = data.get("path")?;
+            let is_kv = data.get("type") == Some("kv");
             let options = data.object("options");
-            let is_second = options.is_some_and(|options| options.text("version") == Some("2"));
+            let is_second = options.is_some_and(|options| options.get("version") == Some("2"));
             Some(MountInfo { path, is_kv2: is_kv && is_second })
         })
     })

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::Address;
+use super::{Address, VersionFields, custom_metadata};
 use crate::call::object::Object;
 use crate::call::time::since_epoch;
 use crate::error::{Code, Error, Result};
@@ -126,24 +126,19 @@ impl Versions {
         }
         let mut known = data.object("versions")?;
         let numbers: Vec<String> = known.entries()?.keys().cloned().collect();
-        let mut versions: Vec<Version> = Vec::with_capacity(numbers.len());
-        for number in numbers {
-            let about = known.object(&number)?;
-            let version = Version {
-                version: number.parse().ok()?,
-                created_time: about.time("created_time")?,
-                deletion_time: Some(about.time("deletion_time")?).filter(|time| !time.is_empty()),
-                destroyed: about.flag("destroyed")?,
-            };
-            // They come sorted as text. Inserting is slower than sorting them, and makes the npm module smaller.
-            let place = versions.partition_point(|other| other.version < version.version);
-            versions.insert(place, version);
-        }
+        let parse_version = |number: &String| {
+            let VersionFields { created_time, deletion_time, destroyed } = known.object(number)?.parse()?;
+            let deletion_time = Some(deletion_time).filter(|time| !time.is_empty());
+            Some(Version { version: number.parse().ok()?, created_time, deletion_time, destroyed })
+        };
+        let mut versions: Vec<_> = numbers.iter().map(parse_version).collect::<Option<_>>()?;
+        versions.sort_unstable_by_key(Version::version);
+        let is_versioned = data.has("current_metadata_version");
         Some(Some(Self {
-            metadata_version: data.number_if_any("current_metadata_version")?,
-            current_version: data.number("current_version")?,
+            metadata_version: if is_versioned { Some(data.get("current_metadata_version")?) } else { None },
+            current_version: data.get("current_version")?,
             versions,
-            custom_metadata: data.texts("custom_metadata")?,
+            custom_metadata: custom_metadata(&data)?,
         }))
     }
 
