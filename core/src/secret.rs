@@ -112,9 +112,10 @@ pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
 /// 2^53, and writes the fewest digits that identify the float.
 pub(crate) fn require_exact(value: &SecretValue) -> Result<()> {
     let Some(pointer) = first_inexact(&value.0) else { return Ok(()) };
-    let reason =
-        ["OpenBao can't store the integer beyond 2^53 exactly at '", &pointer, "' of the value; write it as a string"];
-    Err(Error::new(Code::InvalidValue).because(reason.concat()))
+    let reason = format!(
+        "OpenBao can't store the integer beyond 2^53 exactly at '{pointer}' of the value; write it as a string"
+    );
+    Err(Error::new(Code::InvalidValue).because(reason))
 }
 
 /// The JSON pointer of the first integer that KVv2 would change.
@@ -131,34 +132,14 @@ fn first_inexact(value: &Value) -> Option<String> {
 
 /// The JSON pointer to what `rest` points to inside the field of this name.
 fn pointer_to(name: &str, rest: &str) -> String {
-    let mut pointer = String::from("/");
-    for character in name.chars() {
-        match character {
-            '~' => pointer.push_str("~0"),
-            '/' => pointer.push_str("~1"),
-            _ => pointer.push(character),
-        }
-    }
-    pointer + rest
+    format!("/{}{rest}", name.replace('~', "~0").replace('/', "~1"))
 }
 
 /// Whether OpenBao returns the number with the same digits. It writes 2^60, for example, as 1152921504606847000.
 fn is_exact(number: &Number) -> bool {
     let Some(integer) = number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs)) else { return true };
-    if integer <= 1 << 53 {
-        return true;
-    }
-    // OpenBao writes a rounder number (with one more zero at its end) if that gives the same float. This is found
-    // without formatting the float, which would take more code.
-    let mut power_of_ten = 10;
-    while integer % power_of_ten == 0 && power_of_ten < 10_u64.pow(19) {
-        power_of_ten *= 10;
-    }
-    let rest = integer % power_of_ten;
-    let (down, float) = (integer - rest, integer as f64);
-    let has_shorter = down as f64 == float || down.saturating_add(power_of_ten) as f64 == float;
-    let is_nearest = integer.abs_diff(float as u64) <= power_of_ten / 20;
-    is_nearest && (rest == 0 || !has_shorter)
+    // Like Go, Rust formats a float with the fewest digits that identify it.
+    integer <= 1 << 53 || (integer as f64).to_string() == integer.to_string()
 }
 
 fn is_nested_within(value: &Value, levels: usize) -> bool {
@@ -419,7 +400,7 @@ pub(crate) fn read_json(json: &[u8]) -> Result<SecretValue, NoJson> {
 /// # Errors
 /// [`Code::InvalidValue`] if it is no JSON, or nested deeper than 127 levels. The error doesn't repeat it.
 pub fn from_json(json: &[u8]) -> Result<SecretValue> {
-    read_json(json).map_err(|fault| Error::new(Code::InvalidValue).because(["the value ", fault.what].concat()))
+    read_json(json).map_err(|fault| Error::new(Code::InvalidValue).because(format!("the value {}", fault.what)))
 }
 
 /// Serialises into a body.
@@ -488,6 +469,8 @@ mod tests {
             // What a server answers for 2^60 and -2^63 goes back as it came.
             json!(1_152_921_504_606_847_000_u64),
             json!(-9_223_372_036_854_776_000_f64),
+            json!(10_u64.pow(18)),
+            json!(10_u64.pow(19)),
             json!(0.1),
             json!(1e300),
             json!({"a": [1, "9007199254740993"]}),
@@ -498,23 +481,6 @@ mod tests {
             assert!(require_exact(&SecretValue::from(json!(changed))).is_err(), "{changed}");
         }
         assert!(require_exact(&SecretValue::from(json!(u64::MAX))).is_err());
-    }
-
-    #[test]
-    fn an_integer_is_kept_where_the_shortest_digits_of_its_float_are_its_own() {
-        let is_kept = |integer: u64| is_exact(&Number::from(integer));
-        let is_shortest = |integer: u64| (integer as f64).to_string() == integer.to_string();
-        let mut integer = 1_u64;
-        for _ in 0..50_000 {
-            integer = integer.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-            // As it comes, near 2^53, with zeros at its end, and as the server would write its float.
-            let near = (1 << 53) + integer % (1 << 9);
-            let shown = (integer as f64).to_string().parse().unwrap_or(integer);
-            for sample in [integer, near, near * 10, integer / 1000 * 1000, integer >> 8, shown] {
-                assert_eq!(is_kept(sample), is_shortest(sample), "{sample}");
-            }
-        }
-        assert!(is_kept(10_u64.pow(19)) && is_kept(10_u64.pow(18)) && !is_kept(u64::MAX));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Lists, page by page, and scans of all that lies below a folder.
 
 use std::borrow::Cow;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt;
 use std::vec::IntoIter;
 
@@ -298,7 +298,9 @@ impl<H: Host> Operation<'_, H> {
             Some(secrets) => Walk { secrets, is_complete: true },
             None => self.walk(folder, Part::Names, |_| false).await?,
         };
-        Ok(Scan { keys: in_order(secrets.into_iter().map(|item| item.name).collect()), is_complete })
+        let mut keys: Vec<_> = secrets.into_iter().map(|item| item.name).collect();
+        keys.sort_unstable();
+        Ok(Scan { keys, is_complete })
     }
 
     /// Lists `root` and its subfolders breadth first. `should_stop` is called after each folder.
@@ -365,9 +367,4 @@ pub(super) fn unless_unavailable<T>(result: Result<T>) -> Result<Option<T>> {
         | Code::AnswerTooLarge => Ok(None),
         _ => Err(error),
     })
-}
-
-/// Sorts what was found. A heap does it with a fifth of the code of `sort_unstable`, and the size of the wasm module counts.
-pub(super) fn in_order<T: Ord>(found: Vec<T>) -> Vec<T> {
-    BinaryHeap::from(found).into_sorted_vec()
 }

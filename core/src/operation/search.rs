@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use super::list::{WalkProgress, in_order, unless_unavailable};
+use super::list::{WalkProgress, unless_unavailable};
 use super::manage::OWNER;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, Part};
@@ -104,7 +104,7 @@ impl<H: Host> Operation<'_, H> {
                     found.add(provider, folder, &entry.name);
                 }
             }
-            found.uris = in_order(found.uris);
+            found.uris.sort_unstable();
             return Ok(found);
         }
         let scan = self.keys_below(folder).await?;
@@ -132,7 +132,7 @@ impl<H: Host> Operation<'_, H> {
                 Err(error) => return Err(error),
             }
         }
-        found.uris = in_order(found.uris);
+        found.uris.sort_unstable();
         Ok(found)
     }
 }

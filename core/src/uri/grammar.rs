@@ -74,7 +74,6 @@ fn prefix_of_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Re
 }
 
 /// Replaces an error that could repeat a password: as in the URL of a database, the text may have one before the mount.
-#[cold]
 fn without_password(text: &str, error: Error) -> Error {
     let names = text.split_once("://").map_or("", |(_, names)| names);
     if has_password(names) { password_error() } else { error }
@@ -86,7 +85,6 @@ pub(super) fn has_password(names: &str) -> bool {
     rest.is_some_and(|(_, rest)| rest.contains('@'))
 }
 
-#[cold]
 pub(super) fn password_error() -> Error {
     let reason = "it contains a user and a password; the client's settings hold the credential, not the URI";
     Error::new(Code::InvalidUri).because(reason)

@@ -89,7 +89,6 @@ const DOTS: &str = "a name may not be . or ..";
 /// A backslash in canonical text. Some proxies read it as a slash.
 const BACKSLASH: &str = "%5C";
 
-#[cold]
 fn refuse_dots_at_backslashes(names: &str) -> Result<(), &'static str> {
     let has_dots = names.replace(BACKSLASH, "/").split('/').any(|name| matches!(name, "." | ".."));
     if has_dots { Err(DOTS) } else { Ok(()) }
@@ -115,7 +114,6 @@ fn refuse_dots_and_empty(names: &str) -> Result<(), &'static str> {
 }
 
 /// Appends the character that `text` begins with, written raw or as escapes, and returns the rest.
-#[cold]
 fn append_char<'a>(text: &'a str, place: Place, out: &mut String) -> Result<&'a str, Fault> {
     let in_uri = matches!(place, Place::Uri | Place::Fragment);
     let (character, rest) = if text.starts_with('%') && (in_uri || is_escape(text)) {
@@ -245,7 +243,6 @@ fn unescape_byte(text: &str) -> Result<(u8, &str), Fault> {
 }
 
 /// The error for the first character of `rest`, which is the part of `raw` that was not read.
-#[cold]
 fn refusal(raw: &str, rest: &str, place: Place, Fault(code, reason): Fault) -> Error {
     let code = match (place, rest.bytes().next()) {
         (Place::Fragment, Some(b'#')) => Code::InvalidFragment,
@@ -258,7 +255,6 @@ fn refusal(raw: &str, rest: &str, place: Place, Fault(code, reason): Fault) -> E
     error(code, place, &format!("{head}{tail}")).because(reason)
 }
 
-#[cold]
 fn error(code: Code, place: Place, text: &str) -> Error {
     let place = match place {
         Place::Mount => "mount",

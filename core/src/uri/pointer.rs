@@ -159,7 +159,6 @@ fn is_uuid(id: &str) -> bool {
         && groups.next().is_none()
 }
 
-#[cold]
 fn refusal(text: &str, reason: &'static str) -> Error {
     Error::new(Code::InvalidPointer).about(format!("\"{}\"", excerpt(text))).because(reason)
 }

@@ -74,7 +74,6 @@ fn same_scheme(given: &str, canonical: &str) -> bool {
 
 /// The error for a text that begins with none of the providers. It repeats a scheme, since a
 /// scheme is no secret, and nothing else: a token may have been passed by mistake.
-#[cold]
 fn unknown(text: &str) -> Error {
     let Some((scheme, _)) = text.split_once("://") else {
         return Error::new(Code::InvalidUri).because("it must begin with provider://");

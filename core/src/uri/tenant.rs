@@ -176,7 +176,6 @@ impl TenantGuard {
         })
     }
 
-    #[cold]
     fn refusal(&self, mount: &str) -> Error {
         let (tenant, list) = (excerpt(&self.tenant), self.mounts_setting);
         let below = self.mounts.iter().find(|allowed| allowed.wire().starts_with(&format!("{mount}/")));
