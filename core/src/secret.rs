@@ -1,11 +1,9 @@
 //! Values that wipe themselves when they are dropped and leave only through an explicit `expose`.
 //!
 //! The text of every string is wiped, and every body that core builds or receives. Keys of a map, numbers, and the
-//! copies that a TLS library, the operating system or the caller makes can't be.
+//! copies that serde_json (of strings with escapes), a TLS library, the operating system or the caller makes can't be.
 
 mod deserialize;
-#[cfg(any(test, feature = "text-numbers"))]
-mod json;
 mod redacted;
 
 use std::collections::BTreeMap;
@@ -373,13 +371,12 @@ pub(crate) struct NoJson {
 }
 
 pub(crate) const NO_JSON: &str = "isn't JSON";
-const CUT_OFF: &str = "has truncated JSON";
 
 /// serde's own text is dropped, since it may quote the value.
 impl From<serde_json::Error> for NoJson {
     fn from(error: serde_json::Error) -> Self {
         let what = match error.classify() {
-            Category::Eof => CUT_OFF,
+            Category::Eof => "has truncated JSON",
             Category::Data => "has unexpected JSON",
             Category::Syntax | Category::Io => NO_JSON,
         };
@@ -389,9 +386,6 @@ impl From<serde_json::Error> for NoJson {
 
 /// Reads a JSON document.
 pub(crate) fn read_json(json: &[u8]) -> Result<SecretValue, NoJson> {
-    #[cfg(feature = "text-numbers")]
-    return json::read(json);
-    #[cfg(not(feature = "text-numbers"))]
     Ok(serde_json::from_slice(json)?)
 }
 
