@@ -25,7 +25,6 @@
 //! variables.
 
 mod builder;
-#[cfg(feature = "cache")]
 mod cache;
 mod credential;
 mod dpop_key;
@@ -45,7 +44,6 @@ use secrecy::SecretString;
 use serde_json::{Map, Value};
 
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
-#[cfg(feature = "cache")]
 pub use self::cache::CacheConfig;
 pub use self::credential::{Credential, Gate, JwtSource, MAX_CREDENTIAL, SERVICE_ACCOUNT_TOKEN, TokenFunction};
 pub(crate) use self::credential::{Source, check_secret, check_token};
@@ -98,7 +96,6 @@ pub struct Settings {
     accept_legacy: bool,
     is_via_secrets_api: bool,
     dpop_key: Option<DpopKey>,
-    #[cfg(feature = "cache")]
     cache: Option<CacheConfig>,
     warnings: Vec<Warning>,
 }
@@ -209,7 +206,6 @@ impl Settings {
     }
 
     /// The settings of the cache, if it is on.
-    #[cfg(feature = "cache")]
     #[must_use]
     pub fn cache(&self) -> Option<&CacheConfig> {
         self.cache.as_ref()

@@ -1,13 +1,10 @@
 //! Settings in code, one method for each.
 
-#[cfg(feature = "log-ins")]
 use std::fmt::Display;
 use std::marker::PhantomData;
-#[cfg(feature = "log-ins")]
 use std::sync::Arc;
 use std::time::Duration;
 
-#[cfg(feature = "log-ins")]
 use secrecy::SecretString;
 
 use super::draft::Draft;
@@ -107,7 +104,6 @@ impl<T> Builder<T> {
     /// let built = builder.secrets_api("https://crud.example").token_from(async || std::env::var("ACCESS_TOKEN")).build();
     /// # assert!(built.is_ok());
     /// ```
-    #[cfg(feature = "secrets-api")]
     pub fn secrets_api(self, url: impl AsRef<str>) -> Self {
         self.attempt(|draft| draft.put_secrets_api(url.as_ref()))
     }
@@ -303,7 +299,6 @@ impl<T> Builder<T> {
     /// let built = builder.cache(cache).build();
     /// # assert!(built.is_ok());
     /// ```
-    #[cfg(feature = "cache")]
     pub fn cache(self, cache: super::CacheConfig) -> Self {
         self.attempt(|draft| {
             cache.check("cache")?;
@@ -312,18 +307,6 @@ impl<T> Builder<T> {
         })
     }
 
-    /// Runs a setter, unless one failed before it.
-    pub(super) fn attempt(mut self, setter: impl FnOnce(&mut Draft) -> Result<()>) -> Self {
-        if self.draft.fault.is_none() {
-            self.draft.fault = setter(&mut self.draft).err();
-        }
-        self
-    }
-}
-
-/// Methods of logging in that the npm module doesn't have.
-#[cfg(feature = "log-ins")]
-impl<T> Builder<T> {
     /// AppRole at its default mount with a secret id that came wrapped. It is unwrapped once, at the first operation,
     /// which fails with [`WrappingTokenSpent`](crate::Code::WrappingTokenSpent) if somebody else has unwrapped it
     /// before. [`Credential::wrapped_app_role`] also checks for which role it was made. End points: `POST
@@ -433,6 +416,14 @@ impl<T> Builder<T> {
     /// ```
     pub fn inline(self) -> Self {
         self.option("inline", "true")
+    }
+
+    /// Runs a setter, unless one failed before it.
+    pub(super) fn attempt(mut self, setter: impl FnOnce(&mut Draft) -> Result<()>) -> Self {
+        if self.draft.fault.is_none() {
+            self.draft.fault = setter(&mut self.draft).err();
+        }
+        self
     }
 }
 

@@ -98,7 +98,7 @@ impl CacheConfig {
     }
 
     pub(super) fn check(&self, key: &str) -> Result<()> {
-        let name = |part: &str| [key, ".", part].concat();
+        let name = |part: &str| format!("{key}.{part}");
         within(&name("ttl"), &TTL, self.ttl, TTL_REASON)?;
         within(&name("stale_if_error"), &STALE, self.stale_if_error, STALE_REASON)?;
         within(&name("max_entries"), &ENTRIES, self.max_entries, "it must be 1 to 10000000")?;

@@ -1,21 +1,22 @@
 //! What a client logs in with. Every part is wiped when it is dropped, and no `Debug` shows one.
 
+mod check;
+mod source;
+
 use std::fmt;
-use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::pin::Pin;
 use std::sync::Arc;
 
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::SecretString;
 
-use crate::error::{Code, Error, Result};
-use crate::http::Failure;
-#[cfg(feature = "log-ins")]
-use crate::http::FailureKind;
+pub use self::check::MAX_CREDENTIAL;
+pub(crate) use self::check::{check_secret, check_token};
+pub(crate) use self::source::Source;
+pub use self::source::TokenFunction;
+use super::draft::invalid;
+#[cfg(doc)]
+use crate::error::Code;
+use crate::error::Result;
 use crate::uri::path::{ApiPath, Mount};
-
-/// Longest token, role id, secret id, password or JWT, in bytes: more does not fit into the headers that the usual
-/// proxies take.
-pub const MAX_CREDENTIAL: usize = 8192;
 
 /// Where Kubernetes puts the token of a pod's service account.
 pub const SERVICE_ACCOUNT_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
@@ -77,6 +78,7 @@ pub enum Credential {
     Elsewhere(Box<Credential>, Arc<str>),
     /// AppRole with a secret id that came wrapped. It is unwrapped once, at the first log-in, and kept from then
     /// on in the client's memory only.
+    #[non_exhaustive]
     WrappedAppRole {
         /// Where the method is mounted, below `auth/`; `approle` by default.
         mount: ApiPath,
@@ -87,10 +89,9 @@ pub enum Credential {
         /// The name of the role. Where it is known, the wrapping token must have been made for a secret id of
         /// this role, which is asked before it is unwrapped.
         role: Option<Mount>,
-        #[doc(hidden)]
-        gate: Gate,
     },
     /// A user's name and password.
+    #[non_exhaustive]
     UserPass {
         /// Where the method is mounted, below `auth/`; `userpass` by default.
         mount: ApiPath,
@@ -98,10 +99,9 @@ pub enum Credential {
         name: Mount,
         /// The password.
         password: SecretString,
-        #[doc(hidden)]
-        gate: Gate,
     },
     /// A JWT that the method of that name checks, or the one for Kubernetes.
+    #[non_exhaustive]
     Jwt {
         /// Where the method is mounted, below `auth/`; `jwt` or `kubernetes` by default.
         mount: ApiPath,
@@ -109,17 +109,14 @@ pub enum Credential {
         role: Option<String>,
         /// The JWT, or the file that it is read from at each log-in.
         jwt: JwtSource,
-        #[doc(hidden)]
-        gate: Gate,
     },
     /// The TLS certificate of [`SettingsBuilder::client_certificate`](super::SettingsBuilder::client_certificate).
+    #[non_exhaustive]
     Certificate {
         /// Where the method is mounted, below `auth/`; `cert` by default.
         mount: ApiPath,
         /// The role; any that fits the certificate where there is none.
         name: Option<String>,
-        #[doc(hidden)]
-        gate: Gate,
     },
     /// Another credential, sent with every request in place of a token: the server logs in for that one request and
     /// stores nothing. See [`Credential::inline`].
@@ -131,55 +128,10 @@ pub enum Credential {
     HostToken,
 }
 
-/// The future of a token.
-type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + Send>>;
-
-/// A function of the program that returns a token. [`Credential::token_from`] makes it.
-#[derive(Clone)]
-pub struct TokenFunction(
-    Arc<dyn Fn() -> TokenFuture + Send + Sync + UnwindSafe + RefUnwindSafe>,
-    #[allow(dead_code, reason = "as proof")] Gate,
-);
-
-impl TokenFunction {
-    pub(crate) fn call(&self) -> TokenFuture {
-        self.0()
-    }
-}
-
-impl fmt::Debug for TokenFunction {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TokenFunction")
-    }
-}
-
-/// What a credential is read from when it is needed.
-#[derive(Clone, Debug)]
-pub(crate) enum Source {
-    File(Arc<str>, Gate),
-    Function(TokenFunction),
-    Host,
-}
-
-impl Source {
-    /// The name for errors, and for the host.
-    pub fn name(&self) -> &str {
-        match self {
-            Self::File(path, _) => path,
-            Self::Function(_) | Self::Host => "the function that returns the token",
-        }
-    }
-}
-
-/// Proof that core's feature `log-ins` is on. Without the feature no value of this type can exist, nor can a credential
-/// that contains one. So the compiler leaves out all code for them.
+/// A field that only this crate can create. Variants of [`Credential`] that contain it can be matched, but are built by
+/// their constructors.
 #[derive(Clone, Copy, Debug)]
-pub struct Gate(Presence);
-
-#[cfg(feature = "log-ins")]
-type Presence = ();
-#[cfg(not(feature = "log-ins"))]
-type Presence = std::convert::Infallible;
+pub struct Gate(());
 
 /// Where a JWT comes from.
 ///
@@ -242,7 +194,7 @@ impl Credential {
     /// # Errors
     /// [`Code::InvalidSetting`] for an illegal namespace.
     pub fn in_namespace(self, namespace: &str) -> Result<Self> {
-        let path = super::log_in::namespace(namespace).map_err(|reason| refusal("auth_namespace", reason))?;
+        let path = super::log_in::namespace(namespace).map_err(|reason| invalid("auth_namespace", reason))?;
         Ok(Self::Elsewhere(Box::new(self), path.unwrap_or_default().into()))
     }
 
@@ -276,51 +228,6 @@ impl Credential {
         }
     }
 
-    /// Checks every part. Errors name the part.
-    pub(super) fn check(&self) -> Result<()> {
-        match self {
-            Self::None | Self::AutoAuth | Self::TokenFrom(_) | Self::HostToken => Ok(()),
-            Self::Elsewhere(inner, _) if matches!(**inner, Self::Inline(..)) => Err(refusal(
-                "auth_namespace",
-                "a credential that is sent with every request uses the request's namespace",
-            )),
-            Self::Elsewhere(inner, _) => inner.check(),
-            Self::AppRoleId { role_id, .. } => check_secret("role_id", role_id),
-            Self::Token(token) => check_token("token", token),
-            Self::TokenFile(path, _) => check_path("token_file", path),
-            Self::AppRole { role_id, secret_id, .. } => {
-                check_secret("role_id", role_id)?;
-                check_secret("secret_id", secret_id)
-            }
-            Self::WrappedAppRole { role_id, wrapping_token, .. } => {
-                check_secret("role_id", role_id)?;
-                check_token("wrapping_token", wrapping_token)
-            }
-            // A password may be anything; only its size is limited.
-            Self::UserPass { password, .. } => check_size("password", password),
-            Self::Jwt { jwt: JwtSource::Text(jwt), .. } => check_secret("jwt", jwt),
-            Self::Jwt { jwt: JwtSource::File(path), .. } => check_path("jwt_file", path),
-            Self::Certificate { .. } => Ok(()),
-            Self::Inline(inner, _) => match **inner {
-                Self::AppRole { .. } | Self::UserPass { .. } | Self::Jwt { .. } => inner.check(),
-                _ => Err(refusal("inline", "this credential can't be sent with every request")),
-            },
-        }
-    }
-
-    /// What it is read from, where it isn't at hand.
-    pub(crate) fn source(&self) -> Option<Source> {
-        match self {
-            Self::TokenFile(path, gate) | Self::Jwt { jwt: JwtSource::File(path), gate, .. } => {
-                Some(Source::File(path.clone(), *gate))
-            }
-            Self::TokenFrom(TokenFunction(call, gate)) => Some(Source::Function(TokenFunction(call.clone(), *gate))),
-            Self::HostToken => Some(Source::Host),
-            Self::Inline(inner, _) => inner.source(),
-            _ => None,
-        }
-    }
-
     /// Whether the client can log in with it at any time to get a new token.
     pub(crate) fn logs_in(&self) -> bool {
         !matches!(
@@ -351,12 +258,6 @@ impl Credential {
             Self::TokenFrom(_) | Self::HostToken => "token_from",
         }
     }
-}
-
-/// Where core's feature `log-ins` is on.
-#[cfg(feature = "log-ins")]
-impl Credential {
-    const GATE: Gate = Gate(());
 
     /// A file with a token, as OpenBao's agent writes it; one line break at its end does not count.
     ///
@@ -364,7 +265,7 @@ impl Credential {
     /// ends with [`Code::AuthenticationFailed`].
     #[must_use]
     pub fn token_file(path: impl Into<Arc<str>>) -> Self {
-        Self::TokenFile(path.into(), Self::GATE)
+        Self::TokenFile(path.into(), Gate(()))
     }
 
     /// A token that a function of the program returns, such as one that asks another store of secrets. It is called when
@@ -392,15 +293,7 @@ impl Credential {
         T: Into<SecretString>,
         E: fmt::Display,
     {
-        // A panic in the function changes nothing in the client, which stays unwind-safe.
-        let function = std::panic::AssertUnwindSafe(function);
-        let call = move || -> TokenFuture {
-            let token = (*function)();
-            Box::pin(async move {
-                token.await.map(Into::into).map_err(|error| Failure::new(FailureKind::Caller, error.to_string()))
-            })
-        };
-        Self::TokenFrom(TokenFunction(Arc::new(call), Self::GATE))
+        Self::TokenFrom(TokenFunction::new(function))
     }
 
     /// AppRole with a secret id that came wrapped (`X-Vault-Wrap-TTL`): whoever delivers it never sees it, and if
@@ -425,7 +318,6 @@ impl Credential {
             role_id: role_id.into(),
             wrapping_token: Arc::new(wrapping_token.into()),
             role: role.map(Mount::one_name).transpose()?,
-            gate: Self::GATE,
         })
     }
 
@@ -438,7 +330,6 @@ impl Credential {
             mount: ApiPath::parse("userpass")?,
             name: Mount::one_name(name)?,
             password: password.into(),
-            gate: Self::GATE,
         })
     }
 
@@ -448,7 +339,7 @@ impl Credential {
     /// None in practice: the default mount is a legal path.
     pub fn jwt(role: impl Into<String>, jwt: impl Into<SecretString>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()), gate: Self::GATE })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()) })
     }
 
     /// The same with a file that the JWT is read from at each log-in; one line break at its end does not count. End
@@ -458,7 +349,7 @@ impl Credential {
     /// None in practice: the default mount is a legal path.
     pub fn jwt_file(role: impl Into<String>, path: impl Into<Arc<str>>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()), gate: Self::GATE })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()) })
     }
 
     /// The service account of a pod in Kubernetes, whose token is read from [`SERVICE_ACCOUNT_TOKEN`] at each
@@ -476,7 +367,7 @@ impl Credential {
     /// # Errors
     /// None in practice: the default mount is a legal path.
     pub fn certificate(name: Option<String>) -> Result<Self> {
-        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name, gate: Self::GATE })
+        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name })
     }
 
     /// Sends the credential with every request (OpenBao's inline auth, since 2.4): there is no log-in before, no token
@@ -488,7 +379,7 @@ impl Credential {
     /// reads.
     #[must_use]
     pub fn inline(self) -> Self {
-        Self::Inline(Box::new(self), Self::GATE)
+        Self::Inline(Box::new(self), Gate(()))
     }
 }
 
@@ -502,50 +393,4 @@ impl fmt::Debug for Credential {
             _ => write!(f, "{}([redacted])", self.kind()),
         }
     }
-}
-
-/// Checks a token: it goes into a header, where only visible ASCII arrives unchanged everywhere.
-pub(crate) fn check_token(key: &str, token: &SecretString) -> Result<()> {
-    check_secret(key, token)?;
-    if token.expose_secret().bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Ok(());
-    }
-    Err(refusal(key, "a token consists of visible ASCII characters, without white space"))
-}
-
-/// Checks a role id or secret id: it goes into a JSON body, so any readable text will do.
-pub(crate) fn check_secret(key: &str, secret: &SecretString) -> Result<()> {
-    check_size(key, secret)?;
-    let secret = secret.expose_secret();
-    if secret.ends_with('\n') {
-        return Err(refusal(key, "it ends with a line break: was it read from a file?"));
-    }
-    if secret.chars().any(char::is_control) {
-        return Err(refusal(key, "it contains control characters"));
-    }
-    if secret.trim().len() != secret.len() {
-        return Err(refusal(key, "it begins or ends with white space"));
-    }
-    Ok(())
-}
-
-fn check_size(key: &str, secret: &SecretString) -> Result<()> {
-    if secret.expose_secret().is_empty() {
-        return Err(refusal(key, "it is empty"));
-    }
-    if secret.expose_secret().len() > MAX_CREDENTIAL {
-        return Err(refusal(key, "it is longer than 8192 bytes"));
-    }
-    Ok(())
-}
-
-fn check_path(key: &str, path: &str) -> Result<()> {
-    if path.is_empty() || path.contains(char::is_control) {
-        return Err(refusal(key, "a path must not be empty or contain control characters"));
-    }
-    Ok(())
-}
-
-fn refusal(key: &str, reason: &'static str) -> Error {
-    Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)
 }

@@ -53,7 +53,6 @@ pub(super) struct Draft {
     pub accept_legacy: bool,
     is_via_secrets_api: bool,
     pub dpop_key: Option<DpopKey>,
-    #[cfg(feature = "cache")]
     pub cache: Option<super::CacheConfig>,
     /// The first setting that was refused.
     pub fault: Option<Error>,
@@ -91,7 +90,6 @@ impl Draft {
             accept_legacy: false,
             is_via_secrets_api: false,
             dpop_key: None,
-            #[cfg(feature = "cache")]
             cache: None,
             fault: None,
         }
@@ -114,7 +112,6 @@ impl Draft {
             }
             self.put_client_certificate((key, key), certificate.pem(), certificate.pem())?;
         }
-        #[cfg(feature = "cache")]
         if self.cache.is_some_and(|cache| cache.ttl.is_zero()) {
             return Err(invalid("cache_ttl", "cache_stale_if_error is set without it"));
         }
@@ -133,7 +130,6 @@ impl Draft {
             if credential.logs_in() || matches!(credential, Credential::Inline(..)) {
                 return Err(invalid("secrets_api", "it takes an access token, and none of OpenBao's log-ins"));
             }
-            #[cfg(feature = "cache")]
             if self.cache.is_some() {
                 return Err(invalid("cache_ttl", "a client of a Secrets API has no cache"));
             }
@@ -194,7 +190,6 @@ impl Draft {
             accept_legacy: self.accept_legacy,
             is_via_secrets_api: self.is_via_secrets_api,
             dpop_key: self.dpop_key,
-            #[cfg(feature = "cache")]
             cache: self.cache,
             warnings,
         })
@@ -213,10 +208,7 @@ impl Draft {
         }
         match setting {
             "url" => self.put_urls(key, [value.as_str()].into_iter())?,
-            #[cfg(feature = "secrets-api")]
             "secrets_api" => self.put_secrets_api(value)?,
-            #[cfg(not(feature = "secrets-api"))]
-            "secrets_api" => return Err(illegal("it needs baokit-core's feature secrets-api")),
             "namespace" => self.namespace = log_in::namespace(value).map_err(illegal)?,
             "ca_path" => self.put_ca(key, raw.file())?,
             "ca_pem" => self.put_ca(key, raw.pem())?,
@@ -255,14 +247,9 @@ impl Draft {
             }
             "tenant_id" => self.tenant_id = value.to_string(),
             "accept_legacy" => self.accept_legacy = parse::boolean(value).map_err(illegal)?,
-            #[cfg(feature = "cache")]
             "cache_ttl" | "cache_stale_if_error" => {
                 let cache = self.cache.get_or_insert(super::CacheConfig::new(Duration::ZERO));
                 cache.put(setting, parse::seconds(value).map_err(illegal)?)?;
-            }
-            #[cfg(not(feature = "cache"))]
-            "cache_ttl" | "cache_stale_if_error" => {
-                return Err(illegal("it needs baokit-core's feature cache"));
             }
             "inline" => self.log_in.inline = parse::boolean(value).map_err(illegal)?,
             _ => {
@@ -305,7 +292,6 @@ impl Draft {
     }
 
     /// Sets the address of a Secrets API. What an environment says of OpenBao's log-in is not for that.
-    #[cfg(feature = "secrets-api")]
     pub fn put_secrets_api(&mut self, url: &str) -> Result<()> {
         (self.is_via_secrets_api, self.log_in) = (true, LogIn::default());
         self.put_urls("secrets_api", [url].into_iter())

@@ -134,7 +134,7 @@ impl LogIn {
             }
             None => credential,
         };
-        let credential = if self.inline { inline(credential)? } else { credential };
+        let credential = if self.inline { credential.inline() } else { credential };
         let credential = match self.namespace {
             // One that names its own keeps that.
             Some(_) if matches!(credential, Credential::Elsewhere(..)) => credential,
@@ -147,7 +147,6 @@ impl LogIn {
 
     /// The credential of a method that needs more than a token or an AppRole. If no method is named, the other settings
     /// decide it.
-    #[cfg(feature = "log-ins")]
     fn log_in(&self, method: &str, missing: &dyn Fn(&str) -> Error) -> Result<Credential> {
         let role = self.role.as_ref().map(|role| role.value.to_string());
         let file = self.token_file.as_ref().map(|file| file.value.as_str());
@@ -188,28 +187,11 @@ impl LogIn {
         }
     }
 
-    #[cfg(not(feature = "log-ins"))]
-    fn log_in(&self, _: &str, _: &dyn Fn(&str) -> Error) -> Result<Credential> {
-        let _ = SERVICE_ACCOUNT_TOKEN;
-        Err(self.unknown("this module logs in by approle, token or none"))
-    }
-
     fn unknown(&self, reason: &'static str) -> Error {
         let others = [&self.username, &self.password, &self.wrapped_secret_id];
         let key = [&self.method, &self.token_file, &self.id_token].into_iter().chain(others).flatten().next();
         invalid(key.map_or("auth_method", |raw| &raw.key), reason)
     }
-}
-
-/// The credential as it is sent with every request.
-#[cfg(feature = "log-ins")]
-fn inline(credential: Credential) -> Result<Credential> {
-    Ok(credential.inline())
-}
-
-#[cfg(not(feature = "log-ins"))]
-fn inline(_: Credential) -> Result<Credential> {
-    Err(invalid("inline", "this module can't send a credential with every request"))
 }
 
 /// The error for a role id without a secret id, which was probably forgotten.

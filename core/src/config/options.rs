@@ -86,9 +86,7 @@ pub const MORE_OPTIONS: &[&str] = &[
     "password",
     "wrapped_secret_id",
     "inline",
-    #[cfg(feature = "cache")]
     "cache_ttl",
-    #[cfg(feature = "cache")]
     "cache_stale_if_error",
 ];
 

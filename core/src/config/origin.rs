@@ -265,7 +265,6 @@ fn port_number(digits: &str) -> Option<u16> {
     if plain { digits.parse().ok() } else { None }
 }
 
-#[cold]
 fn refusal(reason: &'static str) -> Error {
     Error::new(Code::InvalidSetting).because(reason)
 }

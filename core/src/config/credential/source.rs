@@ -1,0 +1,78 @@
+//! Credentials that are loaded on demand, from a file or from a function of the application.
+
+use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::pin::Pin;
+use std::sync::Arc;
+
+use secrecy::SecretString;
+
+use super::{Credential, JwtSource};
+use crate::http::{Failure, FailureKind};
+
+/// The future of a token.
+type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + Send>>;
+
+/// A function of the program that returns a token. [`Credential::token_from`] makes it.
+#[derive(Clone)]
+pub struct TokenFunction(Arc<dyn Fn() -> TokenFuture + Send + Sync + UnwindSafe + RefUnwindSafe>);
+
+impl TokenFunction {
+    pub(super) fn new<F, T, E>(function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Into<SecretString>,
+        E: fmt::Display,
+    {
+        // A panic in the function changes nothing in the client, which stays unwind-safe.
+        let function = std::panic::AssertUnwindSafe(function);
+        let call = move || -> TokenFuture {
+            let token = (*function)();
+            Box::pin(async move {
+                token.await.map(Into::into).map_err(|error| Failure::new(FailureKind::Caller, error.to_string()))
+            })
+        };
+        Self(Arc::new(call))
+    }
+
+    pub(crate) fn call(&self) -> TokenFuture {
+        self.0()
+    }
+}
+
+impl fmt::Debug for TokenFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TokenFunction")
+    }
+}
+
+/// What a credential is read from when it is needed.
+#[derive(Clone, Debug)]
+pub(crate) enum Source {
+    File(Arc<str>),
+    Function(TokenFunction),
+    Host,
+}
+
+impl Source {
+    /// The name for errors, and for the host.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::File(path) => path,
+            Self::Function(_) | Self::Host => "the function that returns the token",
+        }
+    }
+}
+
+impl Credential {
+    /// Returns where the credential is loaded from, or `None` if it is in memory.
+    pub(crate) fn source(&self) -> Option<Source> {
+        match self {
+            Self::TokenFile(path, _) | Self::Jwt { jwt: JwtSource::File(path), .. } => Some(Source::File(path.clone())),
+            Self::TokenFrom(function) => Some(Source::Function(function.clone())),
+            Self::HostToken => Some(Source::Host),
+            Self::Inline(inner, _) => inner.source(),
+            _ => None,
+        }
+    }
+}
