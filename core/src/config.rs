@@ -35,13 +35,15 @@ mod options;
 mod origin;
 pub mod parse;
 mod proxy;
+#[doc(hidden)]
+pub mod table;
 mod warning;
 
 use std::fmt;
 use std::time::Duration;
 
 use secrecy::SecretString;
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
@@ -52,14 +54,15 @@ pub(crate) use self::draft::DAY;
 pub use self::options::{MORE_OPTIONS, Options};
 pub use self::origin::{Origin, Scheme};
 pub use self::proxy::Proxy;
+use self::table::SETTINGS;
 pub use self::warning::{Warning, WarningCode};
 use crate::error::Result;
-use crate::secret::from_json;
 use crate::uri::tenant::{TenantGuard, TenantPrefix};
 use crate::uri::{ParseOptions, Provider};
 
 /// The maximum number of nodes.
 pub const MAX_NODES: usize = 64;
+const MAX_POOL_SIZE: usize = 10_000;
 
 /// The validated settings of one client. [`Settings::from_lookup`] or a [`SettingsBuilder`] creates them, and they
 /// can't be changed afterwards. `Debug` shows no credential.
@@ -81,23 +84,55 @@ pub const MAX_NODES: usize = 64;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Settings {
-    provider: Provider,
     nodes: Vec<Origin>,
     credential: Option<Credential>,
     credential_kind: &'static str,
+    tenant: TenantGuard,
+    values: Values,
+    warnings: Vec<Warning>,
+}
+
+/// The settings that have a default and need no other setting to be complete.
+#[derive(Clone, Debug)]
+struct Values {
+    provider: Provider,
     namespace: Option<String>,
     tls: Tls,
     proxy: Option<Proxy>,
     deadline: Duration,
     renewal_threshold: Duration,
-    pool_size: usize,
+    pool_size: Option<usize>,
     max_concurrent: usize,
-    tenant: TenantGuard,
     accept_legacy: bool,
     is_via_secrets_api: bool,
     dpop_key: Option<DpopKey>,
     cache: Option<CacheConfig>,
-    warnings: Vec<Warning>,
+}
+
+impl Values {
+    fn new(provider: Provider) -> Self {
+        Self {
+            provider,
+            namespace: None,
+            tls: Tls {
+                ca: None,
+                client: None,
+                verify: true,
+                server_name: None,
+                ca_setting: String::new(),
+                client_settings: Default::default(),
+            },
+            proxy: None,
+            deadline: Duration::from_secs(30),
+            renewal_threshold: Duration::from_secs(600),
+            pool_size: None,
+            max_concurrent: 50,
+            accept_legacy: false,
+            is_via_secrets_api: false,
+            dpop_key: None,
+            cache: None,
+        }
+    }
 }
 
 impl Settings {
@@ -119,7 +154,7 @@ impl Settings {
     /// The provider whose secrets the client reads.
     #[must_use]
     pub fn provider(&self) -> Provider {
-        self.provider
+        self.values.provider
     }
 
     /// The nodes, each once, in the order given; never empty.
@@ -142,43 +177,43 @@ impl Settings {
     /// The namespace, without slashes around it; `None` for the root namespace.
     #[must_use]
     pub fn namespace(&self) -> Option<&str> {
-        self.namespace.as_deref()
+        self.values.namespace.as_deref()
     }
 
     /// How connections are secured.
     #[must_use]
     pub fn tls(&self) -> &Tls {
-        &self.tls
+        &self.values.tls
     }
 
     /// The HTTP proxy on the way to the nodes, if one is set. A host uses no other.
     #[must_use]
     pub fn proxy(&self) -> Option<&Proxy> {
-        self.proxy.as_ref()
+        self.values.proxy.as_ref()
     }
 
     /// The deadline of a whole operation, with its retries and log-ins.
     #[must_use]
     pub fn deadline(&self) -> Duration {
-        self.deadline
+        self.values.deadline
     }
 
     /// How long before its end a token is renewed; a third of its lease at most.
     #[must_use]
     pub fn renewal_threshold(&self) -> Duration {
-        self.renewal_threshold
+        self.values.renewal_threshold
     }
 
     /// How many idle connections a host keeps for each node.
     #[must_use]
     pub fn pool_size(&self) -> usize {
-        self.pool_size
+        self.values.pool_size.unwrap_or(self.max_concurrent().min(MAX_POOL_SIZE))
     }
 
     /// How many operations may be in flight at once.
     #[must_use]
     pub fn max_concurrent(&self) -> usize {
-        self.max_concurrent
+        self.values.max_concurrent
     }
 
     /// The tenant and its mounts.
@@ -190,25 +225,25 @@ impl Settings {
     /// Whether URIs are read leniently.
     #[must_use]
     pub fn accept_legacy(&self) -> bool {
-        self.accept_legacy
+        self.values.accept_legacy
     }
 
     /// Whether the client asks a Secrets API instead of OpenBao.
     #[must_use]
     pub fn is_via_secrets_api(&self) -> bool {
-        self.is_via_secrets_api
+        self.values.is_via_secrets_api
     }
 
     /// The key that the access tokens are bound to, if there is one. The host signs with it.
     #[must_use]
     pub fn dpop_key(&self) -> Option<&DpopKey> {
-        self.dpop_key.as_ref()
+        self.values.dpop_key.as_ref()
     }
 
     /// The settings of the cache, if it is on.
     #[must_use]
     pub fn cache(&self) -> Option<&CacheConfig> {
-        self.cache.as_ref()
+        self.values.cache.as_ref()
     }
 
     /// Parses a prefix by these settings, and checks with the tenant guard that its mount is allowed.
@@ -216,7 +251,7 @@ impl Settings {
     /// # Errors
     /// Those of [`ParseOptions::parse_prefix`], and [`Code::TenantMountMismatch`](crate::Code::TenantMountMismatch).
     pub fn admit_prefix(&self, text: &str) -> Result<TenantPrefix> {
-        let prefix = ParseOptions::new().accept_legacy(self.accept_legacy).parse_prefix(text)?;
+        let prefix = ParseOptions::new().accept_legacy(self.values.accept_legacy).parse_prefix(text)?;
         self.tenant.admit_prefix(prefix)
     }
 
@@ -235,39 +270,22 @@ impl Settings {
             Pem::File(path) => Value::from(path.as_str()),
             Pem::Text(_) => Value::from("[text]"),
         };
-        let texts = |texts: &mut dyn Iterator<Item = &str>| Value::Array(texts.map(Value::from).collect());
-        let text = |text: Option<&str>| text.map_or(Value::Null, Value::from);
-        // Parsed from text, so that the npm module needs no code that formats floats.
-        let seconds = |time: Duration| {
-            let text = format!("{}.{:09}", time.as_secs(), time.subsec_nanos());
-            from_json(text.as_bytes()).unwrap_or_default().take()
-        };
-        let client = self.tls.client().map(|client| Value::Array(vec![file(&client.certificate), file(&client.key)]));
-        let fields = [
-            ("provider", self.provider.as_str().into()),
-            ("nodes", texts(&mut self.nodes.iter().map(Origin::as_str))),
+        let client = self.tls().client().map(|client| vec![file(&client.certificate), file(&client.key)]);
+        // These summarize several rows of the table, or none.
+        let derived = [
+            ("nodes", self.nodes.iter().map(Origin::as_str).collect()),
             ("credential", self.credential_kind.into()),
-            ("namespace", text(self.namespace())),
-            ("ca", self.tls.ca().map_or(Value::Null, file)),
-            ("client_certificate", client.unwrap_or_default()),
-            ("verify_tls", self.tls.verify().into()),
-            ("tls_server_name", text(self.tls.server_name())),
-            ("proxy", text(self.proxy().map(|proxy| proxy.address().as_str()))),
-            ("timeout", seconds(self.deadline)),
-            ("renewal_threshold", seconds(self.renewal_threshold)),
-            ("pool_size", self.pool_size.into()),
-            ("max_concurrent", self.max_concurrent.into()),
-            ("tenant_id", self.tenant.tenant().into()),
-            ("allowed_mounts", Value::Array(self.tenant.mounts().iter().map(|mount| mount.decoded().into()).collect())),
-            ("accept_legacy", self.accept_legacy.into()),
-            ("warnings", texts(&mut self.warnings.iter().map(|warning| warning.code().as_str()))),
+            ("ca", self.tls().ca().map(file).into()),
+            ("client_certificate", client.into()),
+            ("warnings", self.warnings.iter().map(|warning| warning.code().as_str()).collect::<Value>()),
         ];
-        let mut all = Map::new();
-        for (name, value) in fields {
-            all.insert(name.to_owned(), value);
-        }
-        Value::Object(all)
+        SETTINGS.iter().filter_map(|setting| Some((setting.name, setting.get?(self)))).chain(derived).collect()
     }
+}
+
+/// Returns the float closest to the duration. `as_secs_f64` rounds twice, and turns 1.14 s into 1.1400000000000001.
+fn seconds_json(duration: Duration) -> Value {
+    (duration.as_nanos() as f64 / 1e9).into()
 }
 
 /// How connections to the nodes are secured. A host that can't control this, such as a browser, must refuse the

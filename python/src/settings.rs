@@ -3,7 +3,8 @@
 use std::cell::RefCell;
 
 use baokit::{Code, Settings, SettingsBuilder};
-use baokit_core::config::{MORE_OPTIONS, Options};
+use baokit_core::config::parse;
+use baokit_core::config::table::{Group, Kind, SETTINGS};
 use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
@@ -41,25 +42,22 @@ pub fn from_keywords(
 ) -> PyResult<(Settings, bool)> {
     let keywords = Keywords::new(py, keywords);
     let function = keywords.take_function("token")?;
-    let options = options(&keywords)?;
-    let more = MORE_OPTIONS.iter().map(|name| {
-        let read = match *name {
-            "inline" => switch,
-            "cache_ttl" | "cache_stale_if_error" => seconds,
-            "ca_path" | "token_file" => file_path,
-            _ => text,
-        };
-        Ok((*name, keywords.take(name, read)?))
-    });
-    let more = more.collect::<PyResult<Vec<_>>>()?;
+    let provider = keywords.take("provider", text)?;
+    let urls = keywords.take("urls", texts)?;
+    let mounts = keywords.take("allowed_mounts", texts)?;
     let revokes = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
+    let mut options = Vec::new();
+    for setting in SETTINGS.iter().filter(|setting| setting.is_option() && setting.group != Group::Internal) {
+        options.extend(keywords.take(setting.name, reader(setting.kind))?.map(|value| (setting.name, value)));
+    }
     keywords.require_end()?;
     let lookup = |key: &str| env.map_or(Ok(None), |env| value_of(env, key));
-    let mut builder = SettingsBuilder::from_options(options, lookup)?;
-    for (name, value) in more {
-        if let Some(value) = value {
-            builder = builder.option(name, &value);
-        }
+    let mut builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?.options(options);
+    if let Some(urls) = urls {
+        builder = builder.urls(urls);
+    }
+    if let Some(mounts) = mounts {
+        builder = builder.allowed_mounts(mounts);
     }
     if let Some(function) = function {
         builder = token::from_function(builder, function);
@@ -67,14 +65,15 @@ pub fn from_keywords(
     Ok((builder.build().map_err(|error| raise(py, error))?, revokes))
 }
 
-/// A flag, as core writes it.
-fn switch(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
-    flag(place, value, code).map(|flag| flag.to_string())
-}
-
-/// A time, as core reads it.
-fn seconds(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
-    float_seconds(place, value, code).map(|seconds| seconds.to_string())
+/// Returns the function that checks an option's Python type and converts it to the text that core parses.
+fn reader(kind: Kind) -> Read<String> {
+    match kind {
+        Kind::Text | Kind::Choice(_) | Kind::List => text,
+        Kind::Path => file_path,
+        Kind::Bool => |name, value, code| flag(name, value, code).map(|flag| flag.to_string()),
+        Kind::Count => |name, value, code| count(name, value, code).map(|count| count.to_string()),
+        Kind::Seconds => |name, value, code| float_seconds(name, value, code).map(parse::seconds_text),
+    }
 }
 
 /// A mapping, or the process's environment as Python sees it: reading it past Python, while another
@@ -148,21 +147,4 @@ impl<'py> Keywords<'py> {
         let close = self.remaining.py().import("difflib")?.call_method1("get_close_matches", (unknown, known, 1))?;
         Ok(close.extract::<Vec<String>>()?.first().map(|name| format!(": did you mean {name}=?")))
     }
-}
-
-/// Makes core's options. Each line has a type and the names of its settings.
-macro_rules! options {
-    ($keywords:ident: $($read:ident: $($name:ident)*;)*) => {
-        Options { $($($name: $keywords.take(stringify!($name), $read)?,)*)* }
-    };
-}
-
-fn options(keywords: &Keywords<'_>) -> PyResult<Options> {
-    Ok(options! { keywords:
-        text: provider url token role_id secret_id namespace ca_pem client_certificate_pem client_key_pem tenant_id;
-        texts: urls allowed_mounts;
-        flag: verify_tls accept_legacy;
-        float_seconds: timeout renewal_threshold;
-        count: pool_size max_concurrent;
-    })
 }

@@ -24,25 +24,26 @@ type Table = (&'static str, String);
 /// Compares the tables of a page with these, or writes them into it.
 #[track_caller]
 fn check(page: &str, tables: impl IntoIterator<Item = Table>) {
-    let file = source::root().join("docs").join(page);
-    let held = fs::read_to_string(&file).unwrap();
-    let fresh = tables.into_iter().fold(held.clone(), |text, (name, table)| {
+    let path = format!("docs/{page}");
+    let fresh = tables.into_iter().fold(source::read(&path), |text, (name, table)| {
         let (begin, end) = (format!("<!-- table: {name} -->\n"), "<!-- end of table -->");
         let (before, rest) = text.split_once(&begin).unwrap_or_else(|| panic!("{page} has no {begin}"));
         let (_, after) = rest.split_once(end).unwrap_or_else(|| panic!("{page}: no {end} follows {begin}"));
         format!("{before}{begin}\n{table}\n{end}{after}")
     });
+    check_file(&path, &fresh);
+}
+
+/// Compares a file of the repository with its generated content, or writes that content.
+#[track_caller]
+fn check_file(path: &str, fresh: &str) {
     if std::env::var_os("WRITE_TABLES").is_some() {
-        fs::write(&file, fresh).unwrap();
+        fs::write(source::root().join(path), fresh).unwrap();
     } else {
-        let stale = fresh.lines().zip(held.lines()).find(|(fresh, held)| fresh != held).unwrap_or_default();
+        let held = source::read(path);
+        let (code, file) = fresh.lines().zip(held.lines()).find(|(fresh, held)| fresh != held).unwrap_or_default();
         let command = "WRITE_TABLES=1 cargo test -p baokit-docs";
-        assert!(
-            fresh == held,
-            "docs/{page} is stale; `{command}` writes its tables anew.\ncode: {}\npage: {}",
-            stale.0,
-            stale.1
-        );
+        assert!(fresh == held, "{path} is stale; `{command}` updates it.\ncode: {code}\nfile: {file}");
     }
 }
 

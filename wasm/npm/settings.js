@@ -1,7 +1,8 @@
-// The settings of a client: their types, and their names in JavaScript and in core.
+// Checks the types of a client's settings, and converts their names between JavaScript and core.
 
 import { warn } from "./host.js";
 import { closest } from "./options.js";
+import { SETTING_TYPES } from "./setting-types.js";
 import { SETTING, boolean, mistake, optional, string, strings, wrong } from "./shapes.js";
 
 /** @param {unknown} value @param {string} name @param {string} code */
@@ -10,18 +11,10 @@ function number(value, name, code) {
 }
 
 /** @type {Record<string, (value: unknown, name: string, code: string) => unknown>} */
-const SETTINGS = {
-  secretsApi: string,
-  provider: string, url: string, urls: strings, token: string, roleId: string, secretId: string, namespace: string,
-  caPem: string, clientCertificatePem: string, clientKeyPem: string, verifyTls: boolean, timeout: number,
-  renewalThreshold: number, poolSize: number, maxConcurrent: number, tenantId: string, allowedMounts: strings,
-  acceptLegacy: boolean,
-  caPath: string, tlsServerName: string, proxy: string, authMethod: string, authMount: string, authNamespace: string,
-  authRole: string, tokenFile: string, idToken: string, username: string, password: string, wrappedSecretId: string, inline: boolean,
-  cacheTtl: number, cacheStaleIfError: number,
-};
-/** With the settings that the constructor of `Client` handles itself. */
-const NAMES = [...Object.keys(SETTINGS), "fetch", "revokeOnClose", "dpopKey"];
+const CHECKS = { boolean, number, string, strings };
+
+/** With the options that aren't core's settings. */
+const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "dpopKey"];
 
 /** @param {string} name */
 const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
@@ -43,11 +36,11 @@ export function checked(options) {
   /** @type {Record<string, any>} */
   const result = {};
   for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(SETTINGS, name)) {
+    if (!Object.hasOwn(SETTING_TYPES, name)) {
       const meant = closest(name, NAMES);
       throw mistake(`unknown option ${name}${meant ? `: did you mean ${meant}?` : ""}`, SETTING);
     }
-    result[name] = optional(SETTINGS[name])(value, name, SETTING);
+    result[name] = optional(CHECKS[SETTING_TYPES[name]])(value, name, SETTING);
   }
   return result;
 }
@@ -59,6 +52,6 @@ export function checked(options) {
 export function texts(options) {
   const text = (/** @type {unknown} */ value) => (typeof value !== "number" || Number.isInteger(value) ? String(value) : value.toFixed(9));
   // In the order of the table: core needs a certificate before its key.
-  const given = Object.keys(SETTINGS).filter((name) => options[name] !== undefined);
+  const given = Object.keys(SETTING_TYPES).filter((name) => options[name] !== undefined);
   return given.flatMap((name) => [snakeCase(name), text(options[name])]);
 }

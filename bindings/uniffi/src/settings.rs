@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use baokit::{Error, Settings, SettingsBuilder};
 use baokit_core::config::Options;
+use baokit_core::config::table::SETTINGS;
 use zeroize::Zeroizing;
 
 use crate::error::Result;
@@ -37,10 +38,8 @@ pub(crate) fn settings(
     if token_from.is_some() {
         warn_of_replaced_credentials(&options, more.as_ref());
     }
-    let mut builder = SettingsBuilder::from_options(options, |key| Ok::<_, Error>(env(key)))?;
-    for (name, value) in more.unwrap_or_default() {
-        builder = builder.option(&name, &value);
-    }
+    let builder = SettingsBuilder::from_options(options, |key| Ok::<_, Error>(env(key)))?;
+    let mut builder = builder.options(more.unwrap_or_default());
     if let Some(source) = token_from {
         builder = builder.token_from(move || {
             let source = source.clone();
@@ -52,20 +51,15 @@ pub(crate) fn settings(
 
 /// Warns about each login argument that a token function replaces.
 fn warn_of_replaced_credentials(options: &Options, more: Option<&HashMap<String, String>>) {
-    let named = [("token", &options.token), ("roleId", &options.role_id), ("secretId", &options.secret_id)];
-    let named = named.into_iter().filter_map(|(name, value)| value.is_some().then_some(name));
-    let others = [
-        ("token_file", "tokenFile"),
-        ("id_token", "idToken"),
-        ("username", "username"),
-        ("password", "password"),
-        ("wrapped_secret_id", "wrappedSecretId"),
-        ("auth_method", "authMethod"),
-        ("auth_role", "authRole"),
-        ("auth_mount", "authMount"),
-    ];
-    let others = others.into_iter().filter_map(|(key, name)| more?.contains_key(key).then_some(name));
-    for name in named.chain(others) {
-        log::warn!("{name} has no effect: tokenFrom is set too; pass only one credential");
+    for setting in SETTINGS {
+        let is_set = match setting.name {
+            "token" => options.token.is_some(),
+            "role_id" => options.role_id.is_some(),
+            "secret_id" => options.secret_id.is_some(),
+            name => more.is_some_and(|more| more.contains_key(name)),
+        };
+        if is_set && (setting.is_credential || matches!(setting.name, "auth_method" | "auth_role" | "auth_mount")) {
+            log::warn!("{} has no effect: tokenFrom is set too; pass only one credential", setting.camel_case_name());
+        }
     }
 }

@@ -110,7 +110,7 @@ impl<T> Builder<T> {
 
     /// The key that the access tokens for the Secrets API are bound to (DPoP, RFC 9449).
     pub fn dpop_key(mut self, key: DpopKey) -> Self {
-        self.draft.dpop_key = Some(key);
+        self.draft.values.dpop_key = Some(key);
         self
     }
 
@@ -280,7 +280,7 @@ impl<T> Builder<T> {
     /// Whether URIs with duplicate slashes, or white space around them, are forgiven; false by
     /// default. See [`ParseOptions::accept_legacy`](crate::uri::ParseOptions::accept_legacy).
     pub fn accept_legacy(mut self, accept: bool) -> Self {
-        self.draft.accept_legacy = accept;
+        self.draft.values.accept_legacy = accept;
         self
     }
 
@@ -302,7 +302,7 @@ impl<T> Builder<T> {
     pub fn cache(self, cache: super::CacheConfig) -> Self {
         self.attempt(|draft| {
             cache.check("cache")?;
-            draft.cache = Some(cache);
+            draft.values.cache = Some(cache);
             Ok(())
         })
     }

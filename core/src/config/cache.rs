@@ -3,10 +3,9 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::draft::within;
+use super::draft::{DAY, within};
 use crate::error::Result;
 
-const DAY: Duration = Duration::from_secs(86_400);
 const TTL: RangeInclusive<Duration> = Duration::from_secs(1)..=DAY;
 const STALE: RangeInclusive<Duration> = Duration::ZERO..=DAY;
 const ENTRIES: RangeInclusive<usize> = 1..=10_000_000;
@@ -87,13 +86,13 @@ impl CacheConfig {
         self.ttl.saturating_add(self.stale_if_error)
     }
 
-    /// Sets a time by the name of its option.
-    pub(super) fn put(&mut self, option: &str, time: Duration) -> Result<()> {
-        if option == "cache_ttl" {
-            self.ttl = within(option, &TTL, time, TTL_REASON)?;
-        } else {
-            self.stale_if_error = within(option, &STALE, time, STALE_REASON)?;
-        }
+    pub(super) fn put_ttl(&mut self, key: &str, ttl: Duration) -> Result<()> {
+        self.ttl = within(key, &TTL, ttl, TTL_REASON)?;
+        Ok(())
+    }
+
+    pub(super) fn put_stale_if_error(&mut self, key: &str, duration: Duration) -> Result<()> {
+        self.stale_if_error = within(key, &STALE, duration, STALE_REASON)?;
         Ok(())
     }
 

@@ -1,11 +1,13 @@
 //! Reading settings by their variables: which variables count, in which order, and what an empty one means.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use secrecy::SecretString;
 use zeroize::Zeroizing;
 
 use super::draft::{Draft, invalid, variable_prefix};
+use super::table::{Kind, SETTINGS, Setting};
 use super::{Pem, parse};
 use crate::error::{Code, Error, Result};
 use crate::uri::Provider;
@@ -22,16 +24,24 @@ pub(super) struct RawSetting {
 }
 
 impl RawSetting {
-    pub fn new(key: &str, value: &str) -> Self {
-        Self { key: key.to_owned(), value: Zeroizing::new(value.to_owned()) }
+    /// Parses the value. An error names the key.
+    pub fn parse<T>(&self, parser: impl FnOnce(&str) -> Result<T, &'static str>) -> Result<T> {
+        parser(&self.value).map_err(|reason| invalid(&self.key, reason))
+    }
+
+    /// Parses an integer within `limits`.
+    pub fn count(&self, limits: RangeInclusive<usize>) -> Result<usize> {
+        let count = Some(self.parse(parse::whole)?).filter(|count| limits.contains(count));
+        count.ok_or_else(|| invalid(&self.key, format!("it must be {} to {}", limits.start(), limits.end())))
     }
 
     pub fn secret(&self) -> SecretString {
         SecretString::from(self.value.as_str())
     }
 
-    pub fn file(&self) -> Pem {
-        Pem::File(self.value.to_string())
+    /// Returns PEM text if the key ends with `_BYTES`, and a file name otherwise.
+    pub fn file_or_pem(&self) -> Pem {
+        if self.key.ends_with("_BYTES") { self.pem() } else { Pem::File(self.value.to_string()) }
     }
 
     /// PEM text. In a variable, its line breaks are often written as `\n`.
@@ -62,13 +72,29 @@ impl fmt::Debug for RawSetting {
 }
 
 /// The variables that count for one provider.
-struct Variables<'a> {
+pub(super) struct Variables<'a> {
     lookup: Lookup<'a>,
     /// Prefixes in the order in which they count: ours, the official client's, the other client's.
     prefixes: [&'static str; 3],
 }
 
 impl Variables<'_> {
+    /// Returns the first of these variables that is set. See [`Setting::variables`] for their notation.
+    ///
+    /// An empty variable counts as unset, except the first variable of a number or boolean, where it is an error. The
+    /// others belong to the official clients, which allow it.
+    fn first(&self, names: &[&str], kind: Kind) -> Option<RawSetting> {
+        names.iter().enumerate().find_map(|(index, name)| {
+            let keeps_empty = index == 0 && matches!(kind, Kind::Bool | Kind::Count | Kind::Seconds);
+            match name.strip_prefix("*_") {
+                Some(name) if keeps_empty => self.first_set(name),
+                Some(name) => self.first_non_empty(name),
+                None if keeps_empty => self.get((*name).to_owned()),
+                None => self.non_empty(name),
+            }
+        })
+    }
+
     /// The first of the provider's variables that is set and not empty.
     ///
     /// An empty variable of the official client hides the other client's, as it does there. But an empty address or
@@ -76,10 +102,10 @@ impl Variables<'_> {
     fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
         let hides = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
         for (place, prefix) in self.prefixes.iter().enumerate() {
-            let found = self.get([prefix, "_", name].concat());
+            let found = self.get(format!("{prefix}_{name}"));
             let is_empty = found.as_ref().is_some_and(|found| found.value.is_empty());
             let found = match found.filter(|_| !is_empty) {
-                None if name == "URL" && place > 0 => self.non_empty(&[prefix, "_ADDR"].concat()),
+                None if name == "URL" && place > 0 => self.non_empty(&format!("{prefix}_ADDR")),
                 found => found,
             };
             if found.is_some() || (hides && place == 1 && is_empty) {
@@ -94,16 +120,10 @@ impl Variables<'_> {
         self.get(key.to_owned()).filter(|found| !found.value.is_empty())
     }
 
-    /// Returns the PEM file in the variable `name`, or else the PEM text in `name_BYTES`.
-    fn pem(&self, name: &str) -> Option<(Pem, RawSetting)> {
-        let text = || self.first_non_empty(&[name, "_BYTES"].concat()).map(|found| (found.pem(), found));
-        self.first_non_empty(name).map(|found| (found.file(), found)).or_else(text)
-    }
-
-    /// The first variable of this name that is set, even if it is empty: an empty number or boolean is an error.
+    /// The first variable of this name that is set, even if it is empty.
     fn first_set(&self, name: &str) -> Option<RawSetting> {
         let [own, official, other] = self.prefixes;
-        [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get([prefix, "_", name].concat()))
+        [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get(format!("{prefix}_{name}")))
     }
 
     /// This very variable, if it is set.
@@ -113,31 +133,8 @@ impl Variables<'_> {
     }
 }
 
-/// What is read as text: the settings by the names of [`Draft::put`], and their variables without a prefix, of
-/// which the first that is set counts.
-const TEXTS: [(&str, &[&str]); 12] = [
-    ("token", &["TOKEN"]),
-    ("role_id", &["ROLE_ID"]),
-    ("secret_id", &["SECRET_ID"]),
-    ("auth_method", &["AUTH_METHOD"]),
-    ("auth_role", &["AUTH_ROLE"]),
-    ("auth_mount", &["AUTH_MOUNT", "AUTH_PATH"]),
-    ("auth_namespace", &["AUTH_NAMESPACE"]),
-    ("token_file", &["TOKEN_FILE", "TOKEN_PATH"]),
-    ("id_token", &["ID_TOKEN"]),
-    ("namespace", &["NAMESPACE"]),
-    ("tls_server_name", &["TLS_SERVER_NAME"]),
-    ("proxy", &["PROXY_ADDR", "HTTP_PROXY"]),
-];
-
-/// Numbers and booleans: the setting, our variable, and the official clients' where it has another name.
-const NUMBERS: [(&str, &str, &str); 5] = [
-    ("verify_tls", "VERIFY_SSL", "SKIP_VERIFY"),
-    ("timeout", "TIMEOUT", "CLIENT_TIMEOUT"),
-    ("pool_size", "POOL_SIZE", ""),
-    ("renewal_threshold", "TOKEN_RENEWAL_THRESHOLD", ""),
-    ("max_concurrent", "MAX_CONCURRENT_OPERATIONS", ""),
-];
+pub(super) const CLIENT_CERT: &[&str] = &["*_CLIENT_CERT", "*_CLIENT_CERT_BYTES"];
+pub(super) const CLIENT_KEY: &[&str] = &["*_CLIENT_KEY", "*_CLIENT_KEY_BYTES"];
 
 /// Variables of the official clients that do nothing here, and what does it instead.
 const WITHOUT_EFFECT: [(&str, &str); 6] = [
@@ -155,41 +152,11 @@ pub(super) fn read(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 }
 
 fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
-    let own = variable_prefix(draft.provider)?;
-    let official = if draft.provider == Provider::HashiCorp { ["VAULT", "BAO"] } else { ["BAO", "VAULT"] };
+    let own = variable_prefix(draft.values.provider)?;
+    let official = if draft.values.provider == Provider::HashiCorp { ["VAULT", "BAO"] } else { ["BAO", "VAULT"] };
     let variables = Variables { lookup, prefixes: [own, official[0], official[1]] };
-    if let Some(RawSetting { key, value }) = address(draft, &variables) {
-        let urls = parse::list(&value).map_err(|reason| invalid(&key, reason))?;
-        draft.put_urls(&key, urls.into_iter())?;
-    }
-    for (setting, names) in TEXTS {
-        let Some(found) = names.iter().find_map(|name| variables.first_non_empty(name)) else { continue };
-        // Many systems set VAULT_AUTH_PATH and the like for other programs. They are ignored if there is a token or an
-        // AppRole.
-        if setting.starts_with("auth_") && draft.log_in.has_credential() && !found.key.starts_with(own) {
-            if setting != "auth_role" && !matches!(found.value.as_str(), "token" | "approle") {
-                draft.ignore(&found.key, &["with a token or an AppRole, only ", own, "_AUTH_* counts"].concat());
-            }
-            continue;
-        }
-        draft.put(setting, found)?;
-    }
-    read_certificates(draft, &variables)?;
-    for (setting, own, official) in NUMBERS {
-        let official = || if official.is_empty() { None } else { variables.first_non_empty(official) };
-        if let Some(found) = variables.first_set(own).or_else(official) {
-            draft.put(setting, found)?;
-        }
-    }
-    if let Some(found) = variables.non_empty("TENANT_ID") {
-        draft.put("tenant_id", found)?;
-    }
-    if let Some(RawSetting { key, value }) = variables.non_empty("TENANT_ALLOWED_MOUNTS") {
-        let mounts = parse::list(&value).map_err(|reason| invalid(&key, reason))?;
-        draft.put_mounts(mounts.into_iter().map(str::to_owned).collect(), false);
-    }
-    if let Some(found) = variables.get("SECRET_URI_ACCEPT_LEGACY".to_owned()) {
-        draft.put("accept_legacy", found)?;
+    for setting in SETTINGS {
+        (setting.read)(draft, &variables, setting)?;
     }
     for (name, instead) in WITHOUT_EFFECT {
         let is_off = |value: &str| name != "MAX_RETRIES" && parse::go_boolean(value) == Ok(false);
@@ -200,14 +167,43 @@ fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Reads the first of the setting's variables that is set.
+pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
+    let Some(found) = variables.first(setting.variables, setting.kind) else { return Ok(()) };
+    let own = variables.prefixes[0];
+    // Many systems set VAULT_AUTH_PATH and the like for other programs. They are ignored if there is a token or an
+    // AppRole.
+    if setting.name.starts_with("auth_") && draft.log_in.has_credential() && !found.key.starts_with(own) {
+        if setting.name != "auth_role" && !matches!(found.value.as_str(), "token" | "approle") {
+            draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* counts"));
+        }
+        return Ok(());
+    }
+    draft.put(setting, found)
+}
+
+pub(super) fn read_mounts(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
+    if let Some(RawSetting { key, value }) = variables.first(setting.variables, setting.kind) {
+        let mounts = parse::list(&value).map_err(|reason| invalid(&key, reason))?;
+        draft.put_mounts(mounts.into_iter().map(str::to_owned).collect(), false);
+    }
+    Ok(())
+}
+
+pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Setting) -> Result<()> {
+    let Some(RawSetting { key, value }) = address(draft, variables) else { return Ok(()) };
+    let urls = parse::list(&value).map_err(|reason| invalid(&key, reason))?;
+    draft.put_urls(&key, urls.into_iter())
+}
+
 /// The variable with the nodes. As in the official clients, an agent wins over a server. There are two exceptions: our
 /// own `*_URL` wins over both, and a client for Vault prefers Vault's server to OpenBao's agent.
 fn address(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     let own = variables.prefixes[0];
     let agent = variables.first_non_empty("AGENT_ADDR");
-    if let Some(url) = variables.non_empty(&[own, "_URL"].concat()) {
+    if let Some(url) = variables.non_empty(&format!("{own}_URL")) {
         if let Some(agent) = agent {
-            draft.ignore(&agent.key, &[&url.key, " is used instead"].concat());
+            draft.ignore(&agent.key, &format!("{} is used instead", url.key));
         }
         return Some(url);
     }
@@ -216,15 +212,10 @@ fn address(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     if own == "HASHICORP" && is_openbao(&agent) && !is_openbao(&url) { url.or(agent) } else { agent.or(url) }
 }
 
-fn read_certificates(draft: &mut Draft, variables: &Variables<'_>) -> Result<()> {
-    let ca = [("ca_path", "CACERT"), ("ca_pem", "CACERT_BYTES"), ("ca_path", "CAPATH")];
-    let ca = ca.into_iter().find_map(|(setting, name)| Some((setting, variables.first_non_empty(name)?)));
-    let others = || variables.non_empty("REQUESTS_CA_BUNDLE").or_else(|| variables.non_empty("SSL_CERT_FILE"));
-    if let Some((setting, found)) = ca.or_else(|| Some(("ca_path", others()?))) {
-        draft.put(setting, found)?;
-    }
+pub(super) fn read_client_certificate(draft: &mut Draft, variables: &Variables<'_>, _: &Setting) -> Result<()> {
+    let pem = |names| variables.first(names, Kind::Text).map(|found| (found.file_or_pem(), found));
     let missing = |key: String| Err(Error::new(Code::MissingSetting).about(key));
-    match (variables.pem("CLIENT_CERT"), variables.pem("CLIENT_KEY")) {
+    match (pem(CLIENT_CERT), pem(CLIENT_KEY)) {
         (Some((certificate, first)), Some((key, second))) => {
             draft.put_client_certificate((&first.key, &second.key), certificate, key)
         }

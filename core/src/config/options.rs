@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use zeroize::Zeroizing;
 
 use super::builder::Builder;
-use super::draft::Draft;
 use super::lookup::RawSetting;
+use super::parse;
 use crate::error::Result;
 use crate::uri::Provider;
 
@@ -55,23 +55,8 @@ pub struct Options {
     pub accept_legacy: Option<bool>,
 }
 
-/// The names of the settings that [`Builder::option`] takes, as every language spells them in its own case:
-///
-/// | name | value |
-/// |---|---|
-/// | `ca_path` | the private CA: a file with PEM text, or a folder of such files |
-/// | `tls_server_name` | the name that the nodes' certificates must have, where it is not the host of the URL |
-/// | `proxy` | the HTTP proxy on the way to the nodes: `http://host:port` or `http://user:password@host:port` |
-/// | `auth_method` | how to log in: `approle`, `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent with auto-auth |
-/// | `auth_role` | the role of `cert`, `jwt` and `kubernetes`, and the one that `wrapped_secret_id` must be of |
-/// | `auth_mount` | where the method is mounted, if not at its default |
-/// | `auth_namespace` | the namespace of the log-in, if not the client's |
-/// | `token_file` | a file with the JWT of `jwt` and `kubernetes`, else with a token that an agent keeps fresh |
-/// | `id_token` | the JWT itself |
-/// | `username`, `password` | a user's name and password |
-/// | `wrapped_secret_id` | AppRole's secret id as it came wrapped: the wrapping token; it needs `role_id` |
-/// | `inline` | whether the credential is sent with every request, `true` or `false`; see [`Credential::inline`](super::Credential::inline) |
-/// | `cache_ttl`, `cache_stale_if_error` | how long a secret is cached, and how much longer during an outage; see `CacheConfig` |
+/// The names that [`Builder::option`] accepted in version 0.2, besides the fields of [`Options`]. Like that struct, this
+/// list doesn't grow; the repository's page `docs/settings.md` has all options.
 pub const MORE_OPTIONS: &[&str] = &[
     "ca_path",
     "tls_server_name",
@@ -112,7 +97,34 @@ impl<T> Builder<T> {
     /// # Errors
     /// The first error of the lookup. What is illegal is reported by [`Builder::build`].
     pub fn from_options<E>(options: Options, lookup: impl Fn(&str) -> Result<Option<String>, E>) -> Result<Self, E> {
-        Ok(Self::from_environment(options.provider.as_deref(), lookup)?.attempt(|draft| draft.put_options(options)))
+        let whole = |number: Option<f64>| number.map(|number| number.to_string());
+        let flag = |flag: Option<bool>| flag.map(|flag| flag.to_string());
+        let texts = [
+            ("url", options.url),
+            ("token", options.token),
+            ("role_id", options.role_id),
+            ("secret_id", options.secret_id),
+            ("namespace", options.namespace),
+            ("ca_pem", options.ca_pem),
+            ("client_certificate_pem", options.client_certificate_pem),
+            ("client_key_pem", options.client_key_pem),
+            ("verify_tls", flag(options.verify_tls)),
+            ("timeout", options.timeout.map(parse::seconds_text)),
+            ("renewal_threshold", options.renewal_threshold.map(parse::seconds_text)),
+            ("pool_size", whole(options.pool_size)),
+            ("max_concurrent", whole(options.max_concurrent)),
+            ("tenant_id", options.tenant_id),
+            ("accept_legacy", flag(options.accept_legacy)),
+        ];
+        let texts = texts.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        let mut builder = Self::from_environment(options.provider.as_deref(), lookup)?.options(texts);
+        if let Some(urls) = options.urls {
+            builder = builder.urls(urls);
+        }
+        if let Some(mounts) = options.allowed_mounts {
+            builder = builder.allowed_mounts(mounts);
+        }
+        Ok(builder)
     }
 
     /// The settings that a lookup finds, which may fail. The provider is given by its name, and is OpenBao by default.
@@ -145,9 +157,9 @@ impl<T> Builder<T> {
         failure.into_inner().map_or(Ok(builder), Err)
     }
 
-    /// Sets one of [`Options`] or [`MORE_OPTIONS`] by its name, for languages that hand settings over as text. The
-    /// value is written as in an environment. Lists are set by [`urls`](Self::urls) and
-    /// [`allowed_mounts`](Self::allowed_mounts); a certificate is set before its key.
+    /// Sets an option by its name; the repository's page `docs/settings.md` lists them. The value is written as in
+    /// an environment. Lists are set by [`urls`](Self::urls) and [`allowed_mounts`](Self::allowed_mounts); a
+    /// certificate is set before its key.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -156,48 +168,14 @@ impl<T> Builder<T> {
     /// let builder = Settings::builder(Provider::OpenBao).option("timeout", "2.5").option("proxy", "http://proxy:3128");
     /// ```
     pub fn option(self, name: &str, value: &str) -> Self {
-        self.attempt(|draft| draft.put(name, RawSetting::new(name, value)))
+        self.options([(name, value.to_owned())])
     }
-}
 
-impl Draft {
-    fn put_options(&mut self, options: Options) -> Result<()> {
-        let whole = |number: Option<f64>| number.map(|number| number.to_string());
-        // Nine decimals, since durations count nanoseconds. A number that can't be a duration becomes one beyond every
-        // limit, so that the error names the limits.
-        let seconds = |number: Option<f64>| {
-            number.map(|number| format!("{:.9}", if (0.0..1e9).contains(&number) { number } else { 1e9 }))
-        };
-        let flag = |flag: Option<bool>| flag.map(|flag| flag.to_string());
-        let texts = [
-            ("url", options.url),
-            ("token", options.token),
-            ("role_id", options.role_id),
-            ("secret_id", options.secret_id),
-            ("namespace", options.namespace),
-            ("ca_pem", options.ca_pem),
-            ("client_certificate_pem", options.client_certificate_pem),
-            ("client_key_pem", options.client_key_pem),
-            ("verify_tls", flag(options.verify_tls)),
-            ("timeout", seconds(options.timeout)),
-            ("renewal_threshold", seconds(options.renewal_threshold)),
-            ("pool_size", whole(options.pool_size)),
-            ("max_concurrent", whole(options.max_concurrent)),
-            ("tenant_id", options.tenant_id),
-            ("accept_legacy", flag(options.accept_legacy)),
-        ];
-        // All of them are wiped, also if an earlier one is refused.
-        for (name, value) in texts.map(|(name, value)| (name, value.map(Zeroizing::new))) {
-            if let Some(value) = value {
-                self.put(name, RawSetting { key: name.to_owned(), value })?;
-            }
-        }
-        if let Some(urls) = options.urls {
-            self.put_urls("urls", urls.iter().map(String::as_str))?;
-        }
-        if let Some(mounts) = options.allowed_mounts {
-            self.put_mounts(mounts, true);
-        }
-        Ok(())
+    /// Sets several options in order, like [`option`](Self::option). All values are wiped, even after an invalid one.
+    pub fn options(self, options: impl IntoIterator<Item = (impl AsRef<str>, String)>) -> Self {
+        options.into_iter().fold(self, |builder, (name, value)| {
+            let raw = RawSetting { key: name.as_ref().to_owned(), value: Zeroizing::new(value) };
+            builder.attempt(|draft| draft.put_option(name.as_ref(), raw))
+        })
     }
 }

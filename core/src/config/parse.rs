@@ -59,6 +59,13 @@ pub fn seconds(text: &str) -> Result<Duration, &'static str> {
     if text.is_empty() { Err(REASON) } else { Ok(sum) }
 }
 
+/// Formats a number of seconds so that [`seconds`] parses it. A number that can't be a duration becomes one beyond every
+/// limit, so that the error names the limits.
+#[must_use]
+pub fn seconds_text(seconds: f64) -> String {
+    format!("{:.9}", if (0.0..1e9).contains(&seconds) { seconds } else { 1e9 })
+}
+
 fn split(text: &str, end: fn(char) -> bool) -> (&str, &str) {
     text.split_at_checked(text.find(end).unwrap_or(text.len())).unwrap_or((text, ""))
 }

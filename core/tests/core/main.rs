@@ -7,6 +7,7 @@ mod cache;
 mod cache_ends;
 mod cache_versions;
 mod config;
+mod config_table;
 mod confirm;
 mod consistency;
 mod consistency_races;

@@ -32,27 +32,13 @@ Value: TypeAlias = "Json | SecretValue | Mapping[str, object] | DataclassInstanc
 class Settings(TypedDict, total=False):
     """The keyword arguments of a client; docs/settings.md explains each. None means not given."""
 
+    # Generated from core/src/config/table.rs by `WRITE_TABLES=1 cargo test -p baokit-docs`.
+    provider: str | None
     url: str | None
     urls: Iterable[str] | None
     token: str | Callable[[], str | SecretValue | Awaitable[str | SecretValue]] | None
     role_id: str | None
     secret_id: str | None
-    namespace: str | None
-    ca_pem: str | None
-    client_certificate_pem: str | None
-    client_key_pem: str | None
-    verify_tls: bool | None
-    timeout: float | timedelta | None
-    renewal_threshold: float | timedelta | None
-    pool_size: int | None
-    max_concurrent: int | None
-    tenant_id: str | None
-    allowed_mounts: Iterable[str] | None
-    accept_legacy: bool | None
-    provider: str | None
-    ca_path: str | PathLike[str] | None
-    tls_server_name: str | None
-    proxy: str | None
     auth_method: str | None
     auth_role: str | None
     auth_mount: str | None
@@ -63,9 +49,25 @@ class Settings(TypedDict, total=False):
     password: str | None
     wrapped_secret_id: str | None
     inline: bool | None
+    revoke_on_close: bool | None
+    namespace: str | None
+    tls_server_name: str | None
+    proxy: str | None
+    ca_pem: str | None
+    ca_path: str | PathLike[str] | None
+    client_certificate_pem: str | None
+    client_key_pem: str | None
+    verify_tls: bool | None
+    timeout: float | timedelta | None
+    pool_size: int | None
+    renewal_threshold: float | timedelta | None
+    max_concurrent: int | None
+    tenant_id: str | None
+    allowed_mounts: Iterable[str] | None
+    accept_legacy: bool | None
     cache_ttl: float | timedelta | None
     cache_stale_if_error: float | timedelta | None
-    revoke_on_close: bool | None
+    # End of generated code.
 
 
 class MetadataChange(TypedDict, total=False):

@@ -1,0 +1,365 @@
+//! The table of all client settings. It drives the lookup of environment variables, the options of all languages,
+//! [`Settings::describe`] and `docs/settings.md`.
+//!
+//! It is public for the bindings and for `tests/docs`, and isn't part of the stable API.
+
+use serde_json::Value;
+
+use self::DefaultValue::{Literal, Words};
+use self::Group::{Cache, Cluster, Internal, Load, Login, Tenant, Tls};
+use self::Kind::{Bool, Choice, Count, List, Path, Seconds, Text};
+use super::draft::Draft;
+use super::lookup::{self, RawSetting, Variables};
+use super::origin::name_or_v4;
+use super::{MAX_POOL_SIZE, Proxy, Settings, log_in, parse, seconds_json};
+use crate::error::Result;
+
+/// All settings, in the order in which they are applied. Of several invalid ones, the first is reported.
+#[rustfmt::skip]
+pub const SETTINGS: &[Setting] = &[
+    Setting::new("provider", Cluster, Text)
+        .doc("`hashicorp+kv2` for a client of Vault")
+        .note("In Rust: `Builder::new(Provider::HashiCorp)`")
+        .default(Words("`openbao+kv2`"))
+        .get(|settings| settings.provider().as_str().into()),
+    // It resets the login, so it comes before all credentials.
+    Setting::new("secrets_api", Internal, Text).set(|draft, raw| draft.put_secrets_api(&raw.value)),
+    Setting::new("url", Cluster, Text)
+        .doc("The address of a node or load balancer: `https://host:port`, with a path if a reverse proxy serves \
+              OpenBao below one, or `unix:///path`")
+        .variables(&["*_URL", "*_AGENT_ADDR", "*_ADDR"])
+        .note("A variable may list all nodes of one cluster, separated by commas. `OPENBAO_AGENT_ADDR` is the address \
+               of an agent or proxy that adds its own token; it takes precedence over all addresses except \
+               `OPENBAO_URL`")
+        .default(Words("required"))
+        .read(lookup::read_urls)
+        .set(|draft, raw| draft.put_urls(&raw.key, [raw.value.as_str()].into_iter())),
+    Setting::new("urls", Cluster, List).doc("The addresses of all nodes of one cluster, 64 at most, instead of `url`"),
+    Setting::new("token", Login, Text)
+        .doc("The token. If an AppRole is set too, the AppRole is used")
+        .variables(&["*_TOKEN"])
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.token, raw)),
+    Setting::new("role_id", Login, Text)
+        .doc("AppRole: the role id")
+        .variables(&["*_ROLE_ID"])
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.role_id, raw)),
+    Setting::new("secret_id", Login, Text)
+        .doc("AppRole: the secret id")
+        .variables(&["*_SECRET_ID"])
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.secret_id, raw)),
+    Setting::new("auth_method", Login, Choice(&["approle", "cert", "jwt", "kubernetes", "token", "userpass", "none"]))
+        .doc("How to log in: `approle` (also without a secret id), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, \
+              or `none` for an agent that adds its own token")
+        .variables(&["*_AUTH_METHOD"])
+        .default(Words("inferred from the other settings"))
+        .set(|draft, raw| store(&mut draft.log_in.method, raw)),
+    Setting::new("auth_role", Login, Text)
+        .doc("The role of `cert`, `jwt` and `kubernetes`; with `wrapped_secret_id`, the role that it must have been \
+              issued for")
+        .variables(&["*_AUTH_ROLE"])
+        .set(|draft, raw| store(&mut draft.log_in.role, raw)),
+    Setting::new("auth_mount", Login, Text)
+        .doc("Where the auth method is mounted, with or without `auth/`")
+        .variables(&["*_AUTH_MOUNT", "*_AUTH_PATH"])
+        .default(Words("the method's name"))
+        .set(|draft, raw| store(&mut draft.log_in.mount, raw)),
+    Setting::new("auth_namespace", Login, Text)
+        .doc("The namespace of the login")
+        .variables(&["*_AUTH_NAMESPACE"])
+        .default(Words("the client's namespace"))
+        .set(|draft, raw| store(&mut draft.log_in.namespace, raw)),
+    Setting::new("token_file", Login, Path)
+        .doc("A file with the JWT of `jwt` and `kubernetes`; without a method, a file with a token that an agent \
+              keeps fresh")
+        .variables(&["*_TOKEN_FILE", "*_TOKEN_PATH"])
+        .note("`BAO_TOKEN_PATH` and `VAULT_TOKEN_PATH` are the CLI's token file: `kubernetes` ignores them with a \
+               warning, and so does `jwt` if `OPENBAO_ID_TOKEN` is set")
+        .default(Words("for `kubernetes` the pod's service account"))
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.token_file, raw)),
+    Setting::new("id_token", Login, Text)
+        .doc("The JWT of `jwt`. It needs `auth_role`")
+        .variables(&["*_ID_TOKEN"])
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.id_token, raw)),
+    Setting::new("username", Login, Text)
+        .doc("The user's name for `userpass`")
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.username, raw)),
+    Setting::new("password", Login, Text)
+        .doc("The user's password")
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.password, raw)),
+    Setting::new("wrapped_secret_id", Login, Text)
+        .doc("AppRole: the wrapping token of the secret id, together with `role_id`")
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.wrapped_secret_id, raw)),
+    Setting::new("inline", Login, Bool)
+        .doc("Whether the credential is sent with every request, so that the server stores no token")
+        .default(Words("false"))
+        .set(|draft, raw| store(&mut draft.log_in.inline, raw.parse(parse::boolean)?)),
+    Setting::new("revoke_on_close", Login, Bool)
+        .doc("Whether closing the client revokes the token of its login. A token that was passed in stays valid")
+        .note("In Rust and Swift: `log_out`, `logOut`")
+        .default(Words("false")),
+    Setting::new("namespace", Cluster, Text)
+        .doc("The namespace: ASCII names, separated by slashes")
+        .variables(&["*_NAMESPACE"])
+        .default(Words("the root namespace"))
+        .set(|draft, raw| store(&mut draft.values.namespace, raw.parse(log_in::namespace)?))
+        .get(|settings| settings.namespace().into()),
+    Setting::new("tls_server_name", Tls, Text)
+        .doc("The name in the nodes' certificates")
+        .variables(&["*_TLS_SERVER_NAME"])
+        .default(Words("the host of the URL"))
+        .set(|draft, raw| store(&mut draft.values.tls.server_name, raw.parse(name_or_v4)?))
+        .get(|settings| settings.tls().server_name().into()),
+    Setting::new("proxy", Tls, Text)
+        .doc("An HTTP proxy on the way to the nodes: `http://host:port` or `http://user:password@host:port`")
+        .variables(&["*_PROXY_ADDR", "*_HTTP_PROXY"])
+        .note("`HTTP_PROXY` and `HTTPS_PROXY` are ignored")
+        .set(|draft, raw| store(&mut draft.values.proxy, Proxy::parse(&raw.value).map_err(|e| e.about(raw.key))?))
+        .get(|settings| settings.proxy().map(|proxy| proxy.address().as_str()).into()),
+    Setting::new("ca_pem", Tls, Text)
+        .doc("The private CA as PEM text, instead of `ca_path`")
+        .set(|draft, raw| draft.put_ca(&raw.key, raw.pem())),
+    Setting::new("ca_path", Tls, Path)
+        .doc("The private CA: a file or folder")
+        .variables(&["*_CACERT", "*_CACERT_BYTES", "*_CAPATH", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"])
+        .note("`OPENBAO_CACERT_BYTES` contains PEM text")
+        .default(Words("the system's CAs"))
+        .set(|draft, raw| draft.put_ca(&raw.key, raw.file_or_pem())),
+    Setting::new("client_certificate_pem", Tls, Text)
+        .doc("The client certificate. It may contain the key too, before or after the certificate")
+        .variables(lookup::CLIENT_CERT)
+        .note("`OPENBAO_CLIENT_CERT` names a file; `OPENBAO_CLIENT_CERT_BYTES` and the option contain PEM text")
+        .read(lookup::read_client_certificate)
+        .set(|draft, raw| store(&mut draft.certificate, raw)),
+    Setting::new("client_key_pem", Tls, Text)
+        .doc("The key of the client certificate")
+        .variables(lookup::CLIENT_KEY)
+        .note("`OPENBAO_CLIENT_KEY` names a file; `OPENBAO_CLIENT_KEY_BYTES` and the option contain PEM text")
+        .default(Words("the key in the certificate's file or text"))
+        .read(|_, _, _| Ok(())) // Read with the certificate.
+        .set(|draft, raw| draft.put_client_key(&raw)),
+    Setting::new("verify_tls", Tls, Bool)
+        .doc("Whether certificates are verified")
+        .variables(&["*_VERIFY_SSL", "*_SKIP_VERIFY"])
+        .note("`OPENBAO_SKIP_VERIFY` says the opposite, and also accepts `t` and `f`")
+        .default(Literal("true"))
+        .set(|draft, raw| draft.put_verify_text(&raw))
+        .get(|settings| settings.tls().verify().into()),
+    Setting::new("timeout", Load, Seconds)
+        .doc("The deadline of a whole operation, with login, retries and waiting")
+        .variables(&["*_TIMEOUT", "*_CLIENT_TIMEOUT"])
+        .note("`OPENBAO_CLIENT_TIMEOUT=0` selects the default, as in OpenBao's Go client")
+        .default(Literal("30s"))
+        .set(|draft, raw| draft.put_timeout(&raw))
+        .get(|settings| seconds_json(settings.deadline())),
+    Setting::new("pool_size", Load, Count)
+        .doc("How many idle connections are kept for each node. JavaScript ignores it")
+        .variables(&["*_POOL_SIZE"])
+        .default(Words("the value of `max_concurrent`"))
+        .set(|draft, raw| store(&mut draft.values.pool_size, raw.count(1..=MAX_POOL_SIZE)?))
+        .get(|settings| settings.pool_size().into()),
+    Setting::new("renewal_threshold", Load, Seconds)
+        .doc("How long before its expiry a token from a login is renewed; at most a third of its lease. A token that \
+              was passed in is renewed in the middle of its lease, and never with 0")
+        .variables(&["*_TOKEN_RENEWAL_THRESHOLD"])
+        .default(Literal("600s"))
+        .set(|draft, raw| draft.put_renewal_threshold(&raw.key, raw.parse(parse::seconds)?))
+        .get(|settings| seconds_json(settings.renewal_threshold())),
+    Setting::new("max_concurrent", Load, Count)
+        .doc("How many operations run concurrently. Others wait, within their deadline")
+        .variables(&["*_MAX_CONCURRENT_OPERATIONS"])
+        .note("Processes that read one secret may have [64 together](consistency.md#many-requests-for-one-secret)")
+        .default(Literal("50"))
+        .set(|draft, raw| store(&mut draft.values.max_concurrent, raw.count(1..=100_000)?))
+        .get(|settings| settings.max_concurrent().into()),
+    Setting::new("tenant_id", Tenant, Text)
+        .doc("The tenant that errors name, 1 to 128 bytes")
+        .variables(&["TENANT_ID"])
+        .default(Literal("dev"))
+        .set(|draft, raw| store(&mut draft.tenant_id, raw.value.as_str()))
+        .get(|settings| settings.tenant().tenant().into()),
+    Setting::new("allowed_mounts", Tenant, List)
+        .doc("The mounts that URIs may name. A mount may have several segments, such as `team/kv`; `*`, `sys`, `auth`, \
+              `identity` and `cubbyhole` are refused")
+        .variables(&["TENANT_ALLOWED_MOUNTS"])
+        .note("In the variable, commas separate them. For providers that an application adds to the Secrets API: \
+               `azure:vault`, `db:credentials`")
+        .default(Words("none, so all URIs are refused"))
+        .read(lookup::read_mounts)
+        .get(|settings| settings.tenant().mounts().iter().map(|mount| mount.decoded()).collect()),
+    Setting::new("accept_legacy", Tenant, Bool)
+        .doc("Whether URIs with double slashes or surrounding white space are accepted")
+        .variables(&["SECRET_URI_ACCEPT_LEGACY"])
+        .note("See [URIs](uris.md#old-uris)")
+        .default(Literal("false"))
+        .set(|draft, raw| store(&mut draft.values.accept_legacy, raw.parse(parse::boolean)?))
+        .get(|settings| settings.accept_legacy().into()),
+    Setting::new("cache_ttl", Cache, Seconds)
+        .doc("How long a secret is cached: 1 s to a day. A cached read may miss changes by other clients")
+        .default(Words("no cache"))
+        .set(|draft, raw| draft.cache().put_ttl(&raw.key, raw.parse(parse::seconds)?)),
+    Setting::new("cache_stale_if_error", Cache, Seconds)
+        .doc("How much longer a cached secret is served while the cluster can't be reached, is sealed or has no \
+              leader: up to a day")
+        .default(Words("0"))
+        .set(|draft, raw| draft.cache().put_stale_if_error(&raw.key, raw.parse(parse::seconds)?)),
+];
+
+/// A row of [`SETTINGS`].
+pub struct Setting {
+    /// The option's name in Rust and Python.
+    pub name: &'static str,
+    /// Where the docs list it.
+    pub group: Group,
+    /// The option's type.
+    pub kind: Kind,
+    /// Its meaning, in Markdown, for the docs and for editors.
+    pub doc: &'static str,
+    /// Its environment variables, of which the first that is set is used. `*` stands for the provider's prefixes.
+    pub variables: &'static [&'static str],
+    /// More text for `docs/settings.md` only.
+    pub note: &'static str,
+    /// The documented default.
+    pub default: DefaultValue,
+    /// Whether the option replaces the credentials of the environment.
+    pub is_credential: bool,
+    /// Reads the variables into the draft.
+    pub(super) read: Read,
+    /// Validates and stores a value. `None` for lists, and for options that a binding applies itself.
+    pub(super) set: Option<Set>,
+    /// Returns the value for [`Settings::describe`]. `None` for credentials.
+    pub(super) get: Option<fn(&Settings) -> Value>,
+}
+
+type Read = fn(&mut Draft, &Variables<'_>, &Setting) -> Result<()>;
+type Set = fn(&mut Draft, RawSetting) -> Result<()>;
+
+/// A table of `docs/settings.md`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Group {
+    /// Addresses and namespace.
+    Cluster,
+    /// Credentials and auth methods.
+    Login,
+    /// TLS and proxy.
+    Tls,
+    /// Timeouts and concurrency.
+    Load,
+    /// Tenant and URIs.
+    Tenant,
+    /// The cache.
+    Cache,
+    /// Set by a binding's own constructors, and not documented as an option.
+    Internal,
+}
+
+/// The type of an option.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// A string.
+    Text,
+    /// One of these strings.
+    Choice(&'static [&'static str]),
+    /// The name of a file or folder.
+    Path,
+    /// A list of strings.
+    List,
+    /// A boolean.
+    Bool,
+    /// An integer.
+    Count,
+    /// A duration.
+    Seconds,
+}
+
+/// A default as the docs state it.
+#[derive(Clone, Copy, Debug)]
+pub enum DefaultValue {
+    /// A value of the first variable. `tests/docs` checks that setting it changes nothing.
+    Literal(&'static str),
+    /// A description.
+    Words(&'static str),
+}
+
+impl Setting {
+    /// Returns `true` if [`Builder::option`](super::Builder::option) accepts the setting.
+    #[must_use]
+    pub fn is_option(&self) -> bool {
+        self.set.is_some()
+    }
+
+    /// Returns the option's name in JavaScript and Kotlin.
+    #[must_use]
+    pub fn camel_case_name(&self) -> String {
+        let mut name = String::new();
+        for word in self.name.split('_') {
+            let mut letters = word.chars();
+            if !name.is_empty() {
+                name.extend(letters.next().map(|letter| letter.to_ascii_uppercase()));
+            }
+            name.extend(letters);
+        }
+        name
+    }
+
+    const fn new(name: &'static str, group: Group, kind: Kind) -> Self {
+        Self {
+            name,
+            group,
+            kind,
+            doc: "",
+            variables: &[],
+            note: "",
+            default: Words("none"),
+            is_credential: false,
+            read: lookup::read_first,
+            set: None,
+            get: None,
+        }
+    }
+
+    const fn doc(self, doc: &'static str) -> Self {
+        Self { doc, ..self }
+    }
+
+    const fn variables(self, variables: &'static [&'static str]) -> Self {
+        Self { variables, ..self }
+    }
+
+    const fn note(self, note: &'static str) -> Self {
+        Self { note, ..self }
+    }
+
+    const fn default(self, default: DefaultValue) -> Self {
+        Self { default, ..self }
+    }
+
+    const fn credential(self) -> Self {
+        Self { is_credential: true, ..self }
+    }
+
+    const fn read(self, read: Read) -> Self {
+        Self { read, ..self }
+    }
+
+    const fn set(self, set: Set) -> Self {
+        Self { set: Some(set), ..self }
+    }
+
+    const fn get(self, get: fn(&Settings) -> Value) -> Self {
+        Self { get: Some(get), ..self }
+    }
+}
+
+#[allow(clippy::unnecessary_wraps, reason = "it is the last call of a setter")]
+fn store<T>(slot: &mut T, value: impl Into<T>) -> Result<()> {
+    *slot = value.into();
+    Ok(())
+}
