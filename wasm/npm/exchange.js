@@ -41,9 +41,11 @@ export async function exchange(fetch, node, target, init, limit) {
   // A changed path would address a different secret.
   if (new URL(url).href !== url) return { failure: "before-send", reason: "the runtime's URL parser changes this path" };
   if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
+  // `fetch` refuses a body with these methods, and OpenBao ignores it.
+  const content = init.method === "GET" || init.method === "HEAD" ? undefined : init.body;
   let response;
   try {
-    response = await fetch(url, { ...INIT, ...init });
+    response = await fetch(url, { ...INIT, ...init, body: content });
   } catch (error) {
     if (isPage() && isForeign(url) && !init.signal.aborted && (await answers(fetch, url, init.signal))) {
       return { failure: "cors", reason: "the browser refused the request or hid its answer" };

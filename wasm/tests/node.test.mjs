@@ -382,6 +382,14 @@ test("requests use the fetch option, a mocked global fetch and the global dispat
   assert.deepEqual([dispatch.mock.callCount(), seen.length], [1, 2]);
 });
 
+test("a GET, LIST or HEAD request with a body succeeds", async () => {
+  const { client } = fresh({ fetch: undefined, url: dev.url });
+  await client.write(URI, { token: "v" });
+  await client.request("GET", "sys/mounts", {});
+  await client.request("LIST", "secret/metadata", {});
+  await client.send("HEAD", "sys/health", { body: {}, checked: false });
+});
+
 test("a request to a port that fetch blocks counts as unsent", async () => {
   const { client } = fresh({ fetch: undefined, url: "http://127.0.0.1:1", timeout: 1 });
   await assert.rejects(client.request("POST", "sys/tools/hash", {}), { code: "SERVER_UNREACHABLE", message: /fetch blocks this port/ });
