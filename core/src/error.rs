@@ -285,13 +285,34 @@ pub struct Error(Box<Inner>);
 struct Inner {
     code: Code,
     subject: Option<Cow<'static, str>>,
-    reason: Option<Cow<'static, str>>,
+    reason: Option<Reason>,
     /// A possible cause that the reason can't confirm.
     hint: Option<&'static str>,
     node: Option<String>,
     tries: u32,
     retry_after: Option<Duration>,
     response: Option<Arc<RawResponse>>,
+}
+
+/// Why an operation failed. A reason that code reacts to has its own variant, so that its wording can change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// The request exceeds the limit of a listener that doesn't set `max_request_json_strings`.
+    TooManyStrings,
+    /// Another value is stored at the version that a write would have created. Either another writer came first, or the
+    /// write succeeded and the secret was deleted since. In both cases the write is absent and can't arrive late.
+    OtherValueStored,
+    Message(Cow<'static, str>),
+}
+
+impl Reason {
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::TooManyStrings => "OpenBao takes at most 1000 strings in one request, keys included",
+            Self::OtherValueStored => "another value is stored; the secret may have been recreated",
+            Self::Message(message) => message,
+        }
+    }
 }
 
 /// The response that caused an error, as plain data. [`crate::http::Response`] converts and parses it.
@@ -319,9 +340,17 @@ impl Error {
 
     /// Adds the exact reason. Never pass text from a server, a value or a token.
     #[must_use]
-    pub fn because(mut self, reason: impl Into<Cow<'static, str>>) -> Self {
-        self.0.reason = Some(reason.into());
+    pub fn because(self, reason: impl Into<Cow<'static, str>>) -> Self {
+        self.with_reason(Reason::Message(reason.into()))
+    }
+
+    pub(crate) fn with_reason(mut self, reason: Reason) -> Self {
+        self.0.reason = Some(reason);
         self
+    }
+
+    pub(crate) fn has_reason(&self, reason: &Reason) -> bool {
+        self.0.reason.as_ref() == Some(reason)
     }
 
     /// Adds the node that was asked last, and how many requests were sent.
@@ -368,10 +397,9 @@ impl Error {
 
     /// The same error, saying that the outcome is not known.
     pub(crate) fn into_indeterminate(mut self) -> Self {
-        let was = self.0.code;
-        let reason = self.0.reason.take().unwrap_or_else(|| was.as_str().into());
+        let reason = format!("the outcome is unknown ({})", self.reason().unwrap_or(self.0.code.as_str()));
         self.0.code = Code::Indeterminate;
-        self.because(format!("the outcome is unknown ({reason})"))
+        self.because(reason)
     }
 
     /// The stable code.
@@ -389,7 +417,7 @@ impl Error {
     /// The exact reason, if known, in baokit's own words.
     #[must_use]
     pub fn reason(&self) -> Option<&str> {
-        self.0.reason.as_deref()
+        self.0.reason.as_ref().map(Reason::as_str)
     }
 
     /// The node that was asked last, as `https://host:port`, if any.
@@ -425,7 +453,7 @@ impl fmt::Display for Error {
         if let Some(subject) = subject {
             write!(f, "{subject}")?;
         }
-        if let Some(reason) = reason {
+        if let Some(reason) = self.reason() {
             write!(f, "{}{reason}", if subject.is_some() { ": " } else { "" })?;
         }
         if let Some(hint) = hint {

@@ -13,7 +13,6 @@ use super::{Bearer, RequestSpec};
 use crate::error::{Code, Error, Result};
 use crate::http::{Method, Response};
 use crate::secret::{NO_JSON, NoJson, SecretValue, from_json, read_json};
-pub(crate) use phrases::TOO_MANY_STRINGS;
 use phrases::{BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
 
 /// A longer body is no error of OpenBao's.
@@ -130,10 +129,11 @@ impl ErrorAnswer {
 
     /// The error for the answer, if its call doesn't parse it in another way.
     pub fn into_error(self, spec: &RequestSpec, status: u16) -> Error {
+        let error = |code| Error::new(code).about(spec.path().to_owned());
         let (code, reason) = match (self, status) {
             (_, 412) => (Code::StaleRead, "the node lags behind what this client has seen".to_owned()),
             (_, 429) => (Code::RateLimited, "the server answered 429".to_owned()),
-            (Self::Phrase { phrase, .. }, _) => (phrase.code, phrase.reason.to_owned()),
+            (Self::Phrase { phrase, .. }, _) => return error(phrase.code).with_reason(phrase.reason.clone()),
             (Self::TokenDead, _) => {
                 let reason = match spec.bearer {
                     Bearer::None if spec.path().starts_with("auth/") => {
@@ -159,7 +159,7 @@ impl ErrorAnswer {
             (_, 400..=499) => (Code::RequestRejected, format!("the server answered {status}")),
             _ => (Code::ServerError, format!("the server answered {status}")),
         };
-        Error::new(code).about(spec.path().to_owned()).because(reason)
+        error(code).because(reason)
     }
 }
 

@@ -12,25 +12,18 @@ use serde_json::Value;
 
 use super::change::{Created, require_there};
 use super::{Change, Operation, ReadOptions};
-use crate::call::Call;
-use crate::call::answer::TOO_MANY_STRINGS;
 use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteAnswer, Written};
 use crate::call::size::require_readable;
-use crate::error::{Code, Error, Result};
+use crate::call::{Call, Observation};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
 use crate::rules::Rule;
 use crate::secret::SecretValue;
-use crate::session::last_seen::Observation;
 use crate::uri::SecretUri;
 
 /// How often a write starts over because another writer came first.
 pub(super) const WRITE_ROUNDS: u32 = 8;
-
-/// Why the outcome of a write is unknown although another writer has made its version. Either that writer came first, or
-/// the write was carried out and the whole secret was deleted since. In both cases the secret doesn't hold the write, and
-/// no late request can add it.
-const OTHER_VALUE: &str = "another value is stored; the secret may have been recreated";
 
 /// What the newest version is replaced for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,7 +72,7 @@ impl<H: Host> Operation<'_, H> {
         let call = kv2::write_call(at, data, base.map(|base| base.version))?;
         self.check_mount(at).await?;
         match (self.make_version(at, &call, data, base).await, base) {
-            (Err(error), Some(base)) if base.version > 0 && error.reason() == Some(TOO_MANY_STRINGS) => {
+            (Err(error), Some(base)) if base.version > 0 && error.has_reason(&Reason::TooManyStrings) => {
                 self.write_as_patch(at, data, base, error).await
             }
             (result, _) => result,
@@ -231,7 +224,7 @@ impl<H: Host> Operation<'_, H> {
                 created = held.observation().created;
             }
             if created.is_none() {
-                return Err(mismatch.into_indeterminate().because(OTHER_VALUE));
+                return Err(mismatch.into_indeterminate().with_reason(Reason::OtherValueStored));
             }
             if created != base.created {
                 break 'unknown "the secret was recreated in the meantime";
@@ -386,7 +379,7 @@ pub(super) fn trust_if_unreadable<T>(undone: Result<Option<T>>) -> Result<Option
 /// Begins another round because another writer came first. Every other error ends the operation, and so does the last
 /// round.
 pub(super) fn start_over(error: Error, round: &mut u32) -> Result<()> {
-    if error.code() != Code::CasConflict && error.reason() != Some(OTHER_VALUE) {
+    if error.code() != Code::CasConflict && !error.has_reason(&Reason::OtherValueStored) {
         return Err(error);
     }
     if *round == WRITE_ROUNDS {

@@ -11,13 +11,12 @@ use serde_json::{Map, Value};
 use super::confirm::{WRITE_ROUNDS, is_stored_as, start_over};
 use super::read::require_data;
 use super::{Change, Operation, ReadOptions};
-use crate::call::answer::TOO_MANY_STRINGS;
+use crate::call::Observation;
 use crate::call::kv2::{self, Address, VersionState, Written};
 use crate::config::Origin;
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
-use crate::session::last_seen::Observation;
 
 /// Whether an error says that this token, this server or a proxy does not allow the method PATCH. The call was not
 /// carried out then, or the error would be [`Code::Indeterminate`].
@@ -129,7 +128,7 @@ impl<H: Host> Operation<'_, H> {
                     "to change single keys of this secret, the token needs the capability patch on {}",
                     at.data_path()
                 );
-                Err(refusal.because([TOO_MANY_STRINGS, "; ", &right].concat()))
+                Err(refusal.because(format!("{}; {right}", Reason::TooManyStrings.as_str())))
             }
             result => result,
         }

@@ -1,6 +1,8 @@
 //! The fixed phrases in OpenBao's error messages that baokit recognises.
 
-use crate::error::Code;
+use std::borrow::Cow;
+
+use crate::error::{Code, Reason};
 
 /// A phrase of OpenBao and what it means.
 #[derive(Debug, PartialEq, Eq)]
@@ -8,7 +10,7 @@ pub(crate) struct Phrase {
     pub(super) text: &'static str,
     pub(super) code: Code,
     /// The reason that the error shows.
-    pub(super) reason: &'static str,
+    pub(super) reason: Reason,
     /// Whether OpenBao returns it before execution. If it is the only error, the request had no effect.
     pub(super) before_execution: bool,
 }
@@ -18,11 +20,13 @@ const fn phrase(text: &'static str, code: Code) -> Phrase {
 }
 
 const fn explained(text: &'static str, code: Code, reason: &'static str) -> Phrase {
-    Phrase { text, code, reason, before_execution: false }
+    Phrase { text, code, reason: Reason::Message(Cow::Borrowed(reason)), before_execution: false }
 }
 
 const fn refused(text: &'static str, code: Code) -> Phrase {
-    Phrase { before_execution: true, ..phrase(text, code) }
+    let mut phrase = phrase(text, code);
+    phrase.before_execution = true;
+    phrase
 }
 
 /// The error for an inline login that needs a second factor.
@@ -33,9 +37,6 @@ pub(super) const INLINE_MFA: Phrase =
 pub(super) const INLINE_REFUSED: &str = "failed to perform inline authentication";
 
 pub(super) static INLINE: Phrase = phrase(INLINE_REFUSED, Code::AuthenticationFailed);
-
-/// Describes the limit of a listener that doesn't set `max_request_json_strings`.
-pub(crate) const TOO_MANY_STRINGS: &str = "OpenBao takes at most 1000 strings in one request, keys included";
 
 pub(super) const BATCH_TOKEN: Phrase = explained(
     "batch tokens cannot be revoked",
@@ -74,7 +75,12 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("namespace not found", Code::NotFound),
     phrase("request body too large", Code::ValueTooLarge),
     phrase("value being too large", Code::ValueTooLarge),
-    explained("exceeded maximum number of strings", Code::ValueTooLarge, TOO_MANY_STRINGS),
+    Phrase {
+        text: "exceeded maximum number of strings",
+        code: Code::ValueTooLarge,
+        reason: Reason::TooManyStrings,
+        before_execution: false,
+    },
     phrase("refused JSON input due to high complexity", Code::ValueTooLarge),
     explained(
         "contains unprintable characters",
