@@ -2,7 +2,7 @@
 //!
 //! An operation of its own makes its call where it is used, by [`Call::get`], [`Call::post`], [`Call::list`] or
 //! [`Call::delete`]. Here are the calls that several operations need, or the client itself: log-ins, KVv2, wrapping.
-//! Nodes, retries and time are left to [`crate::request_loop`].
+//! Retries and time are left to [`crate::request_loop`], and so is the node unless the operation names one.
 
 pub(crate) mod answer;
 pub(crate) mod api;

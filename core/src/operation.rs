@@ -1,7 +1,8 @@
 //! The client, and its operations as short functions.
 //!
 //! Every operation goes the same way: the text becomes a [`crate::SecretUri`], the tenant guard admits it, a slot under
-//! the concurrency limit is taken, and one deadline holds for all calls that follow.
+//! the concurrency limit is taken, and one deadline holds for all calls that follow. [`backend`] decides whether they go
+//! to OpenBao or to a Secrets API.
 //!
 //! | type | what it is |
 //! |---|---|
@@ -11,10 +12,12 @@
 //! | `RetriedRequest` | the tries of its request, at one node after the other |
 //! | [`Request`](crate::http::Request) | one try, as the host sends it |
 
+mod backend;
 mod cached;
 mod change;
 mod confirm;
 mod kv2;
+mod leader;
 mod list;
 mod manage;
 mod metadata;
@@ -53,6 +56,9 @@ pub use rotation::{Apply, ApplyError, Generator, Rotated, Rotation};
 pub use search::Search;
 pub use transfer::{Copied, CopyOptions};
 pub use watch::{Watch, Watched};
+
+/// How long an operation waits before it repeats a request.
+const PAUSE: Duration = Duration::from_millis(100);
 
 /// A client of one OpenBao cluster, which leaves input and output to a [`Host`].
 ///
@@ -386,7 +392,7 @@ impl<H: Host> Operation<'_, H> {
         call.parse(answer).map_err(|error| self.with_node(&run, error))
     }
 
-    /// Sends a request. This is not generic, so that it is compiled once for all types of results.
+    /// Sends a request that isn't tracked per secret. A change clears the cache; a stale read is repeated at the leader.
     async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
         // Whoever takes a mount away changes secrets too. Tokens come and go without that.
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
@@ -394,7 +400,8 @@ impl<H: Host> Operation<'_, H> {
         let answered = match self.send_spec(spec.clone()).await {
             // Every node that was asked lags behind. The leader doesn't.
             Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
-                self.read_at_leader(spec).await
+                // Boxed so that this rare path doesn't enlarge the future of every call.
+                Box::pin(self.read_at_leader(spec)).await
             }
             answered => answered,
         };
@@ -407,12 +414,11 @@ impl<H: Host> Operation<'_, H> {
 
     /// Sends a call and reads its answer.
     async fn send<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
-        let (answer, run) = self.send_spec(call.spec.clone()).await?;
+        let (answer, run) = self.send_to(call.spec.clone(), self.node, self.deadline, false).await?;
         self.name_node_on_error(call.parse(answer), run)
     }
 
-    /// Sends a request, and leaves the answer to be read by the caller. This is not generic either: the size of the
-    /// wasm module counts.
+    /// Sends a request and returns the unparsed response.
     async fn send_spec(&self, spec: Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
         self.send_to(spec, self.node, self.deadline, false).await
     }
@@ -428,17 +434,34 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<(Answer, CallSummary)> {
         self.enter().await?;
         let Client { host, shared, .. } = self.client;
-        if self.client.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
-            return Err(secrets_api::not_offered(spec.path()));
-        }
+        self.client.check_backend(&spec)?;
         let mut seed = [0; 8];
         host.random(&mut seed);
         let mut run = CallRun::new(spec, node, deadline, u64::from_ne_bytes(seed));
-        if in_doubt {
-            run.request.in_doubt = true;
-        }
+        run.request.in_doubt = in_doubt;
         let answer = drive(host, shared, &mut run).await?;
         Ok((answer, run.summary()))
+    }
+
+    /// Waits before the next attempt. Returns `false` if no time is left for one.
+    async fn pause(&self) -> bool {
+        self.pause_for(PAUSE).await
+    }
+
+    async fn pause_for(&self, duration: Duration) -> bool {
+        loop {
+            let now = self.client.host.now().monotonic;
+            // These attempts count against the retry budget like all others.
+            let taken = self.session(|session| session.retry_budget.take(now));
+            let wait = taken.err().unwrap_or(duration);
+            if now.saturating_add(wait) >= self.deadline {
+                return false;
+            }
+            self.client.host.sleep(wait).await;
+            if taken.is_ok() {
+                return true;
+            }
+        }
     }
 
     /// Whatever changes a secret holds this until it is done.

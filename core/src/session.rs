@@ -18,7 +18,7 @@ pub(crate) mod watches;
 
 use std::sync::Arc;
 
-use crate::call::Needs;
+use crate::call::{Needs, Observation};
 use crate::config::{Credential, Settings};
 use crate::error::Error;
 use crate::host::Now;
@@ -27,7 +27,7 @@ use crate::shared_request::Requester;
 use breaker::CircuitBreaker;
 use cache::{Cache, ReadId};
 use consistency::Consistency;
-use last_seen::{LastSeen, Observation, SeenVersions};
+use last_seen::{LastSeen, SeenVersions};
 use mounts::Mounts;
 use nodes::Nodes;
 use retry_budget::RetryBudget;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::secrets::no_such_key;
+use super::read::no_such_key;
 use super::{Client, ReadOptions};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
@@ -171,7 +171,7 @@ impl<H: Host> Client<H> {
         // An answer is as old as the first request that could have brought it.
         let fetched = self.host.now().monotonic;
         let result = match entered {
-            Ok(()) => operation.read_whole_secret(uri, options).await,
+            Ok(()) => operation.read_secret(uri, options).await,
             Err(error) => Err(error),
         };
         let now = self.host.now();

@@ -113,6 +113,14 @@ pub(super) fn require_there(uri: &SecretUri, held: VersionState) -> Result<Versi
     Err(Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason))
 }
 
+/// Returns `{fragment: value}` if the URI names a key, and otherwise the value itself.
+pub(super) fn under_fragment(uri: &SecretUri, mut value: SecretValue) -> SecretValue {
+    match uri.fragment() {
+        Some(fragment) => Value::from_iter([(fragment, value.take())]).into(),
+        None => value,
+    }
+}
+
 /// The data of the new version, which follows the one that is held.
 ///
 /// With a fragment, only that key changes; a secret that is absent, deleted or destroyed counts as empty. Without one, the

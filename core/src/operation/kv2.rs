@@ -2,16 +2,17 @@
 //! judges URIs, which come from outside; a mount that stands in a program's own code is its choice.
 
 use super::list::{Pages, Scan};
+use super::read::require_data;
 use super::secrets::require_object;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::list::{Entry, Folder};
-use crate::call::kv2::{self, Address, VersionChange, Versions, Written};
+use crate::call::kv2::{self, Address, ReadAnswer, VersionChange, Versions, Written};
 use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
+use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::{Secret, SecretValue};
-use crate::session::last_seen::Observation;
 use crate::uri::MAX_VERSION;
 use crate::uri::path::{Mount, SecretPath};
 
@@ -27,9 +28,8 @@ impl<H: Host> Client<H> {
         options: ReadOptions,
     ) -> Result<Secret> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_versions(version.as_slice())?;
         let at = Address::new(&mount, &path);
-        Ok(self.begin().read_data(at, version, kv2::read_call(at, version), options, &at.key()).await?.0)
+        self.read_kv2(at, version, kv2::read_call(at, version), options).await
     }
 
     /// Writes a whole secret. End point: `POST mount/data/path`.
@@ -167,10 +167,22 @@ impl<H: Host> Client<H> {
         options: ReadOptions,
     ) -> Result<Secret> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_versions(version.as_slice())?;
         let at = Address::new(&mount, &path);
-        let call = kv2::subkeys_call(at, version, depth);
-        Ok(self.begin().read_data(at, version, call, options, &at.key()).await?.0)
+        self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
+    }
+
+    /// Reads the data or the keys of a version, which must exist.
+    async fn read_kv2(
+        &self,
+        at: Address<'_>,
+        version: Option<u64>,
+        call: Call<ReadAnswer>,
+        options: ReadOptions,
+    ) -> Result<Secret> {
+        check_versions(version.as_slice())?;
+        let operation = self.begin();
+        let (shown, run) = operation.read_consistent(at, version, call, options).await?;
+        require_data(shown.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
     }
 
     /// Reads the settings of a KVv2 mount. End point: `GET mount/config`.

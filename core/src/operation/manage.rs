@@ -1,14 +1,11 @@
 //! More operations on a URI: patch, undelete, destroy, metadata, its owner, and what lies in a folder.
 
-use serde_json::{Map, Value};
-
+use super::backend::on_backend;
 use super::kv2::check_named;
 use super::list::Pages;
-use super::secrets_api::not_offered;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::list::Folder;
-use crate::call::kv2::{Address, VersionChange};
-use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
+use crate::call::metadata::Metadata;
 use crate::error::Result;
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -46,17 +43,9 @@ impl<H: Host> Client<H> {
     /// [`SecretDestroyed`](crate::Code::SecretDestroyed), and those of [`Client::write`].
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
         let admitted = self.admit_without_version(uri.as_ref())?;
-        let (uri, mut changes) = (admitted.uri(), changes.into());
+        let (uri, changes) = (admitted.uri(), changes.into());
         self.check_value(uri, &changes)?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.write("/patch", uri, changes).await;
-        }
-        if let Some(fragment) = uri.fragment() {
-            let mut map = Map::new();
-            map.insert(fragment.into_owned(), changes.take());
-            changes = SecretValue::from(Value::Object(map));
-        }
-        self.begin().patch(Address::of(uri), &changes, None, uri).await
+        on_backend!(self, patch(uri, changes))
     }
 
     /// Restores deleted versions of a secret. Versions that aren't deleted, are destroyed or don't exist are no error,
@@ -87,10 +76,7 @@ impl<H: Host> Client<H> {
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
         check_named(versions)?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.undelete(admitted.uri(), versions).await;
-        }
-        self.begin().undelete(Address::of(admitted.uri()), versions).await
+        on_backend!(self, undelete(admitted.uri(), versions))
     }
 
     /// Destroys the data of versions for good. Versions that don't exist are no error, as in OpenBao.
@@ -115,10 +101,7 @@ impl<H: Host> Client<H> {
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
         check_named(versions)?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.destroy(admitted.uri(), versions).await;
-        }
-        self.begin().change_versions(Address::of(admitted.uri()), VersionChange::Destroy, versions, None).await
+        on_backend!(self, destroy(admitted.uri(), versions))
     }
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`. It works without any version left
@@ -153,13 +136,7 @@ impl<H: Host> Client<H> {
     /// [`NotSupported`](crate::Code::NotSupported) over a Secrets API, which takes no requirements.
     pub async fn metadata_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Metadata> {
         let admitted = self.admit_bare(uri.as_ref())?;
-        if let Some(api) = self.via_secrets_api() {
-            if options != ReadOptions::new() {
-                return Err(not_offered("metadata of a given state"));
-            }
-            return api.metadata(admitted.uri()).await;
-        }
-        Ok(*self.begin().require_metadata(Address::of(admitted.uri()), options).await?)
+        on_backend!(self, metadata(admitted.uri(), options))
     }
 
     /// Sets the owner of a secret: `owner` in its `custom_metadata`. Other keys stay unchanged.
@@ -186,11 +163,7 @@ impl<H: Host> Client<H> {
     /// [`Indeterminate`](crate::Code::Indeterminate), and those of [`Client::metadata`].
     pub async fn set_owner(&self, uri: impl AsRef<str>, owner: &str) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.set_owner(admitted.uri(), owner).await;
-        }
-        let change = MetadataChange::new().custom(OWNER, owner);
-        self.begin().change_metadata(Address::of(admitted.uri()), &change, CustomMetadata::Merge, None).await
+        on_backend!(self, set_owner(admitted.uri(), owner))
     }
 
     /// Lists the names in a folder (`openbao+kv2://secret/app/`), page by page.

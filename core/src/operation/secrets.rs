@@ -3,17 +3,15 @@
 
 use std::fmt::Display;
 
-use super::change::new_data;
+use super::backend::on_backend;
 use super::confirm::Purpose;
-use super::read::require_data;
-use super::{Change, Client, Operation, ReadOptions};
-use crate::call::Call;
-use crate::call::kv2::{self, Address, ReadAnswer, VersionChange, Versions};
+use super::{Change, Client, ReadOptions};
+use crate::call::kv2::Versions;
+use crate::call::metadata::Metadata;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::request_loop::CallSummary;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, kind, require_depth, require_exact};
-use crate::uri::tenant::{TenantPrefix, TenantUri, TenantUriRef};
+use crate::uri::tenant::{TenantPrefix, TenantUri};
 use crate::uri::{ParseOptions, Provider, SecretUri};
 
 impl<H: Host> Client<H> {
@@ -70,7 +68,7 @@ impl<H: Host> Client<H> {
     /// met before the deadline.
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
         let admitted = self.admit(uri.as_ref())?;
-        self.read_admitted(admitted.borrowed(), options).await
+        on_backend!(self, read(admitted.borrowed(), options))
     }
 
     /// Reads a secret like [`Client::read_with`], with a URI that is already parsed. This saves time if you read it
@@ -94,23 +92,8 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::read_with`].
     pub async fn read_uri(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
         self.check_provider(uri.provider())?;
-        self.read_admitted(self.settings.tenant().admit_borrowed(uri)?, options).await
-    }
-
-    async fn read_admitted(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
-        if let Some(api) = self.via_secrets_api() {
-            return api.read(admitted.uri(), options).await;
-        }
-        if self.settings.cache().is_some() {
-            return self.read_cached(admitted, options).await;
-        }
-        let operation = self.begin();
-        let (secret, run) = operation.read_whole_secret(admitted.uri(), options).await?;
-        let secret = match admitted.uri().fragment() {
-            None => Ok(secret),
-            Some(fragment) => pick(secret, &fragment, admitted.uri()),
-        };
-        secret.map_err(|error| operation.with_node(&run, error))
+        let admitted = self.settings.tenant().admit_borrowed(uri)?;
+        on_backend!(self, read(admitted, options))
     }
 
     /// Writes a new version of a secret: the whole secret (a JSON object), or one key if the URI has a fragment.
@@ -219,11 +202,7 @@ impl<H: Host> Client<H> {
     /// sent and not answered.
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
         let admitted = self.admit_without_fragment(uri.as_ref())?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.delete(admitted.uri()).await;
-        }
-        let (at, version) = (Address::of(admitted.uri()), admitted.uri().version().map(u64::from));
-        self.begin().change_versions(at, VersionChange::Delete, version.as_slice(), None).await
+        on_backend!(self, delete(admitted.uri()))
     }
 
     /// Lists the versions of a secret, oldest first, without their data.
@@ -249,10 +228,7 @@ impl<H: Host> Client<H> {
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed).
     pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
         let admitted = self.admit_without_fragment(uri.as_ref())?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.metadata(admitted.uri()).await.map(|metadata| metadata.into_versions());
-        }
-        Ok(self.begin().require_metadata(Address::of(admitted.uri()), ReadOptions::new()).await?.into_versions())
+        on_backend!(self, metadata(admitted.uri(), ReadOptions::new())).map(Metadata::into_versions)
     }
 
     /// Parses the URI and checks its provider and tenant.
@@ -318,40 +294,7 @@ impl<H: Host> Client<H> {
         let admitted = self.admit_without_version(uri)?;
         let uri = admitted.uri();
         self.check_value(uri, &value)?;
-        if let Some(api) = self.via_secrets_api() {
-            return api.change(purpose, uri, value).await;
-        }
-        let operation = self.begin();
-        let change = operation.replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
-        if purpose != Purpose::Write {
-            self.warn_of_creation(uri, change.created);
-        }
-        Ok(change)
-    }
-}
-
-impl<H: Host> Operation<'_, H> {
-    /// Reads the whole secret that a URI names, whatever key of it is meant.
-    pub(super) async fn read_whole_secret(
-        &self,
-        uri: &SecretUri,
-        options: ReadOptions,
-    ) -> Result<(Secret, CallSummary)> {
-        let (at, version) = (Address::of(uri), uri.version().map(u64::from));
-        self.read_data(at, version, kv2::read_call(at, version), options, uri).await
-    }
-
-    /// Reads the data of a version, which must be there. Errors call the secret by this name.
-    pub(super) async fn read_data(
-        &self,
-        at: Address<'_>,
-        version: Option<u64>,
-        call: Call<ReadAnswer>,
-        options: ReadOptions,
-        name: &(dyn Display + Sync),
-    ) -> Result<(Secret, CallSummary)> {
-        let (shown, run) = self.read_and_update_cache(at, version, call, options).await?;
-        self.name_node_on_error(require_data(shown.version_state(), at, name, version), run)
+        on_backend!(self, change(purpose, uri, value))
     }
 }
 
@@ -377,16 +320,4 @@ pub(super) fn require_object(value: &SecretValue, name: &dyn Display) -> Result<
     let value = value.expose();
     let reason = format!("a whole secret is an object, but the value is {}", kind(value));
     Err(Error::new(Code::InvalidValue).about(name.to_string()).because(reason))
-}
-
-fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
-    let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
-    // The assignment wipes the other keys.
-    secret.value = value.ok_or_else(|| no_such_key(uri, secret.version))?.into();
-    Ok(secret)
-}
-
-pub(super) fn no_such_key(uri: &SecretUri, version: u64) -> Error {
-    let reason = format!("version {version} has no such key");
-    Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason)
 }

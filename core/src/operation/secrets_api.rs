@@ -1,22 +1,21 @@
 //! The operations of a client that asks a Secrets API instead of OpenBao.
 //!
-//! Each is one request. Operations that the API doesn't offer would ask OpenBao, which [`Operation::send_to`] refuses.
+//! Each is one request. Operations that the API doesn't offer would ask OpenBao, which [`Client::check_backend`] refuses.
 
-use serde_json::{Map, Value};
-
+use super::change::under_fragment;
 use super::confirm::Purpose;
-use super::{Change, Client, Created, Operation, ReadOptions, Search};
+use super::{Change, Client, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::Address;
 use crate::call::metadata::Metadata;
-use crate::call::{Call, secrets_api as api};
+use crate::call::{Call, Observation, secrets_api as api};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::{Secret, SecretValue};
-use crate::session::last_seen::Observation;
 use crate::uri::SecretUri;
+use crate::uri::tenant::TenantUriRef;
 
 /// An operation that a Secrets API carries out.
-pub(super) struct ViaSecretsApi<'a, H>(Operation<'a, H>);
+pub(super) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
 
 impl<H: Host> Client<H> {
     /// Starts an operation over the Secrets API; none if the client asks OpenBao itself.
@@ -44,7 +43,8 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     /// Reads a secret, or the key that the URI names. Behind the address there may be several services, each of which knows
     /// what it has seen itself. So they are told which version this client has seen.
-    pub async fn read(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
+    pub async fn read(&self, uri: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
+        let uri = uri.uri();
         let text = uri.as_str();
         let ask = |least, strong| self.ask(text, api::read(text, least, strong));
         if uri.version().is_some() {
@@ -64,14 +64,9 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     }
 
     /// Writes, merges or rotates a value by this end point.
-    pub async fn write(&self, end_point: &str, uri: &SecretUri, mut value: SecretValue) -> Result<Change> {
-        let mut value = value.take();
-        if let Some(fragment) = uri.fragment() {
-            // So that an object is taken for the value of the key.
-            let mut key = Map::new();
-            key.insert(fragment.into_owned(), value);
-            value = Value::Object(key);
-        }
+    async fn write(&self, end_point: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+        // Otherwise the service would take an object for the whole secret.
+        let value = under_fragment(uri, value).take();
         let revision = self.0.session(|session| session.seen.revision());
         let (old_version, new_version) = self.ask(uri.as_str(), api::write(end_point, uri.as_str(), value)?).await?;
         self.saw(uri, new_version, revision);
@@ -86,6 +81,11 @@ impl<H: Host> ViaSecretsApi<'_, H> {
             Purpose::RotateExisting => return Err(not_offered("a rotation that may not create anything")),
         };
         self.write(end_point, uri, value).await
+    }
+
+    /// Merges a value into the newest version.
+    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
+        self.write("/patch", uri, changes).await
     }
 
     /// Deletes the newest version, or the one that the URI names.
@@ -104,7 +104,10 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     }
 
     /// Reads the metadata of a secret.
-    pub async fn metadata(&self, uri: &SecretUri) -> Result<Metadata> {
+    pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
+        if options != ReadOptions::new() {
+            return Err(not_offered("metadata of a given state"));
+        }
         self.ask(uri.as_str(), api::metadata(uri.as_str())).await
     }
 
@@ -132,19 +135,25 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         }
     }
 
-    /// Copies or moves a secret by this end point. Returns the versions of the destination before and after.
-    pub async fn transfer(
-        &self,
-        end_point: &str,
-        from: &SecretUri,
-        to: &SecretUri,
-        overwrite: bool,
-    ) -> Result<(u64, u64)> {
+    pub async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        self.transfer("/copy", from, to, options).await
+    }
+
+    pub async fn move_to(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        self.transfer("/move", from, to, options).await
+    }
+
+    /// Copies or moves a secret. The API doesn't report the newest version of the source.
+    async fn transfer(&self, endpoint: &str, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        if options.all_versions {
+            return Err(not_offered("a copy of all versions"));
+        }
         let revision = self.0.session(|session| session.seen.revision());
-        let call = api::transfer(end_point, from.as_str(), to.as_str(), overwrite)?;
-        let versions = self.ask(to.as_str(), call).await?;
-        self.saw(to, versions.1, revision);
-        Ok(versions)
+        let call = api::transfer(endpoint, from.as_str(), to.as_str(), options.overwrite)?;
+        let (old_version, new_version) = self.ask(to.as_str(), call).await?;
+        self.saw(to, new_version, revision);
+        let source_version = from.version().map_or(0, u64::from);
+        Ok(Copied { source_version, old_version, new_version, created: None, older: Vec::new() })
     }
 
     /// Lists the names below a prefix that follow this one, as many as a page may have, and whether they are the last.

@@ -4,16 +4,16 @@
 
 use serde::Serialize;
 
+use super::backend::on_backend;
 use super::confirm::Purpose;
 use super::read::require_data;
-use super::secrets_api::not_offered;
 use super::{Client, Operation, ReadOptions};
+use crate::call::Observation;
 use crate::call::kv2::{Address, VersionChange, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::rules::Rule;
 use crate::secret::Secret;
-use crate::session::last_seen::Observation;
 use crate::uri::SecretUri;
 
 /// The result of a copy.
@@ -39,10 +39,10 @@ pub struct Copied {
     pub new_version: u64,
     /// When the source's version was written.
     #[serde(skip)]
-    created: Option<u64>,
+    pub(super) created: Option<u64>,
     /// The older versions of the source that were copied too, oldest first.
     #[serde(skip)]
-    older: Vec<u64>,
+    pub(super) older: Vec<u64>,
 }
 
 /// What is copied, and where to. By default, the newest version goes to a path where nothing was ever written.
@@ -64,8 +64,8 @@ pub struct Copied {
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CopyOptions {
-    overwrite: bool,
-    all_versions: bool,
+    pub(super) overwrite: bool,
+    pub(super) all_versions: bool,
 }
 
 impl CopyOptions {
@@ -138,28 +138,7 @@ impl<H: Host> Client<H> {
         let to = self.admit_bare(to.as_ref())?;
         let (from, to) = (from.uri(), to.uri());
         check_apart(from, to)?;
-        if let Some(copied) = self.transfer_via_secrets_api("/copy", from, to, options).await? {
-            return Ok(copied);
-        }
-        self.begin().copy(from, to, options).await
-    }
-
-    /// Copies or moves over the Secrets API, which doesn't tell which version is the newest of the source. None if the client
-    /// asks OpenBao itself.
-    async fn transfer_via_secrets_api(
-        &self,
-        end_point: &str,
-        from: &SecretUri,
-        to: &SecretUri,
-        options: CopyOptions,
-    ) -> Result<Option<Copied>> {
-        let Some(api) = self.via_secrets_api() else { return Ok(None) };
-        if options.all_versions {
-            return Err(not_offered("a copy of all versions"));
-        }
-        let source_version = from.version().map_or(0, u64::from);
-        let (old_version, new_version) = api.transfer(end_point, from, to, options.overwrite).await?;
-        Ok(Some(Copied { source_version, old_version, new_version, created: None, older: Vec::new() }))
+        on_backend!(self, copy(from, to, options))
     }
 
     /// Deletes the source's versions that were copied, if nobody has replaced them: the second half of
@@ -227,20 +206,7 @@ impl<H: Host> Client<H> {
         let (from, to) = (self.admit_bare(from.as_ref())?, self.admit_bare(to.as_ref())?);
         let (from, to) = (from.uri(), to.uri());
         check_apart(from, to)?;
-        if let Some(moved) = self.transfer_via_secrets_api("/move", from, to, options).await? {
-            return Ok(moved);
-        }
-        let operation = self.begin();
-        let copied = operation.copy(from, to, options).await?;
-        let deleted = operation.delete_copied(from, &copied).await;
-        let Err(error) = deleted else { return Ok(copied) };
-        let Copied { source_version, new_version, older, .. } = copied;
-        let (code, others) = (error.code(), if older.is_empty() { "" } else { " and those before it" });
-        let reason = format!(
-            "it was copied to version {new_version} of {to}, but deleting version {source_version}{others} of the \
-             source failed ({code})"
-        );
-        Err(error.about(from.to_string()).because(reason))
+        on_backend!(self, move_to(from, to, options))
     }
 }
 
@@ -253,6 +219,19 @@ fn check_apart(from: &SecretUri, to: &SecretUri) -> Result<()> {
 }
 
 impl<H: Host> Operation<'_, H> {
+    pub(super) async fn move_to(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        let copied = self.copy(from, to, options).await?;
+        let deleted = self.delete_copied(from, &copied).await;
+        let Err(error) = deleted else { return Ok(copied) };
+        let Copied { source_version, new_version, older, .. } = copied;
+        let (code, others) = (error.code(), if older.is_empty() { "" } else { " and those before it" });
+        let reason = format!(
+            "it was copied to version {new_version} of {to}, but deleting version {source_version}{others} of the \
+             source failed ({code})"
+        );
+        Err(error.about(from.to_string()).because(reason))
+    }
+
     /// Deletes what was copied, if the newest version of that is still the one.
     async fn delete_copied(&self, from: &SecretUri, copied: &Copied) -> Result<()> {
         let (at, version, created) = (Address::of(from), copied.source_version, copied.created);
@@ -276,7 +255,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+    pub(super) async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
         let (at, pin) = (Address::of(from), from.version().map(u64::from));
         let (held, run) = self.read_version(at, pin, ReadOptions::new().strong()).await?;
         let created = held.observation().created;

@@ -1,0 +1,114 @@
+//! Decides whether an operation goes to OpenBao ([`Direct`]) or to a Secrets API ([`ViaSecretsApi`]).
+//!
+//! An operation that both offer is a method of the same name on both types, called through [`on_backend`]. Any other
+//! operation builds requests for OpenBao, which [`Client::check_backend`] rejects on a client of a Secrets API.
+
+use super::change::{new_data, under_fragment};
+use super::confirm::Purpose;
+use super::manage::OWNER;
+use super::read::pick;
+use super::secrets_api::{ViaSecretsApi, not_offered};
+use super::{Change, Client, Copied, CopyOptions, ReadOptions};
+use crate::call::RequestSpec;
+use crate::call::kv2::{Address, VersionChange};
+use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
+use crate::error::Result;
+use crate::host::Host;
+use crate::secret::{Secret, SecretValue};
+use crate::uri::SecretUri;
+use crate::uri::tenant::TenantUriRef;
+
+/// Calls and awaits a method of the client's backend.
+///
+/// A trait object can't do this: a boxed future would have to be `Send` for all hosts or for none.
+macro_rules! on_backend {
+    ($client:expr, $method:ident($($argument:expr),*)) => {
+        match $client.backend() {
+            $crate::operation::backend::Backend::Direct(backend) => backend.$method($($argument),*).await,
+            $crate::operation::backend::Backend::SecretsApi(backend) => backend.$method($($argument),*).await,
+        }
+    };
+}
+pub(super) use on_backend;
+
+pub(super) enum Backend<'a, H> {
+    Direct(Direct<'a, H>),
+    SecretsApi(ViaSecretsApi<'a, H>),
+}
+
+impl<H: Host> Client<H> {
+    pub(super) fn backend(&self) -> Backend<'_, H> {
+        if self.settings.is_via_secrets_api() {
+            Backend::SecretsApi(ViaSecretsApi(self.begin()))
+        } else {
+            Backend::Direct(Direct(self))
+        }
+    }
+
+    /// Rejects a request for OpenBao if the client's address and token are those of a Secrets API.
+    pub(super) fn check_backend(&self, spec: &RequestSpec) -> Result<()> {
+        if self.settings.is_via_secrets_api() && !spec.is_for_secrets_api() {
+            return Err(not_offered(spec.path()));
+        }
+        Ok(())
+    }
+}
+
+/// Runs operations on OpenBao itself. Each method takes its own concurrency slot, because a cache hit needs none.
+pub(super) struct Direct<'a, H>(pub &'a Client<H>);
+
+impl<H: Host> Direct<'_, H> {
+    pub async fn read(&self, admitted: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
+        if self.0.settings.cache().is_some() {
+            return self.0.read_cached(admitted, options).await;
+        }
+        let (operation, uri) = (self.0.begin(), admitted.uri());
+        let (secret, run) = operation.read_secret(uri, options).await?;
+        match uri.fragment() {
+            Some(fragment) => pick(secret, &fragment, uri).map_err(|error| operation.with_node(&run, error)),
+            None => Ok(secret),
+        }
+    }
+
+    pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+        let change = self.0.begin().replace_newest(uri, purpose, |held| new_data(uri, held, &value)).await?;
+        if purpose != Purpose::Write {
+            self.0.warn_of_creation(uri, change.created);
+        }
+        Ok(change)
+    }
+
+    pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
+        self.0.begin().patch(Address::of(uri), &under_fragment(uri, changes), None, uri).await
+    }
+
+    pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
+        let version = uri.version().map(u64::from);
+        self.0.begin().change_versions(Address::of(uri), VersionChange::Delete, version.as_slice(), None).await
+    }
+
+    pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
+        self.0.begin().undelete(Address::of(uri), versions).await
+    }
+
+    pub async fn destroy(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
+        self.0.begin().change_versions(Address::of(uri), VersionChange::Destroy, versions, None).await
+    }
+
+    pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
+        Ok(*self.0.begin().require_metadata(Address::of(uri), options).await?)
+    }
+
+    pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
+        let change = MetadataChange::new().custom(OWNER, owner);
+        self.0.begin().change_metadata(Address::of(uri), &change, CustomMetadata::Merge, None).await
+    }
+
+    pub async fn copy(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        self.0.begin().copy(from, to, options).await
+    }
+
+    pub async fn move_to(&self, from: &SecretUri, to: &SecretUri, options: CopyOptions) -> Result<Copied> {
+        self.0.begin().move_to(from, to, options).await
+    }
+}

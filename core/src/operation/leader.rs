@@ -1,0 +1,257 @@
+//! Leader reads: reads that no stale node can serve.
+//!
+//! A leader read requests a wrapped response and unwraps it. Wrapping writes to the cluster's log, so a standby forwards
+//! the request and a deposed leader fails. If there is nothing to wrap, as for a missing secret, it searches for the
+//! leader: it asks each node to store something, and reads from the one that can. The search names the node of each
+//! request; the request loop still adds the token and retries at that node.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Client, Operation, PAUSE};
+use crate::call::{Answer, Needs, RequestSpec, wrapping};
+use crate::error::{Code, Error, Result};
+use crate::host::Host;
+use crate::request_loop::CallSummary;
+use crate::rules::Rule;
+use crate::session::nodes::NodeId;
+
+/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately.
+const WRAP_SECONDS: u64 = 60;
+
+/// The time limit of a read at the leader, and the longest limit of a probe.
+const LEADER_LIMIT: Duration = Duration::from_secs(5);
+
+/// After this many rounds, nodes that respond but can't store anything count as standbys that can't reach the leader.
+const STANDBY_ROUNDS: u32 = 30;
+
+/// After this many rounds, [`NextRound::PlainRead`] ends the search.
+const PLAIN_READ_ROUNDS: u32 = 10;
+
+/// How the search treats the client's addresses.
+#[derive(Clone, Copy)]
+struct Strategy {
+    /// The time limit of a probe in the first round. It grows by as much in each round.
+    probe_limit: Duration,
+    /// Whether a retry of the read reaches the node that passed the probe.
+    retries_reach_same_node: bool,
+    /// How often a wrapped read is repeated to confirm what the search found.
+    confirmations: u32,
+    next_round: NextRound,
+}
+
+/// What follows a round that found no leader.
+#[derive(Clone, Copy)]
+enum NextRound {
+    /// Probe every node again.
+    Probe,
+    /// Close the connection, since another node may be behind the next one.
+    Reconnect,
+    /// Probe again, but settle for a plain read after [`PLAIN_READ_ROUNDS`].
+    PlainRead,
+}
+
+impl Strategy {
+    /// A single address may be a load balancer, so any two requests to it may reach different nodes.
+    fn of<H: Host>(client: &Client<H>) -> Self {
+        if client.settings.nodes().len() == 1 {
+            let next_round = if client.host.closes_connections() { NextRound::Reconnect } else { NextRound::PlainRead };
+            Self { probe_limit: LEADER_LIMIT, retries_reach_same_node: false, confirmations: 5, next_round }
+        } else {
+            // A node that hangs must not use up the time of the others.
+            let probe_limit = Duration::from_secs(1);
+            Self { probe_limit, retries_reach_same_node: true, confirmations: 0, next_round: NextRound::Probe }
+        }
+    }
+}
+
+/// The result of a search for the leader.
+enum Found {
+    Read((Answer, CallSummary)),
+    /// No node leads or knows a leader.
+    NoLeader,
+    /// Nodes respond, but none could store anything.
+    StandbysOnly,
+}
+
+impl<H: Host> Operation<'_, H> {
+    /// Reads at the leader. If only standbys respond, it retries until the deadline.
+    pub(super) async fn read_at_leader(&self, spec: &Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
+        let mut leader_read = LeaderRead::new(self, spec);
+        loop {
+            if let Some(read) = leader_read.attempt().await? {
+                return Ok(read);
+            }
+        }
+    }
+}
+
+/// One leader read, across its attempts.
+pub(super) struct LeaderRead<'a, H> {
+    operation: &'a Operation<'a, H>,
+    spec: &'a Arc<RequestSpec>,
+    strategy: Strategy,
+    /// How many rounds of probes have started.
+    rounds: u32,
+}
+
+impl<'a, H: Host> LeaderRead<'a, H> {
+    pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>) -> Self {
+        Self { operation, spec, strategy: Strategy::of(operation.client), rounds: 0 }
+    }
+
+    /// Reads at the leader. Returns `None` if only standbys respond that can't forward the request, as before OpenBao
+    /// 2.6.2.
+    pub async fn attempt(&mut self) -> Result<Option<(Answer, CallSummary)>> {
+        let (operation, spec) = (self.operation, self.spec);
+        if !operation.session(|session| session.rules.is_active(Rule::StrongReadsAreStrong)) {
+            return operation.send_spec(spec.clone()).await.map(Some);
+        }
+        let wrapped = Arc::new(spec.wrapped(WRAP_SECONDS));
+        // OpenBao issues no wrapping token for such a path: its lease manager rejects it as a parent reference.
+        let can_wrap = !spec.path().contains("..");
+        let (mut last, mut repeats) = (no_leader_read(spec), 0);
+        loop {
+            let read = if can_wrap { Some(operation.send_spec(wrapped.clone()).await) } else { None };
+            let (answer, run) = match read {
+                Some(Ok((answer, run))) if !answer.is_not_found() => (answer, run),
+                Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
+                // There was nothing to wrap, so a stale node may have responded; or no node could wrap it.
+                _ => match self.search(&mut last).await? {
+                    // Once any node has returned something to wrap, a wrapped read can confirm it.
+                    Found::Read((answer, _))
+                        if can_wrap
+                            && repeats < self.strategy.confirmations
+                            && (repeats > 0 || !answer.is_not_found()) =>
+                    {
+                        repeats += 1;
+                        continue;
+                    }
+                    Found::Read(read) => return Ok(Some(read)),
+                    Found::StandbysOnly => return Ok(None),
+                    // The next wrapped read waits for a leader, together with all other requests that need one.
+                    Found::NoLeader => continue,
+                },
+            };
+            // A deleted version should have been wrapped too.
+            if !answer.is_success() && !answer.is_deleted_version() {
+                return Ok(Some((answer, run)));
+            }
+            let Some(Ok(token)) = answer.is_success().then(|| wrapping::token_of(&wrapped, &answer)) else {
+                let reason = "the answer isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL";
+                return Err(operation.with_node(&run, stale(spec.path(), reason)));
+            };
+            // If this fails, the token may be spent, so the next iteration requests a new one.
+            match operation.send_spec(wrapping::unwrap(&token)?.spec).await {
+                Ok((answer, run)) if answer.is_unwrapped() => return Ok(Some((answer, run))),
+                Ok((_, run)) => last = operation.with_node(&run, no_leader_read(spec)),
+                Err(error) if error.code() == Code::ClientClosed => return Err(error),
+                Err(error) => last = leader_read_failed(spec, error),
+            }
+            if !operation.pause().await {
+                return Err(last);
+            }
+        }
+    }
+
+    /// Asks each node to store something, and reads from the one that can: it leads at that moment, so its next response
+    /// is current. `last` holds the latest failure.
+    async fn search(&mut self, last: &mut Error) -> Result<Found> {
+        let (operation, spec, strategy) = (self.operation, self.spec, self.strategy);
+        loop {
+            self.rounds += 1;
+            let nodes = operation.session(|session| session.nodes.in_order());
+            let (count, mut refusals, mut silent, mut wait) = (nodes.len(), 0, 0, PAUSE);
+            let limit = (strategy.probe_limit * self.rounds).min(LEADER_LIMIT);
+            for node in nodes {
+                let read = match self.send_within(wrapping::probe(WRAP_SECONDS)?.spec, node, limit).await {
+                    Ok((answer, _)) if answer.is_success() => {
+                        operation.session(|session| {
+                            session.nodes.acknowledged(node);
+                            session.served(Needs::Leader);
+                        });
+                        self.send_within(spec.clone(), node, LEADER_LIMIT).await
+                    }
+                    Ok((answer, run)) => {
+                        let code = answer.into_error(spec).code();
+                        let reason = format!(
+                            "the leader can't be determined: sys/wrapping/wrap, which the default policy allows, was \
+                             refused ({code})"
+                        );
+                        *last = operation.with_node(&run, stale(spec.path(), reason));
+                        refusals += 1;
+                        continue;
+                    }
+                    Err(error) => Err(error),
+                };
+                match read {
+                    Err(error) if error.code() == Code::ClientClosed => return Err(error),
+                    Err(error) => {
+                        if error.code() != Code::ServerError {
+                            // The node isn't serving, or not yet.
+                            silent += 1;
+                            wait = wait.max(error.retry_after().unwrap_or(PAUSE * self.rounds.min(5)));
+                        }
+                        *last = leader_read_failed(spec, error);
+                    }
+                    Ok((_, run)) if run.tries > 1 && !strategy.retries_reach_same_node => *last = no_leader_read(spec),
+                    Ok(read) => return Ok(Found::Read(read)),
+                }
+            }
+            if refusals == count || !operation.pause_for(wait).await {
+                return Err(last.clone());
+            }
+            match strategy.next_round {
+                _ if silent == 0 && self.rounds >= STANDBY_ROUNDS => return Ok(Found::StandbysOnly),
+                NextRound::Reconnect => {
+                    let _ = operation.send_to(wrapping::closing().spec, None, operation.deadline, false).await;
+                }
+                NextRound::PlainRead if self.rounds >= PLAIN_READ_ROUNDS => {
+                    let read = operation.send_spec(spec.clone()).await?;
+                    // The caller compares any other response with what the client has seen.
+                    return Ok(if read.0.is_not_found() { Found::Read(read) } else { Found::StandbysOnly });
+                }
+                _ if silent == count => {
+                    let (now, why) = (operation.client.host.now().monotonic, (last.code(), None));
+                    operation.session(|session| session.breaker.failed(Needs::Leader, now, count, why));
+                    return Ok(Found::NoLeader);
+                }
+                NextRound::Probe | NextRound::PlainRead => {}
+            }
+        }
+    }
+
+    /// Sends a request to `node`, within `limit` and the operation's deadline.
+    async fn send_within(
+        &self,
+        spec: Arc<RequestSpec>,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(Answer, CallSummary)> {
+        let end = self.operation.client.host.now().monotonic.saturating_add(limit);
+        self.operation.send_to(spec, Some(node), end.min(self.operation.deadline), false).await
+    }
+}
+
+/// Reports a transient failure of a leader read as a stale read.
+fn leader_read_failed(spec: &RequestSpec, error: Error) -> Error {
+    match error.code() {
+        code if code.is_retryable() || code == Code::Indeterminate => {
+            let stale = stale(spec.path(), format!("the read from the leader failed ({code})"));
+            match error.node() {
+                Some(node) => stale.at(node, error.tries()),
+                None => stale,
+            }
+        }
+        _ => error,
+    }
+}
+
+fn no_leader_read(spec: &RequestSpec) -> Error {
+    stale(spec.path(), "the read from the leader failed")
+}
+
+pub(super) fn stale(path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
+    Error::new(Code::StaleRead).about(path.to_owned()).because(reason)
+}
