@@ -98,7 +98,8 @@ impl Host for Web {
             let body = json!({"error": "x", "code": code, "message": code}).to_string().into_bytes();
             return Ok(Response::new(status, body.into()).header("retry-after", b"7"));
         }
-        let answer = self.service.api.handle(asked).await;
+        // Unboxed, the service's future would be part of every future of the client, and nearly fill a test's stack.
+        let answer = Box::pin(self.service.api.handle(asked)).await;
         if fault.is_some() {
             return Err(Failure::new(FailureKind::AfterSend, "as the test wants"));
         }
