@@ -20,3 +20,8 @@ pub use secrets::{response, secret, secret_value};
 pub use settings::{Lookup, read_environment, settings, warn_of_setting};
 pub use task::{Promise, RawTask, start};
 pub use values::{ErrorTemplate, Header, js_error, pairs, parse_value, to_js, to_json};
+
+/// Wipes copies of secrets that libraries free without wiping, such as serde_json's buffer for strings with escapes.
+#[cfg(target_family = "wasm")]
+#[global_allocator]
+static ALLOCATOR: zeroizing_alloc::ZeroAlloc<std::alloc::System> = zeroizing_alloc::ZeroAlloc(std::alloc::System);
