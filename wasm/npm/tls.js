@@ -8,14 +8,14 @@ import { warn } from "./host.js";
 
 /**
  * Returns a `fetch` function over `node:https` that uses these settings. Certificates and the key are PEM text or files, the authorities also a folder. Undefined in another
- * runtime; a text such as `key ENOENT` says which of the three can't be used, and why.
+ * runtime; an object such as `{ part: "key", reason: "ENOENT" }` says which of the three can't be used, and why.
  *
  * @param {string | undefined} ca
  * @param {string | undefined} certificate
  * @param {string | undefined} key
  * @param {string | undefined} servername
  * @param {boolean} rejectUnauthorized
- * @returns {Fetch | string | undefined}
+ * @returns {Fetch | { part: string, reason: string } | undefined}
  */
 export function connected(ca, certificate, key, servername, rejectUnauthorized) {
   const load = /** @type {any} */ (globalThis).process?.getBuiltinModule;
@@ -35,7 +35,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     const count = (/** @type {string} */ mark) => String(text).split(new RegExp(`-----${mark} [A-Z0-9 ]*CERTIFICATE-----`)).length - 1;
     if (!count("BEGIN") || count("BEGIN") !== count("END")) throw Object.assign(new Error(), { code: "NO_WHOLE_CERTIFICATE" });
   };
-  /** The TLS context of what the files hold now, or the text with the part that can't be used. */
+  /** Returns the TLS context for the files' current content, or the part that can't be used. */
   const read = () => {
     /** @type {Record<string, unknown>} */
     const parts = {};
@@ -48,10 +48,10 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
         // Each time with one part more, so that the one at fault is known.
         context = tls.createSecureContext(parts);
       } catch (error) {
-        return `${part} ${name(error)}`;
+        return { refusal: { part, reason: name(error) } };
       }
     }
-    return context;
+    return { context };
   };
   /** What a change of a file shows in. @param {string} file */
   const traceOne = (file) => {
@@ -69,15 +69,16 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   };
   const [all, own] = [[ca, certificate, key], [certificate, key]];
   let [seen, shown] = [trace(all), trace(own)];
-  let context = read();
-  if (typeof context === "string") return context;
+  const first = read();
+  if (first.refusal) return first.refusal;
+  let { context } = first;
   /** What a new connection uses. Files that can't be used change nothing, and are warned of once. */
   const current = () => {
     const found = trace(all);
     if (found === seen) return context;
     seen = found;
-    const next = read();
-    if (typeof next === "string") warn(`TLS files have changed and can't be used (${next}); the certificates read before stay in use`);
+    const { context: next, refusal } = read();
+    if (refusal) warn(`TLS files have changed and can't be used (${refusal.part} ${refusal.reason}); the certificates read before stay in use`);
     else context = next;
     return context;
   };

@@ -19,7 +19,7 @@ extern "C" {
 
 #[wasm_bindgen(raw_module = "../tls.js")]
 extern "C" {
-    /// What connects so instead of `fetch`, where the runtime can, or a text with the part that can't be used and the reason.
+    /// Returns a `fetch` function with these TLS settings, a [`Refusal`], or undefined if the runtime isn't Node.
     fn connected(
         ca: Option<&str>,
         certificate: Option<&str>,
@@ -27,6 +27,14 @@ extern "C" {
         server_name: Option<&str>,
         verify: bool,
     ) -> JsValue;
+
+    /// The TLS setting that can't be used (`ca`, `cert` or `key`), and why.
+    type Refusal;
+
+    #[wasm_bindgen(method, getter)]
+    fn part(this: &Refusal) -> String;
+    #[wasm_bindgen(method, getter)]
+    fn reason(this: &Refusal) -> String;
 }
 
 #[wasm_bindgen(raw_module = "../settings.js")]
@@ -106,19 +114,19 @@ pub(crate) fn connect(settings: &Settings, fetch: JsValue) -> Result<JsValue, Js
             made = connected(ca.map(text), certificate, key, tls.server_name(), tls.verify());
         }
     }
-    let refused = made.as_string();
-    if refused.is_none() && !made.is_undefined() {
+    if made.is_function() {
         warn_if_proxy_is_bypassed(&camel_case(setting), nodes.iter().map(|node| node.as_str().to_owned()).collect());
         return Ok(made);
     }
     let mut reason = "fetch can't use this setting: remove it".to_owned();
-    if let Some((part, cause)) = refused.as_deref().and_then(|text| text.split_once(' ')) {
-        setting = match part {
+    if !made.is_undefined() {
+        let refusal = Refusal::from(made);
+        setting = match refusal.part().as_str() {
             "ca" => tls.ca_setting(),
             "cert" => tls.client_settings().0,
             _ => tls.client_settings().1,
         };
-        reason = format!("it can't be used: {cause}");
+        reason = format!("it can't be used: {}", refusal.reason());
     }
     Err(js_error(Error::new(Code::InvalidSetting).about(setting.to_owned()).because(reason)))
 }
