@@ -370,15 +370,15 @@ pub(crate) struct NoJson {
     pub at: usize,
 }
 
-pub(crate) const NO_JSON: &str = "isn't JSON";
-
 /// serde's own text is dropped, since it may quote the value.
 impl From<serde_json::Error> for NoJson {
     fn from(error: serde_json::Error) -> Self {
         let what = match error.classify() {
             Category::Eof => "has truncated JSON",
             Category::Data => "has unexpected JSON",
-            Category::Syntax | Category::Io => NO_JSON,
+            // The depth limit has no category of its own.
+            Category::Syntax if error.to_string().starts_with("recursion limit") => "has too deeply nested JSON",
+            Category::Syntax | Category::Io => "isn't JSON",
         };
         Self { what, at: error.column() }
     }

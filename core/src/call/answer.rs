@@ -12,7 +12,7 @@ use super::object::Object;
 use super::{Bearer, RequestSpec};
 use crate::error::{Code, Error, Result};
 use crate::http::{Method, Response};
-use crate::secret::{NO_JSON, NoJson, SecretValue, from_json, read_json};
+use crate::secret::{NoJson, SecretValue, from_json, read_json};
 use phrases::{BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
 
 /// A longer body is no error of OpenBao's.
@@ -66,14 +66,14 @@ impl ErrorAnswer {
             return Self::Foreign;
         };
         // Only a document with a list of texts under `errors` counts as an error of OpenBao's.
-        let Some(errors) = document.list("errors") else {
+        let Some(errors) = document.get::<Vec<&str>>("errors") else {
             return match (document.is_null("data"), document.is_null("warnings")) {
                 _ if document.has("errors") => Self::Foreign,
                 (true, false) => Self::Phrase { phrase: &NO_SUCH_PATH, is_all: true },
                 _ => Self::Document,
             };
         };
-        let [first, ..] = errors.as_slice() else { return Self::Nothing };
+        let Some(&first) = errors.first() else { return Self::Nothing };
         // Vault, since 1.15, adds the second reason to the first.
         if first == "permission denied" || first.contains("* invalid token") {
             return Self::TokenDead;
@@ -86,7 +86,7 @@ impl ErrorAnswer {
         let Some(phrase) = PHRASES.iter().find(|phrase| errors.iter().any(|text| text.contains(phrase.text))) else {
             return Self::Unknown;
         };
-        Self::Phrase { phrase, is_all: errors.len() == 1 && *first == phrase.text }
+        Self::Phrase { phrase, is_all: errors.len() == 1 && first == phrase.text }
     }
 
     /// The same for a refused inline log-in. Auth methods say it in words of their own, so each of them counts as one.
@@ -347,26 +347,8 @@ fn another_shape(spec: &RequestSpec, response: &Response) -> Error {
 }
 
 fn misread(spec: &RequestSpec, response: &Response, NoJson { what, at }: NoJson) -> Error {
-    let is_too_deep = what == NO_JSON && is_too_deep(response.body());
-    let what = if is_too_deep { "has too deeply nested JSON" } else { what };
     let (status, size) = (response.status(), response.body().len());
     malformed(spec, format!("the answer ({status}) {what}, at byte {at} of {size}"))
-}
-
-/// Whether JSON has more levels than serde_json reads. Its error says so only in a text, and all its texts would be linked.
-fn is_too_deep(json: &[u8]) -> bool {
-    let (mut level, mut is_text, mut is_escaped) = (0, false, false);
-    json.iter().any(|byte| {
-        match byte {
-            _ if is_escaped => is_escaped = false,
-            b'\\' => is_escaped = true,
-            b'"' => is_text = !is_text,
-            b'[' | b'{' if !is_text => level += 1,
-            b']' | b'}' if !is_text => level -= 1,
-            _ => {}
-        }
-        level >= 128
-    })
 }
 
 fn malformed(spec: &RequestSpec, reason: String) -> Error {

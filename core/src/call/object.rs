@@ -55,24 +55,4 @@ impl Object {
     pub fn entries(&self) -> Option<&Map<String, Value>> {
         self.0.expose().as_object()
     }
-
-    /// A whole number that is not negative.
-    pub fn number(&self, name: &str) -> Option<u64> {
-        self.get(name)
-    }
-
-    /// True or false; false if it is absent.
-    pub fn flag(&self, name: &str) -> Option<bool> {
-        self.value(name).map_or(Some(false), Value::as_bool)
-    }
-
-    /// Text.
-    pub fn text(&self, name: &str) -> Option<&str> {
-        self.get(name)
-    }
-
-    /// A list of texts.
-    pub fn list(&self, name: &str) -> Option<Vec<String>> {
-        self.get(name)
-    }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::ExposeSecret;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::auth::Proof;
@@ -78,7 +79,7 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     let parameters = [("uri", uri), ("minVersion", &least), ("strong", if strong { "true" } else { "" })];
     query(Method::Get, "/value", &parameters, Replay::Harmless, |spec, answer| {
         document(spec, answer, |mut answer| {
-            let version = answer.number("version")?;
+            let version = answer.get("version")?;
             // The answer has no time. It is in the metadata.
             Some(Secret { created_time: String::new(), ..Secret::new(version, answer.take("value")) })
         })
@@ -90,8 +91,8 @@ pub(crate) type Versions = (u64, u64);
 
 fn versions(spec: &RequestSpec, answer: Answer) -> Result<Versions> {
     document(spec, answer, |answer| {
-        let old = if answer.is_null("old_version") { 0 } else { answer.number("old_version")? };
-        Some((old, answer.number("new_version")?))
+        let old = if answer.is_null("old_version") { 0 } else { answer.get("old_version")? };
+        Some((old, answer.get("new_version")?))
     })
 }
 
@@ -162,13 +163,21 @@ fn with_text(end_point: &str, text: &str) -> String {
 /// The most items that an answer has.
 const MOST: usize = 1000;
 
+/// One page of a list or search.
+#[derive(Deserialize)]
+struct Page {
+    items: Vec<String>,
+    #[serde(default)]
+    complete: bool,
+}
+
 /// `GET /api/secrets/metadata`: so many names that follow this one, and whether they are the last.
 pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String>, bool)> {
     let limit = limit.min(MOST).to_string();
     // An empty name stands before all others.
     let end_point = with_text("/metadata?after=", after);
     query(Method::Get, &end_point, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, answer| {
-        document(spec, answer, |answer| Some((answer.list("items")?, answer.flag("complete")?)))
+        document(spec, answer, |answer| answer.parse().map(|Page { items, complete }| (items, complete)))
     })
 }
 
@@ -180,7 +189,8 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
     // An empty text is in all names.
     query(Method::Get, &with_text("/search?q=", text), &parameters, Replay::Harmless, |spec, answer| {
         document(spec, answer, |answer| {
-            Some((answer.list("items")?, answer.number("total")?, answer.flag("complete")?))
+            let Page { items, complete } = answer.parse()?;
+            Some((items, answer.get("total")?, complete))
         })
     })
     .expensive()
@@ -190,7 +200,7 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
 /// are told by their status. None if something else has answered, such as a proxy.
 pub(crate) fn code_of(spec: &RequestSpec, response: &Response) -> Option<(Code, bool)> {
     let document = from_json(response.body()).ok().and_then(Object::of)?;
-    let name = document.text("code")?;
+    let name = document.get::<&str>("code")?;
     if let Some(known) = Code::ALL.iter().find(|known| known.as_str() == name) {
         return Some((*known, false));
     }

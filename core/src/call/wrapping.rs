@@ -51,7 +51,7 @@ fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> 
 pub(crate) fn lookup_place(token: &SecretString) -> Result<Call<LogInAnswer>> {
     let body = Fields(&[("token", token.expose_secret())]);
     let call = post("lookup", Replay::Harmless, &body, |spec, answer| {
-        answer.data_as(spec, |data| data.text("creation_path").map(|path| LogInAnswer::MadeAt(path.to_owned())))
+        answer.data_as(spec, |data| data.get("creation_path").map(LogInAnswer::MadeAt))
     })?;
     Ok(call.unauthenticated())
 }

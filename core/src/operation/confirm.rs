@@ -406,10 +406,7 @@ fn needs_read(error: Error) -> Error {
 /// Whether OpenBao stores both values alike: its numbers are `float64`.
 pub(super) fn is_stored_as(written: &Value, stored: &Value) -> bool {
     match (written, stored) {
-        (Value::Number(written), Value::Number(stored)) => {
-            // As text, both are in the one notation that JavaScript and OpenBao have for a float.
-            written == stored || (cfg!(not(feature = "text-numbers")) && written.as_f64() == stored.as_f64())
-        }
+        (Value::Number(written), Value::Number(stored)) => written.as_f64() == stored.as_f64(),
         (Value::Array(written), Value::Array(stored)) => {
             written.len() == stored.len()
                 && written.iter().zip(stored).all(|(written, stored)| is_stored_as(written, stored))

@@ -53,16 +53,17 @@ impl Index {
         let mut buffer = [0; MAX_INDEX_BYTES];
         let document = from_json(Base64::decode(text, &mut buffer).ok()?).ok();
         let index = document.and_then(Object::of)?;
-        let value = match index.text("value")?.split_once('/') {
+        let value: &str = index.get("value")?;
+        let value = match value.split_once('/') {
             // On Raft a decimal number.
-            None => index.text("value")?.parse().ok()?,
+            None => value.parse().ok()?,
             // On PostgreSQL a position in its log: two halves of 32 bits.
             Some((high, low)) => {
                 let half = |text| u32::from_str_radix(text, 16).ok().map(u64::from);
                 half(high)? << 32 | half(low)?
             }
         };
-        Some(Self { cluster: index.text("cluster")?.to_owned(), value })
+        Some(Self { cluster: index.get("cluster")?, value })
     }
 
     /// Whether it is as new as another of the same cluster.

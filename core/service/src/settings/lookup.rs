@@ -24,13 +24,13 @@ impl Lookup<'_> {
         (self.0)(key).filter(|text| !text.is_empty())
     }
 
-    /// Parses a text. `parse` is no type parameter, so that the code is there once for each type.
-    fn parsed<T>(&self, key: &str, parse: &dyn Fn(&str) -> Result<T>) -> Result<Option<T>> {
+    /// Parses a value, if it is set.
+    fn parsed<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T>) -> Result<Option<T>> {
         self.text(key).map(|text| parse(&text).map_err(|error| error.about(key.to_owned()))).transpose()
     }
 
     /// Parses each entry of a list.
-    fn each<T>(&self, key: &str, parse: &dyn Fn(&str) -> Result<T>) -> Result<Vec<T>> {
+    fn each<T>(&self, key: &str, parse: impl Fn(&str) -> Result<T>) -> Result<Vec<T>> {
         self.list(key)?.iter().map(|text| parse(text).map_err(|error| error.about(key.to_owned()))).collect()
     }
 
@@ -85,9 +85,9 @@ fn read_plain(keys: &Lookup<'_>, raw: &Lookup<'_>) -> Result<Settings> {
     let mut audiences = keys.list("SECRETS_AUDIENCE")?.into_iter();
     let allow_http = allow_http(keys)?;
     // Kept as texts, since `iss` is compared byte for byte (RFC 8414, section 3.3).
-    let issuers = keys.each("OIDC_ISSUER", &|text| Endpoint::read(text, allow_http).map(|_| text.to_owned()))?;
+    let issuers = keys.each("OIDC_ISSUER", |text| Endpoint::read(text, allow_http).map(|_| text.to_owned()))?;
     let mut issuers = issuers.into_iter();
-    let mut public_urls = keys.each("SECRETS_PUBLIC_URL", &Endpoint::parse)?.into_iter();
+    let mut public_urls = keys.each("SECRETS_PUBLIC_URL", Endpoint::parse)?.into_iter();
     let settings = Settings {
         environment: keys.text("ENVIRONMENT").unwrap_or_else(|| "dev".to_owned()),
         tenant_id: keys.text("TENANT_ID").unwrap_or_else(|| "dev".to_owned()),
@@ -98,17 +98,17 @@ fn read_plain(keys: &Lookup<'_>, raw: &Lookup<'_>) -> Result<Settings> {
         more_audiences: audiences.collect(),
         issuer: issuers.next(),
         more_issuers: issuers.collect(),
-        jwks_url: keys.parsed("AUTH_JWKS_URL", &|text| Endpoint::read_document(text, allow_http))?,
+        jwks_url: keys.parsed("AUTH_JWKS_URL", |text| Endpoint::read_document(text, allow_http))?,
         keys_ttl: keys.seconds("AUTH_JWKS_TTL_S", 60 * 60, DAY)?,
         scope_claims: scope_claims(keys)?,
-        scope_map: keys.each("SECRETS_SCOPE_MAP", &scope_name)?,
+        scope_map: keys.each("SECRETS_SCOPE_MAP", scope_name)?,
         allow_http,
-        inbound: keys.parsed("INBOUND_AUTH_MODE", &inbound)?.unwrap_or_default(),
-        certificate_header: keys.parsed("FORWARDED_CLIENT_CERT_HEADER", &header_name)?,
-        trusted_proxies: keys.each("TRUSTED_PROXY_CIDRS", &proxies)?,
+        inbound: keys.parsed("INBOUND_AUTH_MODE", inbound)?.unwrap_or_default(),
+        certificate_header: keys.parsed("FORWARDED_CLIENT_CERT_HEADER", header_name)?,
+        trusted_proxies: keys.each("TRUSTED_PROXY_CIDRS", proxies)?,
         public_url: public_urls.next(),
         more_public_urls: public_urls.collect(),
-        allowed_origins: keys.each("SECRETS_ALLOWED_ORIGINS", &origin)?,
+        allowed_origins: keys.each("SECRETS_ALLOWED_ORIGINS", origin)?,
         pdp: pdp(keys, raw, allow_http)?,
         policy: keys.text("SECRETS_POLICY"),
         grant_ttl: keys.seconds("GRANT_TTL_DEFAULT", 300, DAY)?,
@@ -243,7 +243,7 @@ fn pdp(keys: &Lookup<'_>, raw: &Lookup<'_>, allow_http: bool) -> Result<Option<P
         return Ok(None);
     }
     let address = |text: &str| Endpoint::read(text, allow_http);
-    let url = keys.parsed("PDP_URL", &address)?;
+    let url = keys.parsed("PDP_URL", address)?;
     let url = url.ok_or_else(|| missing("PDP_URL", "ENABLE_AUTHORIZATION needs it"))?;
     let token = keys.text("PDP_TOKEN").map(|token| PdpCredential::Token(token.into()));
     let client = (keys.text("PDP_CLIENT_ID"), raw.text("PDP_CLIENT_SECRET"), keys.text("PDP_TOKEN_URL"));
@@ -251,7 +251,7 @@ fn pdp(keys: &Lookup<'_>, raw: &Lookup<'_>, allow_http: bool) -> Result<Option<P
         (token, (None, None, None)) => token,
         (Some(_), _) => return Err(invalid("PDP_TOKEN", "set either it or PDP_CLIENT_ID, not both")),
         (None, (Some(id), Some(secret), Some(_))) => {
-            let token_url = keys.parsed("PDP_TOKEN_URL", &address)?;
+            let token_url = keys.parsed("PDP_TOKEN_URL", address)?;
             token_url.map(|token_url| PdpCredential::Client { id, secret: secret.into(), token_url })
         }
         (None, (None, _, _)) => return Err(missing("PDP_CLIENT_ID", CLIENT)),

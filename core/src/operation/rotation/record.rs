@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use serde::{Serialize, Serializer};
-use serde_json::{Number, Value};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::call::object::Object;
 use crate::error::{Code, Error, Result};
@@ -20,7 +20,8 @@ pub(super) const KEY: &str = "baokit_rotation";
 const MARKS: usize = 16;
 
 /// How far a rotation has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub(super) enum Phase {
     /// It is under way, or was cut off.
     Begun,
@@ -32,28 +33,8 @@ pub(super) enum Phase {
     Unclear,
 }
 
-impl Phase {
-    const ALL: [Self; 4] = [Self::Begun, Self::Finished, Self::Abandoned, Self::Unclear];
-
-    /// As it stands in the record.
-    fn as_str(self) -> &'static str {
-        match self {
-            Self::Begun => "begun",
-            Self::Finished => "finished",
-            Self::Abandoned => "abandoned",
-            Self::Unclear => "unclear",
-        }
-    }
-}
-
-impl Serialize for Phase {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.as_str())
-    }
-}
-
 /// One rotation. It fits well into the 512 bytes that OpenBao allows.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     /// The operation id.
     pub op: String,
@@ -175,30 +156,13 @@ impl Record {
     /// A text that can't be read belongs to somebody else, and is not replaced.
     pub fn read(text: &str, secret: &str) -> Result<Self> {
         let document = from_json(text.as_bytes()).ok();
-        let read = document.and_then(Object::of).and_then(|record| Self::parse(&record));
+        let read = document.and_then(Object::of).and_then(|record| record.parse::<Self>());
         read.filter(|record| is_id(&record.op)).ok_or_else(|| {
             let reason = format!(
                 "{KEY} in its custom_metadata isn't a record of a rotation; remove it if nobody \
                  needs it"
             );
             Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
-        })
-    }
-
-    fn parse(record: &Object) -> Option<Self> {
-        let marks = record.entries()?.get("marks")?.as_array()?.iter();
-        let created =
-            [Created::Key, Created::Secret].into_iter().find(|it| record.text("created") == Some(it.as_str()));
-        Some(Self {
-            op: record.text("op")?.to_owned(),
-            base: record.number("base")?,
-            phase: Phase::ALL.into_iter().find(|phase| record.text("phase") == Some(phase.as_str()))?,
-            until: record.number("until")?,
-            by: record.text("by")?.to_owned(),
-            of: record.number("of")?,
-            applied: record.entries()?.get("applied")?.as_bool()?,
-            marks: marks.map(|mark| mark.as_u64()?.try_into().ok()).collect::<Option<_>>()?,
-            created: if record.is_null("created") { None } else { Some(created?) },
         })
     }
 
@@ -238,7 +202,7 @@ fn hashed(value: &Value, hash: u64) -> u64 {
     match value {
         Value::Null => hash_on(hash, b"n"),
         Value::Bool(value) => hash_on(hash, if *value { b"t" } else { b"f" }),
-        Value::Number(number) => hash_on(hash, &stored(number).to_be_bytes()),
+        Value::Number(number) => hash_on(hash, &number.as_f64().unwrap_or_default().to_be_bytes()),
         Value::String(text) => hash_on(hash_on(hash, text.as_bytes()), b"\xff"),
         Value::Array(items) => items.iter().fold(hash_on(hash, b"["), |hash, item| hashed(item, hash)),
         // In the order of the keys, which a map of serde_json may not have.
@@ -247,12 +211,6 @@ fn hashed(value: &Value, hash: u64) -> u64 {
             hash_on(hash, b"{") ^ map.iter().map(each).fold(0, |all, one| all ^ one)
         }
     }
-}
-
-/// A client that keeps numbers as texts generates texts alone, and has no number to know again. It saves the large tables of
-/// floats.
-fn stored(number: &Number) -> f64 {
-    if cfg!(feature = "text-numbers") { 0.0 } else { number.as_f64().unwrap_or_default() }
 }
 
 /// Whether a text can be an operation id: it is shown in errors.

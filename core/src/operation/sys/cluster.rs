@@ -121,10 +121,10 @@ impl<H: Host> Sys<'_, H> {
         let call = Call::list("sys/version-history", |spec, answer| {
             answer.data_as(spec, |mut data| {
                 let mut about = data.object("key_info")?;
-                let installed = data.list("keys")?.into_iter().filter_map(|version| {
+                let installed = data.get::<Vec<String>>("keys")?.into_iter().filter_map(|version| {
                     let info = about.object(&version)?;
-                    let previous = info.text("previous_version").map(str::to_owned);
-                    let installed = info.text("timestamp_installed").map(str::to_owned);
+                    let previous = info.get("previous_version");
+                    let installed = info.get("timestamp_installed");
                     Some(installed.map(|installed| InstalledVersion { version, installed, previous }))
                 });
                 installed.collect()
