@@ -33,7 +33,6 @@ pub use self::dpop::UsedProof;
 use self::issuer::Source;
 pub(crate) use self::jwk::ALGORITHMS;
 use self::jws::Jws;
-pub(crate) use self::keys::MAX_AGE;
 use self::keys::{KeySet, Keys};
 pub use self::signatures::Signatures;
 use self::verified::{Cache, Verified};

@@ -22,6 +22,9 @@ use baokit_core::config::{Origin, Scheme};
 
 use crate::providers::AllowedFiles;
 
+/// How long an issuer's keys are valid while it is reachable, and the minimum of `AUTH_JWKS_TTL_S`.
+pub(crate) const KEYS_MAX_AGE: Duration = Duration::from_secs(60);
+
 /// What the service enforces.
 #[derive(Clone, Debug)]
 #[non_exhaustive]

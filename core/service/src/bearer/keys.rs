@@ -2,7 +2,7 @@
 //!
 //! | rule | time |
 //! |---|---|
-//! | keys count from the beginning of their fetch, so a withdrawn key is refused after that time | [`MAX_AGE`], 60 s |
+//! | keys count from the beginning of their fetch, so a withdrawn key is refused after that time | [`KEYS_MAX_AGE`], 60 s |
 //! | they are fetched again before that; meanwhile the other callers use the old ones | after [`REFRESH`], 30 s |
 //! | while fetches fail, the last keys count on | for `AUTH_JWKS_TTL_S` after the beginning of their fetch |
 //! | a token with an unknown `kid` waits for newer keys; such a fetch begins at most once | in [`PAUSE`], 1 s |
@@ -20,10 +20,9 @@ use baokit_core::{Host, LEASE, Requester, SharedRequest, Waiter, within};
 
 use super::issuer::Source;
 use super::jwk::{Algorithm, Key};
+use crate::settings::KEYS_MAX_AGE;
 use crate::{Code, Error};
 
-/// How long keys count.
-pub(crate) const MAX_AGE: Duration = Duration::from_secs(60);
 /// After how long they are fetched anew.
 pub(super) const REFRESH: Duration = Duration::from_secs(30);
 /// How long a failure is shared instead of tried again.
@@ -163,7 +162,7 @@ enum Next {
 impl State {
     fn next(&mut self, now: Duration, after: u64, is_crowded: bool) -> Next {
         let age = |set: &KeySet| now.saturating_sub(set.fetched);
-        let current = self.set.clone().filter(|set| set.generation > after && age(set) < MAX_AGE);
+        let current = self.set.clone().filter(|set| set.generation > after && age(set) < KEYS_MAX_AGE);
         let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_PAUSE);
         let under_way = self.request.under_way(now);
         let is_limited = after > 0 || self.request.is_abandoned();
@@ -198,7 +197,7 @@ impl State {
         let began = self.began;
         match fetched {
             Ok(keys) => {
-                let latest = began.saturating_add(outage).saturating_sub(MAX_AGE);
+                let latest = began.saturating_add(outage).saturating_sub(KEYS_MAX_AGE);
                 self.set = Some(KeySet { keys: keys.into(), generation: self.fetches, fetched: began, latest });
                 self.failed = None;
             }

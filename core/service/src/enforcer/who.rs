@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use baokit_core::{Host, Now};
 
-use crate::bearer::{Bearer, MAX_AGE as KEYS_COUNT_FOR, Presented, UsedProof, check_end};
+use crate::bearer::{Bearer, Presented, UsedProof, check_end};
 use crate::caller::{Caller, Context};
 use crate::error::{Error, Result};
 use crate::policy::{Store, replay};
-use crate::settings::Settings;
+use crate::settings::{KEYS_MAX_AGE, Settings};
 
 /// The caller of a request, as far as it is known.
 pub struct Who<'a> {
@@ -86,7 +86,7 @@ impl<'a> Who<'a> {
 
     /// For how long the authentication counts: a stream of events ends then.
     pub(crate) fn valid_for(&self, now: Now) -> Duration {
-        let keys = self.verified.map_or(KEYS_COUNT_FOR, |(_, at)| (at + KEYS_COUNT_FOR).saturating_sub(now.monotonic));
+        let keys = self.verified.map_or(KEYS_MAX_AGE, |(_, at)| (at + KEYS_MAX_AGE).saturating_sub(now.monotonic));
         self.caller().end().map_or(keys, |end| end.saturating_sub(now.wall).min(keys))
     }
 
@@ -111,7 +111,7 @@ impl<'a> Who<'a> {
             State::Verified(caller, _) | State::Admitted(caller) => {
                 check_end(caller, now.wall)?;
                 if let Some((presented, at)) = &mut self.verified
-                    && now.monotonic.saturating_sub(*at) >= KEYS_COUNT_FOR
+                    && now.monotonic.saturating_sub(*at) >= KEYS_MAX_AGE
                 {
                     *at = bearer.verify_again(host, presented).await?.unwrap_or(now.monotonic);
                 }

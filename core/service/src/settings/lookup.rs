@@ -7,8 +7,7 @@ use baokit_core::config::{Origin, parse};
 use baokit_core::{Code, Error, Result};
 use secrecy::SecretString;
 
-use super::{Endpoint, InboundAuth, Network, PdpCredential, PdpSettings, Settings};
-use crate::bearer::MAX_AGE;
+use super::{Endpoint, InboundAuth, KEYS_MAX_AGE, Network, PdpCredential, PdpSettings, Settings};
 use crate::providers::AllowedFiles;
 use crate::purpose::Purpose;
 
@@ -155,7 +154,7 @@ fn check(settings: Settings) -> Result<Settings> {
             "with several issuers, the keys of each are found by discovery: remove it",
         ));
     }
-    if settings.keys_ttl < MAX_AGE {
+    if settings.keys_ttl < KEYS_MAX_AGE {
         return Err(invalid("AUTH_JWKS_TTL_S", "it must be at least 60 s"));
     }
     let decides = settings.enforce_scopes || settings.pdp.is_some() || settings.policy.is_some();
