@@ -302,6 +302,8 @@ pub(crate) enum Reason {
     /// Another value is stored at the version that a write would have created. Either another writer came first, or the
     /// write succeeded and the secret was deleted since. In both cases the write is absent and can't arrive late.
     OtherValueStored,
+    /// A URL has an IPv6 address without brackets.
+    BareIpv6,
     Message(Cow<'static, str>),
 }
 
@@ -310,6 +312,7 @@ impl Reason {
         match self {
             Self::TooManyStrings => "OpenBao takes at most 1000 strings in one request, keys included",
             Self::OtherValueStored => "another value is stored; the secret may have been recreated",
+            Self::BareIpv6 => "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200",
             Self::Message(message) => message,
         }
     }

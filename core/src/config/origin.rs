@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 use std::sync::Arc;
 
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 
 /// Longest host name, in bytes: the limit of DNS.
 const MAX_HOST: usize = 253;
@@ -13,8 +13,6 @@ const MAX_HOST: usize = 253;
 const MAX_LABEL: usize = 63;
 /// What the address of a Unix socket begins with.
 const SOCKET: &str = "unix://";
-/// The reason for rejecting an IPv6 address without brackets.
-pub(super) const BARE_IPV6: &str = "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200";
 
 /// The address of one node: `scheme://host:port`, with a path where a reverse proxy serves OpenBao below one, or
 /// `unix:///path` for the socket of an agent or a proxy.
@@ -86,7 +84,7 @@ impl Origin {
         if text.contains([' ', '\t']) {
             return Err(refusal("a URL has no blanks; a comment needs a line of its own"));
         }
-        let (origin, rest) = split(text).map_err(refusal)?;
+        let (origin, rest) = split(text)?;
         match prefix(rest).map_err(refusal)? {
             "" => Ok(origin),
             prefix => Ok(Self { text: format!("{}{prefix}", origin.text).into(), ..origin }),
@@ -170,35 +168,36 @@ impl Origin {
 }
 
 /// Reads the origin that the text begins with; the rest is empty or begins with `/`, `?` or `#`.
-fn split(text: &str) -> Result<(Origin, &str), &'static str> {
+fn split(text: &str) -> Result<(Origin, &str)> {
     const SCHEMES: &str = "a URL begins with https:// or http://, or with unix:// for a socket";
-    let (scheme, rest) = text.split_once("://").ok_or(SCHEMES)?;
+    let (scheme, rest) = text.split_once("://").ok_or_else(|| refusal(SCHEMES))?;
     let scheme = match () {
         () if scheme.eq_ignore_ascii_case("https") => Scheme::Https,
         () if scheme.eq_ignore_ascii_case("http") => Scheme::Http,
-        () => return Err(SCHEMES),
+        () => return Err(refusal(SCHEMES)),
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, rest) = rest.split_at_checked(end).unwrap_or((rest, ""));
     if authority.contains('@') {
-        return Err("a URL of a node has no user and no password");
+        return Err(refusal("a URL of a node has no user and no password"));
     }
     let (host, port) = match authority.strip_prefix('[') {
         Some(bracketed) => {
-            let (address, port) = bracketed.split_once(']').ok_or("an IPv6 address without its closing bracket")?;
-            (v6(address)?, port)
+            let (address, port) =
+                bracketed.split_once(']').ok_or_else(|| refusal("an IPv6 address without its closing bracket"))?;
+            (v6(address).map_err(refusal)?, port)
         }
-        None if is_bare_ipv6(authority) => return Err(BARE_IPV6),
+        None if is_bare_ipv6(authority) => return Err(Error::new(Code::InvalidSetting).with_reason(Reason::BareIpv6)),
         None => {
             let end = authority.find(':').unwrap_or(authority.len());
             let (name, port) = authority.split_at_checked(end).unwrap_or((authority, ""));
-            (name_or_v4(name)?, port)
+            (name_or_v4(name).map_err(refusal)?, port)
         }
     };
     let port = match port.strip_prefix(':') {
-        Some(digits) => port_number(digits).ok_or("a port is a number from 1 to 65535")?,
+        Some(digits) => port_number(digits).ok_or_else(|| refusal("a port is a number from 1 to 65535"))?,
         None if port.is_empty() => scheme.default_port(),
-        None => return Err("something between the IPv6 address and the port"),
+        None => return Err(refusal("something between the IPv6 address and the port")),
     };
     let text = format!("{}://{host}:{port}", scheme.as_str());
     Ok((Origin { text: text.into(), port, scheme }, rest))

@@ -4,8 +4,8 @@ use std::fmt;
 
 use secrecy::SecretString;
 
-use super::origin::{BARE_IPV6, Origin};
-use crate::error::{Code, Error, Result};
+use super::origin::Origin;
+use crate::error::{Code, Error, Reason, Result};
 
 /// An HTTP proxy that all requests to the nodes go through, except those to a socket. `Debug` shows its address alone.
 ///
@@ -38,7 +38,7 @@ impl Proxy {
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
         let (user, host) = rest.rsplit_once('@').map_or(("", rest), |(_, host)| rest.split_at(rest.len() - host.len()));
         let address = Origin::parse(&format!("{scheme}://{host}"))
-            .map_err(|error| if error.reason() == Some(BARE_IPV6) { error } else { refused() })?;
+            .map_err(|error| if error.has_reason(&Reason::BareIpv6) { error } else { refused() })?;
         let escaped = user.bytes().all(|byte| byte.is_ascii_graphic() && !b"/?#".contains(&byte));
         if !escaped || address.socket().is_some() || !address.prefix().is_empty() {
             return Err(refused());
