@@ -21,7 +21,6 @@ use std::sync::Arc;
 use crate::call::{Needs, Observation};
 use crate::config::{Credential, Settings};
 use crate::error::Error;
-use crate::host::Now;
 use crate::rules::{Rule, Rules};
 use crate::shared_request::Requester;
 use breaker::CircuitBreaker;

@@ -7,11 +7,13 @@ use std::vec::IntoIter;
 
 use serde::Serialize;
 
+use super::backend::Backend;
+use super::secrets_api::ViaSecretsApi;
 use super::{Client, Operation};
 use crate::call::Call;
 use crate::call::kv2::list::{self, Entry, Folder, Item, Items, PageSize, Part};
-use crate::drive::Host;
 use crate::error::{Code, Result};
+use crate::host::Host;
 use crate::uri::{escape, unescape};
 
 /// How many names a page has where nothing else is said, and how many it may have.
@@ -147,32 +149,38 @@ impl<T> Pages<T> {
     /// [`Code::PermissionDenied`] without the capability `list` on the folder (`mount/metadata/…/`, of a detailed
     /// list `mount/detailed-metadata/…/`).
     pub async fn next<H: Host>(&mut self, client: &Client<H>) -> Result<Option<Vec<T>>> {
-        if self.waiting.len() == 0
-            && self.next.is_some()
-            && self.part == Part::Names
-            && let Some(api) = client.via_secrets_api()
-        {
-            let (prefix, after) =
-                (self.folder.uri(client.settings().provider()), self.after.as_deref().unwrap_or_default());
-            let (names, is_complete) = api.names(&prefix, &escape(after), self.limit).await?;
-            let items: Vec<_> =
-                names.iter().map(|name| Item { name: unescape(name).into_owned(), metadata: None }).collect();
-            if is_complete || items.is_empty() {
-                self.next = None;
-            }
-            if let Some(last) = items.last() {
-                self.after = Some(last.name.clone());
-            }
-            (self.is_complete, self.waiting) = (is_complete, items.into_iter());
-        }
         if self.waiting.len() == 0 && self.next.is_some() {
-            self.fetch(&client.begin()).await?;
+            match client.backend() {
+                Backend::Direct(_) => self.fetch(&client.begin()).await?,
+                Backend::SecretsApi(api) => self.fetch_from_api(&api).await?,
+            }
         }
         let page = self.waiting.by_ref().take(self.limit).map(|mut item| {
             escape_name(&mut item.name);
             (self.shown)(item)
         });
         Ok(Some(page.collect::<Vec<T>>()).filter(|page| !page.is_empty()))
+    }
+
+    /// Fetches the next names from a Secrets API.
+    async fn fetch_from_api<H: Host>(&mut self, api: &ViaSecretsApi<'_, H>) -> Result<()> {
+        if self.part != Part::Names {
+            // The API lists names only, so this fails as every request for OpenBao does.
+            return self.fetch(&api.0).await;
+        }
+        let prefix = self.folder.uri(api.0.client.settings.provider());
+        let after = escape(self.after.as_deref().unwrap_or_default());
+        let (names, is_complete) = api.names(&prefix, &after, self.limit).await?;
+        let items: Vec<_> =
+            names.iter().map(|name| Item { name: unescape(name).into_owned(), metadata: None }).collect();
+        if is_complete || items.is_empty() {
+            self.next = None;
+        }
+        if let Some(last) = items.last() {
+            self.after = Some(last.name.clone());
+        }
+        (self.is_complete, self.waiting) = (is_complete, items.into_iter());
+        Ok(())
     }
 
     /// Fetches the next names, unescaped, unless there are none left.

@@ -2,15 +2,16 @@
 
 use serde::Serialize;
 
+use super::backend::{Direct, on_backend};
 use super::list::{WalkProgress, unless_unavailable};
 use super::manage::OWNER;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, Part};
 use crate::call::kv2::{Address, ReadAnswer};
 use crate::call::metadata;
-use crate::drive::Host;
 use crate::error::{Code, Result};
-use crate::uri::{Provider, SecretUri};
+use crate::host::Host;
+use crate::uri::{Provider, SecretPrefix, SecretUri};
 
 /// How many secrets a search reads the metadata of, one by one, if the scan does not return it.
 const MAX_READS: usize = 1000;
@@ -70,15 +71,18 @@ impl<H: Host> Client<H> {
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded); those of [`Client::list`].
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
         let prefix = self.admit_prefix(prefix.as_ref())?;
-        let prefix = prefix.prefix();
-        if let Some(api) = self.via_secrets_api() {
-            return api.search(prefix.as_str(), text).await;
-        }
+        on_backend!(self, search(prefix.prefix(), text))
+    }
+}
+
+impl<H: Host> Direct<'_, H> {
+    pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
+        let client = self.0;
         let (folder, text) = (Folder::of(prefix), text.to_lowercase());
-        let deadline = self.host.now().monotonic.saturating_add(self.timeout);
-        let turn = self.queue(&self.searches);
-        self.take(turn.as_ref(), deadline).await?;
-        self.begin_by(deadline).search(prefix.provider(), &folder, &text).await
+        let deadline = client.host.now().monotonic.saturating_add(client.timeout);
+        let turn = client.queue(&client.searches);
+        client.take(turn.as_ref(), deadline).await?;
+        client.begin_by(deadline).search(prefix.provider(), &folder, &text).await
     }
 }
 

@@ -1,28 +1,21 @@
 //! The operations of a client that asks a Secrets API instead of OpenBao.
 //!
-//! Each is one request. Operations that the API doesn't offer would ask OpenBao, which [`Client::check_backend`] refuses.
+//! Each is one request. Operations that the API doesn't offer would ask OpenBao, which [`check_backend`](super::Client::check_backend) refuses.
 
 use super::change::under_fragment;
 use super::confirm::Purpose;
-use super::{Change, Client, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
+use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::Address;
 use crate::call::metadata::Metadata;
 use crate::call::{Call, Observation, secrets_api as api};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::{Secret, SecretValue};
-use crate::uri::SecretUri;
 use crate::uri::tenant::TenantUriRef;
+use crate::uri::{SecretPrefix, SecretUri};
 
 /// An operation that a Secrets API carries out.
 pub(super) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
-
-impl<H: Host> Client<H> {
-    /// Starts an operation over the Secrets API; none if the client asks OpenBao itself.
-    pub(super) fn via_secrets_api(&self) -> Option<ViaSecretsApi<'_, H>> {
-        self.settings.is_via_secrets_api().then(|| ViaSecretsApi(self.begin()))
-    }
-}
 
 /// The error of what the API doesn't offer.
 pub(super) fn not_offered(what: &str) -> Error {
@@ -117,7 +110,8 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     }
 
     /// Searches the secrets below a prefix.
-    pub async fn search(&self, prefix: &str, text: &str) -> Result<Search> {
+    pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
+        let prefix = prefix.as_str();
         let (mut uris, mut seen, mut is_legible) = (Vec::new(), 0, true);
         loop {
             let (found, total, is_complete) = self.ask(prefix, api::search(prefix, text, seen)).await?;

@@ -24,8 +24,8 @@ use serde::{Deserialize, Deserializer};
 use super::{Client, Operation};
 use crate::call::Call;
 use crate::config::Origin;
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::session::nodes::NodeId;
 use crate::uri::path::ApiPath;
 

@@ -16,11 +16,12 @@ mod store;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::last_seen::{LastSeen, Observation};
+use super::last_seen::LastSeen;
+use crate::call::Observation;
 use crate::call::kv2::{Version, Versions};
 use crate::config::CacheConfig;
 use crate::error::{Code, Error, Family};
-use crate::session::Now;
+use crate::host::Now;
 use crate::shared_request::{LEASE, Requester, Waiter};
 pub(crate) use cached_secret::CachedSecret;
 pub use metrics::{CacheMetrics, HIT_AGE_BOUNDS};

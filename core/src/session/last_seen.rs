@@ -7,7 +7,7 @@
 //! An older answer is no proof: a secret can be deleted and made anew, a snapshot restored. So a leader read confirms what
 //! is there, and that counts from then on.
 
-pub(crate) use crate::call::Observation;
+use crate::call::Observation;
 use crate::hash::{EMPTY, hash_on};
 
 /// How many secrets are remembered: so many rows of so many.

@@ -6,10 +6,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::{Address, VersionFields, custom_metadata};
+use crate::call::Observation;
 use crate::call::object::Object;
 use crate::call::time::since_epoch;
 use crate::error::{Code, Error, Result};
-use crate::session::last_seen::Observation;
 
 /// One version of a secret, without its data. See [`Versions`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -9,8 +9,8 @@ use serde_json::json;
 use super::Sys;
 use super::wrapping::Wrapped;
 use crate::call::{Answer, Call, Parser, Replay, whole_seconds};
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::secret::SecretValue;
 use crate::uri::path::ApiPath;
 

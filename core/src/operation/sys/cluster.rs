@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::Sys;
 use crate::call::{Answer, Call, Replay, health};
-use crate::drive::Host;
 use crate::error::Result;
+use crate::host::Host;
 use crate::secret::SecretValue;
 
 impl<H: Host> Sys<'_, H> {

@@ -3,8 +3,8 @@
 use std::ops::Deref;
 
 use super::{AppRole, Sys};
-use crate::drive::Host;
 use crate::error::Result;
+use crate::host::Host;
 use crate::operation::Client;
 
 /// An owned [`Sys`], for a struct, a task or an object of another language: a client, optionally one of its nodes, and

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::Sys;
 use crate::call::{Answer, Call, Replay};
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::secret::SecretValue;
 
 impl<'a, H: Host> Sys<'a, H> {

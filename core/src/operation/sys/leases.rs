@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::Sys;
 use crate::call::{Answer, Call, Replay, whole_seconds};
-use crate::drive::Host;
 use crate::error::Result;
+use crate::host::Host;
 use crate::secret::SecretValue;
 
 impl<H: Host> Sys<'_, H> {

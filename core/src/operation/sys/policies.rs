@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::Sys;
 use crate::call::{Answer, Call, Replay};
-use crate::drive::Host;
 use crate::error::Result;
+use crate::host::Host;
 use crate::uri::path::ApiPath;
 
 impl<H: Host> Sys<'_, H> {

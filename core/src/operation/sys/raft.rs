@@ -15,8 +15,8 @@ pub use self::verify::{SnapshotInfo, SnapshotVerifier};
 use super::Sys;
 use crate::call::{Answer, Call, Replay};
 use crate::config::Origin;
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::http::{Sink, Source, Transfer};
 use crate::session::nodes::NodeId;
 

@@ -5,8 +5,8 @@ use serde_json::json;
 
 use super::Sys;
 use crate::call::{Answer, Call, Replay};
-use crate::drive::Host;
 use crate::error::Result;
+use crate::host::Host;
 
 impl<H: Host> Sys<'_, H> {
     /// Lists the accessors of all tokens.

@@ -9,8 +9,8 @@ use serde_json::json;
 use super::Sys;
 use crate::call::size::require_readable;
 use crate::call::{Answer, Call, Replay, RequestSpec, wrapping};
-use crate::drive::Host;
 use crate::error::{Code, Error, Result};
+use crate::host::Host;
 use crate::secret::{MAX_DEPTH, SecretValue, require_depth};
 
 impl<H: Host> Sys<'_, H> {

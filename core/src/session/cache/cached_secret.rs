@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::call::Observation;
 use crate::secret::{Secret, SecretValue};
-use crate::session::last_seen::Observation;
 
 /// A whole secret. A key of it is picked when it is read.
 pub(crate) struct CachedSecret {
