@@ -3,27 +3,19 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::marker::PhantomData;
+use std::time::Duration;
 
 use baokit::http::Response;
-use baokit::sys::{
-    AuditDevice, AutopilotConfiguration, AutopilotServer, AutopilotState, EncryptionKey, HaNode, Health,
-    Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, RaftServer, Rekey, Role,
-    SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo,
-};
-use baokit::{
-    Change, Code, Copied, Entry, Error, Kv2Config, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written,
-};
+use baokit::{Created, Entry, Error, SecretUri};
 use pyo3::inspect::{PyStaticConstant, PyStaticExpr};
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict};
-use pyo3::{IntoPyObjectExt, PyTypeInfo, type_hint_identifier, type_hint_subscript};
-use serde::Serialize;
+use pyo3::types::{IntoPyDict, PyBytes};
+use pyo3::{IntoPyObjectExt, PyTypeInfo, type_hint_identifier, type_hint_subscript, type_hint_union};
 use serde_json::Value;
 
-use crate::errors::raise;
 use crate::run::{self, Answer};
 use crate::send::ApiResponse;
-use crate::uris::{UriParts, uri_parts};
+use crate::uris::uri_parts;
 use crate::values::{self, SecretValue, from_json};
 
 /// The result of a call.
@@ -89,62 +81,13 @@ returned! {
     Coroutine: type_hint_subscript!(type_hint_identifier!("collections.abc", "Coroutine"), ANY, ANY, T::TYPE);
 }
 
-/// An object that a class of the package, or a function, makes from these fields.
-fn instance(py: Python<'_>, module: &str, maker: &str, fields: &Bound<'_, PyDict>) -> Answer {
-    py.import(module)?.getattr(maker)?.call((), Some(fields)).map(Bound::unbind)
+/// Creates an instance of one of the package's classes.
+fn instance(py: Python<'_>, module: &str, class: &str, fields: &[(&str, Py<PyAny>)]) -> Answer {
+    py.import(module)?.getattr(class)?.call((), Some(&fields.into_py_dict(py)?)).map(Bound::unbind)
 }
 
-/// Answers without secrets: the module of the class, and the function that makes it, if it isn't the class itself.
-macro_rules! plain {
-    ($($module:literal: $($type:ident $(= $maker:ident)?)*;)*) => {
-        $($(plain!(@ $module $type $($maker)?);)*)*
-    };
-    (@ $module:literal $type:ident) => {
-        plain!(@ $module $type $type);
-    };
-    (@ $module:literal $type:ident $maker:ident) => {
-        impl Shown for $type {
-            const TYPE: PyStaticExpr = type_hint_identifier!($module, stringify!($type));
-
-            fn show(self, py: Python<'_>) -> Answer {
-                let fields = serde_json::to_value(self).map_err(|_| raise(py, Error::new(Code::Internal)))?;
-                instance(py, $module, stringify!($maker), from_json(py, &fields)?.cast()?)
-            }
-        }
-    };
-}
-
-plain! {
-    "baokit._answers": Change Copied Kv2Config Metadata = metadata Renewal Rotated TokenInfo Versions = versions
-        Watched Written;
-    "baokit._lists": Entries = entries Names Search = search;
-    "baokit.sys": AuditDevice AutopilotConfiguration AutopilotServer EncryptionKey HaNode Health InstalledVersion Leader
-        Lease LeaseInfo Mount RaftServer Role SealStatus SecretIdInfo Token WrappingInfo;
-}
-
-/// Answers with secrets or other answers in them: these are shown by themselves.
-macro_rules! nested {
-    ($($type:ident { $($field:ident)* })*) => {
-        $(impl Shown for $type {
-            const TYPE: PyStaticExpr = type_hint_identifier!("baokit.sys", stringify!($type));
-
-            fn show(self, py: Python<'_>) -> Answer {
-                let fields = PyDict::new(py);
-                $(fields.set_item(stringify!($field), self.$field.show(py)?)?;)*
-                instance(py, "baokit.sys", stringify!($type), &fields)
-            }
-        })*
-    };
-}
-
-nested! {
-    AutopilotState { healthy failure_tolerance leader voters servers }
-    Initialization { shares recovery_shares root_token }
-    RaftConfiguration { servers index }
-    Rekey { started nonce shares threshold progress required new_shares }
-    SecretId { secret_id accessor ttl num_uses }
-    Wrapped { token accessor ttl creation_time creation_path }
-}
+// The build script generates the conversions of core's structs.
+include!(concat!(env!("OUT_DIR"), "/results.rs"));
 
 /// Answers that Python has a type for, or that are classes of Rust's.
 macro_rules! direct {
@@ -168,19 +111,34 @@ pub struct Bytes(pub Vec<u8>);
 
 const NONE: PyStaticExpr = PyStaticExpr::Constant { value: PyStaticConstant::None };
 const STR: PyStaticExpr = type_hint_identifier!("builtins", "str");
+const INT: PyStaticExpr = type_hint_identifier!("builtins", "int");
 
 direct! {
     (): NONE, |py, _it| Ok(py.None());
     bool: type_hint_identifier!("builtins", "bool"), |py, it| it.into_py_any(py);
-    u8: type_hint_identifier!("builtins", "int"), |py, it| it.into_py_any(py);
-    u64: type_hint_identifier!("builtins", "int"), |py, it| it.into_py_any(py);
+    u8: INT, |py, it| it.into_py_any(py);
+    u32: INT, |py, it| it.into_py_any(py);
+    u64: INT, |py, it| it.into_py_any(py);
+    i64: INT, |py, it| it.into_py_any(py);
+    Duration: INT, |py, it| it.as_secs().into_py_any(py);
     String: STR, |py, it| it.into_py_any(py);
+    Created: STR, |py, it| it.to_string().into_py_any(py);
+    SecretUri: type_hint_identifier!("baokit._uris", "SecretUri"),
+        |py, it| py.import("baokit._uris")?.getattr("SecretUri")?.call_method1("_of", uri_parts(&it)).map(Bound::unbind);
     Bytes: type_hint_identifier!("builtins", "bytes"), |py, it| PyBytes::new(py, &it.0).into_py_any(py);
     Described: type_hint_subscript!(type_hint_identifier!("builtins", "dict"), STR, ANY),
         |py, it| from_json(py, &it.0).map(Bound::unbind);
     baokit::Secret: values::Secret::TYPE_HINT, |py, it| values::secret(py, it);
     baokit::SecretValue: SecretValue::TYPE_HINT, |py, it| SecretValue::from(it).into_py_any(py);
     Response: ApiResponse::TYPE_HINT, |py, it| ApiResponse::from(it).into_py_any(py);
+}
+
+impl<T: Shown> Shown for Option<T> {
+    const TYPE: PyStaticExpr = type_hint_union!(T::TYPE, NONE);
+
+    fn show(self, py: Python<'_>) -> Answer {
+        self.map_or_else(|| Ok(py.None()), |it| it.show(py))
+    }
 }
 
 impl<T: Shown> Shown for Vec<T> {
@@ -209,13 +167,28 @@ impl<T: PyTypeInfo + Send + Sync + 'static> Shown for Py<T> {
 }
 
 /// The names in a folder, or more about each.
-#[derive(Serialize)]
 pub struct Names<T = String> {
     names: Vec<T>,
     is_complete: bool,
 }
 
 pub type Entries = Names<Entry>;
+
+direct! {
+    Names: type_hint_identifier!("baokit._lists", "Names"), |py, it| it.instance(py, "Names", "names");
+    Entries: type_hint_identifier!("baokit._lists", "Entries"), |py, it| it.instance(py, "Entries", "entries");
+}
+
+impl<T: Shown> Names<T> {
+    fn instance(self, py: Python<'_>, class: &str, items: &str) -> Answer {
+        instance(
+            py,
+            "baokit._lists",
+            class,
+            &[(items, self.names.show(py)?), ("is_complete", self.is_complete.show(py)?)],
+        )
+    }
+}
 
 /// Fetches all pages of a list.
 pub async fn names<T>(mut pages: baokit::Pages<T>) -> Result<Names<T>, Error> {
@@ -226,18 +199,5 @@ pub async fn names<T>(mut pages: baokit::Pages<T>) -> Result<Names<T>, Error> {
 impl From<baokit::Scan> for Names {
     fn from(it: baokit::Scan) -> Self {
         Self { names: it.keys, is_complete: it.is_complete }
-    }
-}
-
-/// The URIs that a search found, in parts.
-#[derive(Serialize)]
-pub struct Search {
-    uris: Vec<UriParts>,
-    is_complete: bool,
-}
-
-impl From<baokit::Search> for Search {
-    fn from(it: baokit::Search) -> Self {
-        Self { uris: it.uris.iter().map(uri_parts).collect(), is_complete: it.is_complete }
     }
 }

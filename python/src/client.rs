@@ -7,7 +7,7 @@ use baokit::{Change, Copied, CopyOptions, Metadata, ReadOptions, Renewal, Rotate
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
 
-use crate::answers::{Coroutine, Described, Made, Names, Search, names};
+use crate::answers::{Coroutine, Described, Made, Names, names};
 use crate::arguments::{
     AllVersions, Alphabet, Body, Changes, Checked, Data, Every, FromUri, Headers, Increment, Length, Method,
     MinVersion, Mount, MustExist, Namespace, OperationId, Overwrite, Owner, Path, Query, Recorded, Text, Timeout,
@@ -218,9 +218,9 @@ macro_rules! client {
             /// Finds the secrets below a prefix that have this text in their path or in owner of their custom_metadata. Upper
             /// and lower case are the same, and an empty text finds all.
             #[pyo3(signature = (prefix, text, *, timeout = None))]
-            fn search(&self, py: Python<'_>, prefix: Uri, text: Text, timeout: Option<Timeout>) -> PyResult<$of<Search>> {
+            fn search(&self, py: Python<'_>, prefix: Uri, text: Text, timeout: Option<Timeout>) -> PyResult<$of<baokit::Search>> {
                 $of::run(py, self.0.within(py, timeout)?, |client| async move {
-                    client.search(prefix.0, &text.0).await.map(Search::from)
+                    client.search(prefix.0, &text.0).await
                 })
             }
 

@@ -4,11 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::sync::mpsc::channel;
 
-use baokit::sys::{
-    self, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion,
-    Join, Lease, LeaseInfo, MountConfig, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, SysHandle,
-    Token, Wrapped, WrappingInfo,
-};
+use baokit::sys::{self, Join, MountConfig, SysHandle};
 use baokit::{Error, NativeHost, SecretValue};
 use pyo3::prelude::*;
 use pyo3::types::PyCFunction;
@@ -209,46 +205,46 @@ operations! {
     }
 
     /// Reads the state of a node, even if it is sealed.
-    health() -> Health = sys.health();
+    health() -> sys::Health = sys.health();
 
     /// Reads whether a node is sealed, and how many unseal keys are missing.
-    seal_status() -> SealStatus = sys.seal_status();
+    seal_status() -> sys::SealStatus = sys.seal_status();
 
     /// Reads which node is the leader, as one node sees it.
     leader() -> sys::Leader = sys.leader();
 
     /// Lists the unsealed nodes, as the leader sees them.
-    ha_status() -> Vec<HaNode> = sys.ha_status();
+    ha_status() -> Vec<sys::HaNode> = sys.ha_status();
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
-    version_history() -> Vec<InstalledVersion> = sys.version_history();
+    version_history() -> Vec<sys::InstalledVersion> = sys.version_history();
 
     /// Initialises a new cluster at one node: makes an unseal key in so many shares, of which threshold unseal a node, and
     /// a root token. Both are told once, and without them the cluster is lost.
-    init(shares: Shares, threshold: Threshold) -> Initialization = sys.init(shares.0, threshold.0);
+    init(shares: Shares, threshold: Threshold) -> sys::Initialization = sys.init(shares.0, threshold.0);
 
     /// Gives a node one share of the unseal key. The last one unseals it; a share that comes twice counts once.
-    unseal(share: Share) -> SealStatus = sys.unseal(share.0);
+    unseal(share: Share) -> sys::SealStatus = sys.unseal(share.0);
 
     /// Discards the unseal keys that a sealed node has received so far.
-    reset_unseal() -> SealStatus = sys.reset_unseal();
+    reset_unseal() -> sys::SealStatus = sys.reset_unseal();
 
     /// Reads the age and use of the key that encrypts what the server stores.
-    encryption_key() -> EncryptionKey = sys.encryption_key();
+    encryption_key() -> sys::EncryptionKey = sys.encryption_key();
 
     /// Rotates the encryption key. Nobody needs a share for it, and nothing is interrupted.
     rotate_encryption_key() -> () = sys.rotate_encryption_key();
 
     /// Starts to replace the unseal key by a new one in so many shares, of which threshold unseal a node. With auto-unseal
     /// it replaces the recovery key. Give the shares to rekey().
-    start_rekey(shares: Shares, threshold: Threshold) -> Rekey = sys.start_rekey(shares.0, threshold.0);
+    start_rekey(shares: Shares, threshold: Threshold) -> sys::Rekey = sys.start_rekey(shares.0, threshold.0);
 
     /// Gives one share to a rekeying: first those of today's key, then the new ones, which count from then on. Each answer
     /// has the nonce for the next share.
-    rekey(share: Share, nonce: Nonce) -> Rekey = sys.rekey(share.0, &nonce.0);
+    rekey(share: Share, nonce: Nonce) -> sys::Rekey = sys.rekey(share.0, &nonce.0);
 
     /// Reads how far a rekeying is.
-    rekey_status() -> Rekey = sys.rekey_status();
+    rekey_status() -> sys::Rekey = sys.rekey_status();
 
     /// Cancels a rekeying, if one is under way. Today's key stays valid.
     cancel_rekey() -> () = sys.cancel_rekey();
@@ -260,14 +256,14 @@ operations! {
     step_down() -> () = sys.step_down();
 
     /// Renews a lease for so many seconds from now, up to the engine's limit, or for its original length.
-    renew_lease(lease_id: LeaseId)[increment: Extension] -> Lease =
+    renew_lease(lease_id: LeaseId)[increment: Extension] -> sys::Lease =
         sys.renew_lease(&lease_id.0, increment.map(|it| it.0));
 
     /// Revokes a lease and what belongs to it, such as a database user. A missing lease is no error.
     revoke_lease(lease_id: LeaseId) -> () = sys.revoke_lease(&lease_id.0);
 
     /// Reads what the server knows about a lease.
-    lookup_lease(lease_id: LeaseId) -> LeaseInfo = sys.lookup_lease(&lease_id.0);
+    lookup_lease(lease_id: LeaseId) -> sys::LeaseInfo = sys.lookup_lease(&lease_id.0);
 
     /// Lists the secrets engines by their mounts, which end in a slash.
     mounts() -> BTreeMap<String, sys::Mount> = sys.mounts();
@@ -308,16 +304,16 @@ operations! {
     token_accessors() -> Vec<String> = sys.token_accessors();
 
     /// Reads what the server knows about a token, by its accessor.
-    token(accessor: Accessor) -> Token = sys.token(&accessor.0);
+    token(accessor: Accessor) -> sys::Token = sys.token(&accessor.0);
 
     /// Wraps a dict for so many seconds: whoever has the token can read it once.
-    wrap(value: Data, ttl: Ttl) -> Wrapped = sys.wrap(value.0, ttl.0);
+    wrap(value: Data, ttl: Ttl) -> sys::Wrapped = sys.wrap(value.0, ttl.0);
 
     /// Reads what the server knows about a wrapping token, without using it up.
-    wrapping_lookup(token: WrappingToken) -> WrappingInfo = sys.wrapping_lookup(token.0);
+    wrapping_lookup(token: WrappingToken) -> sys::WrappingInfo = sys.wrapping_lookup(token.0);
 
     /// Exchanges a wrapping token for a new one with the same time to live.
-    rewrap(token: WrappingToken) -> Wrapped = sys.rewrap(token.0);
+    rewrap(token: WrappingToken) -> sys::Wrapped = sys.rewrap(token.0);
 
     /// Unwraps the answer behind a wrapping token, once, as the whole JSON document. A wrapped dict is its "data".
     unwrap(token: WrappingToken) -> SecretValue = sys.unwrap(token.0);
@@ -334,7 +330,7 @@ operations! {
         raft.join(join(leader, ca_pem, non_voter, retry));
 
     /// Lists the members of the cluster.
-    configuration() -> RaftConfiguration = raft.configuration();
+    configuration() -> sys::RaftConfiguration = raft.configuration();
 
     /// Removes a member by its id. A missing member is no error. Stop the node first.
     remove_peer(id: Id) -> () = raft.remove_peer(&id.0);
@@ -346,10 +342,10 @@ operations! {
     demote(id: Id) -> () = raft.demote(&id.0);
 
     /// Reads the state of the cluster, as autopilot sees it.
-    autopilot_state() -> AutopilotState = raft.autopilot_state();
+    autopilot_state() -> sys::AutopilotState = raft.autopilot_state();
 
     /// Reads the settings of autopilot.
-    autopilot_configuration() -> AutopilotConfiguration = raft.autopilot_configuration();
+    autopilot_configuration() -> sys::AutopilotConfiguration = raft.autopilot_configuration();
 
     /// Writes the settings of autopilot. Read them first, and change some of them: configuration._replace(min_quorum=3).
     set_autopilot_configuration(configuration: Autopilot) -> () = raft.set_autopilot_configuration(&configuration.0);
@@ -374,7 +370,7 @@ operations! {
     roles() -> Vec<String> = app_role.roles();
 
     /// Reads a role.
-    role(name: Name) -> Role = app_role.role(&name.0);
+    role(name: Name) -> sys::Role = app_role.role(&name.0);
 
     /// Creates or changes a role: put_role("app", baokit.sys.Role(["default"], token_ttl=1200)).
     put_role(name: Name, role: RoleSettings) -> () = app_role.put_role(&name.0, &role.0);
@@ -386,16 +382,16 @@ operations! {
     role_id(name: Name) -> SecretValue = app_role.role_id(&name.0);
 
     /// Creates a secret id.
-    secret_id(name: Name) -> SecretId = app_role.secret_id(&name.0);
+    secret_id(name: Name) -> sys::SecretId = app_role.secret_id(&name.0);
 
     /// Creates a secret id and wraps it for so many seconds, to be passed on to the program that unwraps it.
-    wrapped_secret_id(name: Name, ttl: Ttl) -> Wrapped = app_role.wrapped_secret_id(&name.0, ttl.0);
+    wrapped_secret_id(name: Name, ttl: Ttl) -> sys::Wrapped = app_role.wrapped_secret_id(&name.0, ttl.0);
 
     /// Lists the accessors of a role's secret ids.
     secret_id_accessors(name: Name) -> Vec<String> = app_role.secret_id_accessors(&name.0);
 
     /// Reads how long a secret id is valid, by its accessor.
-    secret_id_info(name: Name, accessor: Accessor) -> SecretIdInfo = app_role.secret_id_info(&name.0, &accessor.0);
+    secret_id_info(name: Name, accessor: Accessor) -> sys::SecretIdInfo = app_role.secret_id_info(&name.0, &accessor.0);
 
     /// Destroys a secret id, by its accessor.
     destroy_secret_id(name: Name, accessor: Accessor) -> () = app_role.destroy_secret_id(&name.0, &accessor.0);

@@ -2,9 +2,11 @@
 // The types of baokit, for TypeScript and for editors.
 
 import type { Code } from "./codes.js";
+import type { Entry, Rotated, Versions as VersionsFields, Watched } from "./results.js";
 import type { Sys } from "./sys.js";
 import type { Client as ClientOperations, Kv2 as Kv2Operations } from "./wasm/baokit.js";
 export type { Code };
+export * from "./results.js";
 
 /** A value that JSON can hold. */
 export type Json = string | number | boolean | null | Json[] | { [key: string]: Json };
@@ -187,18 +189,6 @@ export interface Settings {
   readonly warnings: string[];
 }
 
-/** A write or rotation that was carried out. */
-export interface Change {
-  /** The newest version before the change; 0 if there was none. */
-  oldVersion: number;
-  newVersion: number;
-  /**
-   * `"key"` or `"secret"` if the change created one, null if it replaced a value. Check it after a rotation: if the key was
-   * misspelt, the old value is still in use.
-   */
-  created: "key" | "secret" | null;
-}
-
 /** A rotation that `rotateWith` carries out. `client.rotation()` makes it. */
 export interface Rotation {
   /** Keep it before the rotation begins: `client.rotation({ operationId })` resumes the rotation. */
@@ -218,13 +208,6 @@ export interface RotationOptions {
   operationId?: string | null;
 }
 
-/** A recorded rotation that was carried out. */
-export interface Rotated extends Change {
-  operationId: string;
-  /** Whether it could have been resumed. It couldn't if the token may not change the secret's metadata, or if the server is old. */
-  isRecorded: boolean;
-}
-
 /** The names in a folder. A folder's name ends in a slash. Each name can be passed back unchanged. */
 export interface Names {
   names: string[];
@@ -234,32 +217,6 @@ export interface Names {
 
 /** A list on its way: await all of it, or go over its items with `for await`. */
 export type Listed<List, Item> = Promise<List> & AsyncIterable<Item>;
-
-/** What a search has found. */
-export interface Search {
-  /** The URIs of the secrets, in the order of their paths. */
-  uris: string[];
-  /** False if a part of the prefix could not be searched. */
-  isComplete: boolean;
-}
-
-/** A change of a watched secret. */
-export interface Watched {
-  /** The newest version. */
-  version: number;
-  /** Whether it is deleted or destroyed, or the whole secret was removed. */
-  isDeleted: boolean;
-}
-
-/** The settings of a mount. */
-export interface Kv2Config {
-  /** How many versions of a secret are kept if its metadata doesn't say; 0 means 10. */
-  maxVersions: number;
-  casRequired: boolean;
-  metadataCasRequired: boolean;
-  /** After how many seconds a version is deleted; 0 leaves it to the secrets, and less than 0 means never. */
-  deleteVersionAfter: number;
-}
 
 /** A change of a secret's metadata. What it doesn't name stays. */
 export interface MetadataChange {
@@ -275,13 +232,6 @@ export interface MetadataChange {
   allowUnguarded?: boolean;
 }
 
-/** What a folder has. The name of another folder ends in a slash. */
-export interface Entry {
-  name: string;
-  /** Null for a folder. */
-  metadata: Metadata | null;
-}
-
 /** What is in a folder, with the metadata of each secret. */
 export interface Entries {
   entries: Entry[];
@@ -289,64 +239,11 @@ export interface Entries {
   isComplete: boolean;
 }
 
-/** A copy that was made. */
-export interface Copied {
-  /** The version of the source that was copied. */
-  sourceVersion: number;
-  /** The newest version of the destination before; 0 if there was none. */
-  oldVersion: number;
-  newVersion: number;
-}
-
-export interface Written {
-  version: number;
-  createdTime: string;
-}
-
-export interface Version {
-  version: number;
-  createdTime: string;
-  deletionTime: string | null;
-  destroyed: boolean;
-}
-
 /** The versions that OpenBao still has, oldest first. */
 export class Versions {
   private constructor();
-  readonly currentVersion: number;
-  readonly versions: Version[];
-  /** The secret's `custom_metadata`, which is left out when the object is logged. */
-  readonly customMetadata: Record<string, string>;
 }
-
-/** The metadata of a secret: its versions and its settings. */
-export interface Metadata extends Versions {
-  readonly createdTime: string;
-  readonly updatedTime: string;
-  /** The oldest version that was not pruned; 0 until one is. */
-  readonly oldestVersion: number;
-  /** How many versions are kept; 0 if the mount decides. */
-  readonly maxVersions: number;
-  readonly casRequired: boolean;
-  readonly metadataCasRequired: boolean;
-  /** After how many seconds a version is deleted; 0 if the mount decides. */
-  readonly deleteVersionAfter: number;
-}
-
-export interface TokenInfo {
-  accessor: string;
-  policies: string[];
-  /** The seconds until the token expires; 0 if it never does. */
-  ttl: number;
-  renewable: boolean;
-  /** How many uses are left; 0 for a token without such a limit. */
-  numUses: number;
-}
-
-export interface Renewal {
-  leaseDuration: number;
-  renewable: boolean;
-}
+export interface Versions extends VersionsFields {}
 
 /** A secret value. Only `expose` and `exposeString` return it; logs, JSON and strings show `[redacted]`. */
 export class SecretValue {

@@ -17,22 +17,12 @@ export const [VALUE, SETTING, URI] = ["INVALID_VALUE", "INVALID_SETTING", "INVAL
 
 export const parseJson = (text) => JSON.parse(text);
 
-/** An answer of core's, such as `{"created_time": …}`, by the names of JavaScript. */
-export function answer(text) {
-  return renamed(JSON.parse(text)) ?? undefined;
-}
+export const table = (keys, values) => Object.fromEntries(keys.map((key, at) => [key, values[at]]));
 
-export function renamed(value) {
-  if (Array.isArray(value)) return value.map(renamed);
-  if (value === null || typeof value !== "object") return value;
-  // A duration.
-  if ("nanos" in value) return value.secs + value.nanos / 1e9;
-  const { custom_metadata: custom, ...fields } = value;
-  const result = custom ? new Versions(custom) : {};
-  for (const [name, field] of Object.entries(fields)) {
-    result[name.replace(/_([a-z])/g, (_, letter) => letter.toUpperCase())] = renamed(field);
-  }
-  return result;
+/** Builds a result. One with `customMetadata` is a `Versions`, which keeps that field out of logs. */
+export function record(names, values) {
+  const { customMetadata, ...fields } = table(names, values);
+  return customMetadata ? Object.assign(new Versions(customMetadata), fields) : fields;
 }
 
 /** The versions of a secret, or all its metadata. What people wrote into that is not shown by a log. */

@@ -9,13 +9,15 @@
 //! | `operations` | the operations, each a promise |
 //! | `sys` | those for operators |
 //! | `client` | the client that runs them |
-//! | `values` | URIs and answers on their way to JavaScript |
+//! | `results` | their results as JavaScript values |
+//! | `values` | URIs on their way to JavaScript |
 //! | `shapes` | arguments and answers by their types in TypeScript |
 //!
 //! `baokit_wasm_host` has what this module shares with others: the requests over `fetch`, settings, errors.
 
 mod client;
 mod operations;
+mod results;
 mod shapes;
 mod sys;
 mod values;

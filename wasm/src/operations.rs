@@ -5,18 +5,17 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use baokit_core::http::ApiRequest;
-use baokit_core::{Code, Entry, Error, Generator, Pages, Result, Rotation, Watch};
+use baokit_core::{Code, Error, Generator, Pages, Result, Rotation, Watch};
 use baokit_wasm_host::{Promise, js_error, pairs, response, secret, secret_value};
-use serde::Serialize;
 use wasm_bindgen::prelude::*;
 
 use crate::client::{Client, Core, Kv2};
+use crate::results::{IntoJs, answer, record};
 use crate::shapes::{
     CallOptions, CasOptions, ConfigFields, CopyOptions, DeleteOptions, IncrementOptions, MetadataFields, Numbers, Path,
     PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri, Whatever, copying,
     flag, number, numbers, reading, time, word,
 };
-use crate::values::answer;
 
 #[wasm_bindgen]
 impl Client {
@@ -135,7 +134,7 @@ impl Client {
     #[wasm_bindgen(unchecked_return_type = "Listed<Names, string>")]
     pub fn list(&self, prefix: &Prefix, options: Option<CallOptions>) -> Promise {
         let prefix = prefix.text()?;
-        self.run(options, |core| async move { answer(all_names(&core, core.list(prefix)).await) })
+        self.run(options, |core| async move { answer(all_of(&core, "names", core.list(prefix)).await) })
     }
 
     /// Finds the secrets below a prefix that have this text in their path, or in the name of their owner. Upper and lower case
@@ -407,7 +406,7 @@ impl Kv2 {
         let folder = name_of(folder)?;
         self.run(options, |core, mount| async move {
             let scan = core.kv2_scan(&mount, &folder).await;
-            answer(scan.map(|scan| Names { names: scan.keys, is_complete: scan.is_complete }))
+            answer(scan.map(|scan| Listed("names", scan.keys, scan.is_complete)))
         })
     }
 
@@ -430,7 +429,7 @@ impl Kv2 {
         let folder = name_of(folder)?;
         self.run(options, |core, mount| async move {
             let pages = core.kv2_list_detailed(&mount, &folder);
-            answer(all_of(&core, pages).await.map(|(entries, is_complete)| Entries { entries, is_complete }))
+            answer(all_of(&core, "entries", pages).await)
         })
     }
 
@@ -438,7 +437,10 @@ impl Kv2 {
     #[wasm_bindgen(unchecked_return_type = "Listed<Names, string>")]
     pub fn list(&self, folder: Option<Path>, options: Option<CallOptions>) -> Promise {
         let folder = name_of(folder)?;
-        self.run(options, |core, mount| async move { answer(all_names(&core, core.kv2_list(&mount, &folder)).await) })
+        self.run(
+            options,
+            |core, mount| async move { answer(all_of(&core, "names", core.kv2_list(&mount, &folder)).await) },
+        )
     }
 }
 
@@ -447,29 +449,21 @@ fn name_of(folder: Option<Path>) -> Result<String, JsValue> {
     folder.map_or_else(|| Ok(String::new()), |folder| folder.text())
 }
 
-/// The names in a folder.
-#[derive(Serialize)]
-struct Names {
-    names: Vec<String>,
-    is_complete: bool,
+/// The name of the field with a list's items, the items, and whether the list is complete.
+struct Listed<T>(&'static str, Vec<T>, bool);
+
+impl<T: IntoJs> IntoJs for Listed<T> {
+    fn into_js(self) -> Result<JsValue, JsValue> {
+        let Self(field, items, is_complete) = self;
+        Ok(record(&[(field, items.into_js()?), ("isComplete", is_complete.into())]))
+    }
 }
 
-/// The same with the metadata of each secret.
-#[derive(Serialize)]
-struct Entries {
-    entries: Vec<Entry>,
-    is_complete: bool,
-}
-
-async fn all_names(core: &Core, pages: Result<Pages>) -> Result<Names> {
-    all_of(core, pages).await.map(|(names, is_complete)| Names { names, is_complete })
-}
-
-/// Fetches all pages. Returns what is on them, and whether the list is complete.
-async fn all_of<T>(core: &Core, pages: Result<Pages<T>>) -> Result<(Vec<T>, bool)> {
+/// Fetches all pages.
+async fn all_of<T>(core: &Core, field: &'static str, pages: Result<Pages<T>>) -> Result<Listed<T>> {
     let (mut pages, mut all) = (pages?, Vec::new());
     while let Some(page) = pages.next(core).await? {
         all.extend(page);
     }
-    Ok((all, pages.is_complete()))
+    Ok(Listed(field, all, pages.is_complete()))
 }

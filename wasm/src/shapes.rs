@@ -11,8 +11,7 @@ use wasm_bindgen::prelude::*;
 
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r#"import type {
-  CallOptions, Change, Copied, Entries, Entry, Json, Kv2Config, Listed, Metadata, MetadataChange, Names, Renewal, Search,
-  Secret, SecretPrefix, SecretUri, SecretValue, TokenInfo, Versions, Whole, Written,
+  CallOptions, Entries, Json, Listed, MetadataChange, Names, Secret, SecretPrefix, SecretUri, SecretValue, Whole,
 } from "../index.js";"#;
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
@@ -86,9 +85,6 @@ extern "C" {
     fn seconds(options: Option<&JsValue>, name: &str) -> Result<Option<f64>, JsValue>;
     #[wasm_bindgen(catch)]
     pub fn numbers(options: Option<&JsValue>, name: &str) -> Result<Option<Vec<u64>>, JsValue>;
-
-    // Answers.
-    pub fn answer(json: &str) -> JsValue;
 }
 
 impl Uri {

@@ -6,15 +6,15 @@ mod shapes;
 
 use baokit_core::sys::SysHandle;
 use baokit_core::{Result, Sys as CoreSys};
-use baokit_wasm_host::{FetchHost, Promise, js_error, secret_value};
+use baokit_wasm_host::{FetchHost, Promise, js_error};
 use wasm_bindgen::prelude::*;
 
 pub use self::app_role::AppRole;
 pub use self::raft::Raft;
-use self::shapes::{MountOptions, Number, initialized, mounted, period, rekeyed, small, table, wrapped};
+use self::shapes::{MountOptions, Number, mounted, period, small};
 use crate::client::Client;
+use crate::results::answer;
 use crate::shapes::{CallOptions, IncrementOptions, Path, Text, Whatever, time};
-use crate::values::answer;
 
 type Handle = SysHandle<Client>;
 
@@ -102,7 +102,7 @@ impl Sys {
     #[wasm_bindgen(unchecked_return_type = "Promise<Initialization>")]
     pub fn init(&self, shares: &Number, threshold: &Number, options: Option<CallOptions>) -> Promise {
         let (shares, threshold) = (small(shares, "shares")?, small(threshold, "threshold")?);
-        self.run(options, async move |sys| initialized(sys.init(shares, threshold).await))
+        self.run(options, async move |sys| answer(sys.init(shares, threshold).await))
     }
 
     /// Gives a node one share of the unseal key. The last one unseals it; a share that comes twice counts once.
@@ -135,7 +135,7 @@ impl Sys {
     #[wasm_bindgen(js_name = startRekey, unchecked_return_type = "Promise<Rekey>")]
     pub fn start_rekey(&self, shares: &Number, threshold: &Number, options: Option<CallOptions>) -> Promise {
         let (shares, threshold) = (small(shares, "shares")?, small(threshold, "threshold")?);
-        self.run(options, async move |sys| rekeyed(sys.start_rekey(shares, threshold).await))
+        self.run(options, async move |sys| answer(sys.start_rekey(shares, threshold).await))
     }
 
     /// Gives one share to a rekeying: first those of today's key, then the new ones, which count from then on. Each answer has
@@ -143,13 +143,13 @@ impl Sys {
     #[wasm_bindgen(unchecked_return_type = "Promise<Rekey>")]
     pub fn rekey(&self, share: &Text, nonce: &Text, options: Option<CallOptions>) -> Promise {
         let (share, nonce) = (share.text("share")?, nonce.text("nonce")?);
-        self.run(options, async move |sys| rekeyed(sys.rekey(share, &nonce).await))
+        self.run(options, async move |sys| answer(sys.rekey(share, &nonce).await))
     }
 
     /// Reads how far a rekeying is.
     #[wasm_bindgen(js_name = rekeyStatus, unchecked_return_type = "Promise<Rekey>")]
     pub fn rekey_status(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |sys| rekeyed(sys.rekey_status().await))
+        self.run(options, async move |sys| answer(sys.rekey_status().await))
     }
 
     /// Cancels a rekeying, if one is under way. Today's key stays valid.
@@ -194,7 +194,7 @@ impl Sys {
     /// Lists the secrets engines by their mounts, which end in a slash.
     #[wasm_bindgen(unchecked_return_type = "Promise<Record<string, Mount>>")]
     pub fn mounts(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |sys| table(sys.mounts().await))
+        self.run(options, async move |sys| answer(sys.mounts().await))
     }
 
     /// Mounts a secrets engine of a kind such as `kv`. KVv2 is `kv` with `{ options: { version: 2 } }`.
@@ -214,7 +214,7 @@ impl Sys {
     /// Lists the auth methods by their mounts, which end in a slash.
     #[wasm_bindgen(unchecked_return_type = "Promise<Record<string, Mount>>")]
     pub fn auths(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |sys| table(sys.auths().await))
+        self.run(options, async move |sys| answer(sys.auths().await))
     }
 
     /// Mounts an auth method of a kind such as `approle` below `auth/`.
@@ -234,7 +234,7 @@ impl Sys {
     /// Lists the audit devices by their paths, which end in a slash.
     #[wasm_bindgen(js_name = auditDevices, unchecked_return_type = "Promise<Record<string, AuditDevice>>")]
     pub fn audit_devices(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |sys| table(sys.audit_devices().await))
+        self.run(options, async move |sys| answer(sys.audit_devices().await))
     }
 
     /// Lists the names of the ACL policies.
@@ -281,7 +281,7 @@ impl Sys {
     #[wasm_bindgen(unchecked_return_type = "Promise<Wrapped>")]
     pub fn wrap(&self, value: &Whatever, ttl: &Number, options: Option<CallOptions>) -> Promise {
         let (value, ttl) = (value.secret()?, period(ttl, "ttl")?);
-        self.run(options, async move |sys| wrapped(sys.wrap(value, ttl).await))
+        self.run(options, async move |sys| answer(sys.wrap(value, ttl).await))
     }
 
     /// Reads what the server knows about a wrapping token, without using it up.
@@ -295,13 +295,13 @@ impl Sys {
     #[wasm_bindgen(unchecked_return_type = "Promise<Wrapped>")]
     pub fn rewrap(&self, token: &Text, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
-        self.run(options, async move |sys| wrapped(sys.rewrap(token).await))
+        self.run(options, async move |sys| answer(sys.rewrap(token).await))
     }
 
     /// Unwraps the answer behind a wrapping token, once, as the whole JSON document. A wrapped object is its `data`.
     #[wasm_bindgen(unchecked_return_type = "Promise<SecretValue>")]
     pub fn unwrap(&self, token: &Text, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
-        self.run(options, async move |sys| secret_value(sys.unwrap(token).await))
+        self.run(options, async move |sys| answer(sys.unwrap(token).await))
     }
 }

@@ -1,19 +1,11 @@
-//! Converts URIs and answers for JavaScript.
+//! Converts URIs for JavaScript.
 
 use baokit_core::Result;
 use baokit_core::uri::path::Mount;
 use baokit_core::uri::{ParseOptions, SecretPointer, SecretPrefix, SecretRef, SecretUri};
-use baokit_wasm_host::{Promise, js_error, to_js, to_json};
-use serde::Serialize;
+use baokit_wasm_host::{js_error, to_js};
 use serde_json::{Value, json};
 use wasm_bindgen::prelude::*;
-
-use crate::shapes;
-
-/// What an operation answers, by the names that JavaScript gives to its fields.
-pub(crate) fn answer<T: Serialize>(result: Result<T>) -> Promise {
-    Ok(shapes::answer(&to_json(&result.map_err(js_error)?)?))
-}
 
 /// The notations that [`parse`] reads.
 #[wasm_bindgen]

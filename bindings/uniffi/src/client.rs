@@ -6,7 +6,7 @@ use std::sync::Arc;
 use baokit::{CopyOptions, ReadOptions};
 use baokit_core::config::Options;
 
-use crate::answers::{Change, Copied, Metadata, Names, Renewal, Search, TokenInfo, Versions, all, record};
+use crate::answers::{Change, Copied, IntoFfi, Metadata, Names, Renewal, Search, TokenInfo, Versions, all};
 use crate::error::Result;
 use crate::kv2::Kv2;
 use crate::secret::{ApiResponse, Secret, SecretValue};
@@ -98,7 +98,7 @@ impl Client {
     /// Writes a new version. With a fragment, `value` replaces that key; without one, it is the whole secret, an object.
     #[uniffi::method(default(timeout = None))]
     pub async fn write(&self, uri: String, value: Value, timeout: Option<Seconds>) -> Result<Change> {
-        record(self.0.within(timeout).write(uri, value.into_secret()?).await?)
+        Ok(self.0.within(timeout).write(uri, value.into_secret()?).await?.into_ffi())
     }
 
     /// Replaces a value. Fails with `CAS_CONFLICT` if another writer changed the secret meanwhile. With `must_exist`, it
@@ -112,14 +112,16 @@ impl Client {
         timeout: Option<Seconds>,
     ) -> Result<Change> {
         let (client, value) = (self.0.within(timeout), value.into_secret()?);
-        record(if must_exist { client.rotate_existing(uri, value).await? } else { client.rotate(uri, value).await? })
+        let change =
+            if must_exist { client.rotate_existing(uri, value).await? } else { client.rotate(uri, value).await? };
+        Ok(change.into_ffi())
     }
 
     /// Merges changes into the newest version: null removes a key, and a key that isn't named stays. With a fragment, only that
     /// key changes.
     #[uniffi::method(default(timeout = None))]
     pub async fn patch(&self, uri: String, changes: Value, timeout: Option<Seconds>) -> Result<Change> {
-        record(self.0.within(timeout).patch(uri, changes.into_secret()?).await?)
+        Ok(self.0.within(timeout).patch(uri, changes.into_secret()?).await?.into_ffi())
     }
 
     /// Deletes the newest version, or the one that `?version=` names. It can be undeleted.
@@ -143,13 +145,13 @@ impl Client {
     /// Lists the versions of a secret, oldest first, without their data.
     #[uniffi::method(default(timeout = None))]
     pub async fn versions(&self, uri: String, timeout: Option<Seconds>) -> Result<Versions> {
-        record(self.0.within(timeout).versions(uri).await?)
+        Ok(self.0.within(timeout).versions(uri).await?.into_ffi())
     }
 
     /// Reads the versions and the settings of a secret.
     #[uniffi::method(default(timeout = None))]
     pub async fn metadata(&self, uri: String, timeout: Option<Seconds>) -> Result<Metadata> {
-        record(self.0.within(timeout).metadata(uri).await?)
+        Ok(self.0.within(timeout).metadata(uri).await?.into_ffi())
     }
 
     /// Sets the owner of a secret: `owner` in its `custom_metadata`.
@@ -169,7 +171,7 @@ impl Client {
     /// An empty text finds all.
     #[uniffi::method(default(timeout = None))]
     pub async fn search(&self, prefix: String, text: String, timeout: Option<Seconds>) -> Result<Search> {
-        record(self.0.within(timeout).search(prefix, &text).await?)
+        Ok(self.0.within(timeout).search(prefix, &text).await?.into_ffi())
     }
 
     /// Copies the newest version to another URI, or all that can be read. Without `overwrite`, it fails with `CAS_CONFLICT` if
@@ -184,7 +186,7 @@ impl Client {
         timeout: Option<Seconds>,
     ) -> Result<Copied> {
         let options = CopyOptions::new().overwrite(overwrite).all_versions(all_versions);
-        record(self.0.within(timeout).copy_with(from_uri, to_uri, options).await?)
+        Ok(self.0.within(timeout).copy_with(from_uri, to_uri, options).await?.into_ffi())
     }
 
     /// Copies like `copy`, and then deletes the versions that were copied. The metadata stays.
@@ -198,7 +200,7 @@ impl Client {
         timeout: Option<Seconds>,
     ) -> Result<Copied> {
         let options = CopyOptions::new().overwrite(overwrite).all_versions(all_versions);
-        record(self.0.within(timeout).move_with(from_uri, to_uri, options).await?)
+        Ok(self.0.within(timeout).move_with(from_uri, to_uri, options).await?.into_ffi())
     }
 
     /// The KVv2 engine at a mount. It takes paths instead of URIs, and the tenant's allowed mounts don't limit it.
@@ -275,13 +277,13 @@ impl Client {
     /// Looks up the client's own token. This takes one use from a token with limited uses.
     #[uniffi::method(default(timeout = None))]
     pub async fn lookup_self(&self, timeout: Option<Seconds>) -> Result<TokenInfo> {
-        record(self.0.within(timeout).lookup_self().await?)
+        Ok(self.0.within(timeout).lookup_self().await?.into_ffi())
     }
 
     /// Renews the client's own token. `increment` is its new time to live in seconds; without it, OpenBao decides.
     #[uniffi::method(default(increment = None, timeout = None))]
     pub async fn renew_self(&self, increment: Option<u64>, timeout: Option<Seconds>) -> Result<Renewal> {
-        record(self.0.within(timeout).renew_self(increment).await?)
+        Ok(self.0.within(timeout).renew_self(increment).await?.into_ffi())
     }
 
     /// Revokes the client's own token, and closes the client.

@@ -5,9 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use baokit::ReadOptions;
-use serde::Deserialize;
 
-use crate::answers::{Change, Entries, Metadata, Names, Versions, Written, all, record};
+use crate::answers::{Change, Entries, IntoFfi, Kv2Config, Metadata, Names, Versions, Written, all};
 use crate::error::Result;
 use crate::secret::Secret;
 use crate::timeout::{Seconds, Within};
@@ -67,23 +66,6 @@ impl From<MetadataChange> for baokit::MetadataChange {
     }
 }
 
-/// The settings of a mount, which hold for every secret in it.
-#[derive(Clone, Debug, Deserialize, uniffi::Record)]
-pub struct Kv2Config {
-    /// How many versions of a secret are kept; 0 means 10.
-    #[uniffi(default = 0)]
-    pub max_versions: u64,
-    /// Whether each write must name the current version.
-    #[uniffi(default = false)]
-    pub cas_required: bool,
-    /// The same for changes of the metadata.
-    #[uniffi(default = false)]
-    pub metadata_cas_required: bool,
-    /// After how many seconds a version is deleted by itself; 0 leaves it to the secrets, and below 0 none is.
-    #[uniffi(default = 0)]
-    pub delete_version_after: i64,
-}
-
 /// The KVv2 engine at one mount.
 #[derive(Debug, uniffi::Object)]
 pub struct Kv2 {
@@ -129,7 +111,7 @@ impl Kv2 {
         cas: Option<u64>,
         timeout: Option<Seconds>,
     ) -> Result<Written> {
-        record(self.client.within(timeout).kv2_write(&self.mount, &path, &data.into_secret()?, cas).await?)
+        Ok(self.client.within(timeout).kv2_write(&self.mount, &path, &data.into_secret()?, cas).await?.into_ffi())
     }
 
     /// Merges changes into the newest version: null removes a key, and a key that isn't named stays. With `cas`, only if that is
@@ -142,7 +124,7 @@ impl Kv2 {
         cas: Option<u64>,
         timeout: Option<Seconds>,
     ) -> Result<Change> {
-        record(self.client.within(timeout).kv2_patch(&self.mount, &path, &changes.into_secret()?, cas).await?)
+        Ok(self.client.within(timeout).kv2_patch(&self.mount, &path, &changes.into_secret()?, cas).await?.into_ffi())
     }
 
     /// Deletes these versions, or the newest if there is no list. An empty list fails with `INVALID_VERSION`.
@@ -177,13 +159,13 @@ impl Kv2 {
     /// Lists the versions of a secret, oldest first, without their data.
     #[uniffi::method(default(timeout = None))]
     pub async fn versions(&self, path: String, timeout: Option<Seconds>) -> Result<Versions> {
-        record(self.client.within(timeout).kv2_versions(&self.mount, &path).await?)
+        Ok(self.client.within(timeout).kv2_versions(&self.mount, &path).await?.into_ffi())
     }
 
     /// Reads the versions and the settings of a secret.
     #[uniffi::method(default(timeout = None))]
     pub async fn metadata(&self, path: String, timeout: Option<Seconds>) -> Result<Metadata> {
-        record(self.client.within(timeout).kv2_metadata(&self.mount, &path).await?)
+        Ok(self.client.within(timeout).kv2_metadata(&self.mount, &path).await?.into_ffi())
     }
 
     /// Changes the settings of a secret, and replaces its `custom_metadata`. With `cas`, only if the metadata is at that version.
@@ -222,7 +204,7 @@ impl Kv2 {
     #[uniffi::method(default(folder = "", timeout = None))]
     pub async fn list_detailed(&self, folder: String, timeout: Option<Seconds>) -> Result<Entries> {
         let (entries, is_complete) = all(self.client.within(timeout).kv2(&self.mount).list_detailed(&folder)?).await?;
-        Ok(Entries { entries: record(entries)?, is_complete })
+        Ok(Entries { entries: entries.into_ffi(), is_complete })
     }
 
     /// Lists all secrets below a folder, at any depth.
@@ -235,17 +217,12 @@ impl Kv2 {
     /// Reads the settings of the mount.
     #[uniffi::method(default(timeout = None))]
     pub async fn config(&self, timeout: Option<Seconds>) -> Result<Kv2Config> {
-        record(self.client.within(timeout).kv2_config(&self.mount).await?)
+        Ok(self.client.within(timeout).kv2_config(&self.mount).await?.into_ffi())
     }
 
     /// Writes the settings of the mount, all of them.
     #[uniffi::method(default(timeout = None))]
     pub async fn write_config(&self, config: Kv2Config, timeout: Option<Seconds>) -> Result<()> {
-        let mut settings = baokit::Kv2Config::default();
-        settings.max_versions = config.max_versions;
-        settings.cas_required = config.cas_required;
-        settings.metadata_cas_required = config.metadata_cas_required;
-        settings.delete_version_after = config.delete_version_after;
-        Ok(self.client.within(timeout).kv2_write_config(&self.mount, &settings).await?)
+        Ok(self.client.within(timeout).kv2_write_config(&self.mount, &config.into()).await?)
     }
 }

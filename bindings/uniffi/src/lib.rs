@@ -21,21 +21,14 @@ mod value;
 mod warnings;
 mod watch;
 
-pub use answers::{
-    Change, Copied, Entries, Entry, Metadata, Names, Renewal, Rotated, Search, TokenInfo, Version, Versions, Watched,
-    Written,
-};
+pub use answers::*;
 pub use client::Client;
 pub use error::{BaokitError, CodeInfo, Failure, Result, codes};
-pub use kv2::{Kv2, Kv2Config, MetadataChange};
+pub use kv2::{Kv2, MetadataChange};
 pub use rotation::Rotation;
 pub use secret::{ApiResponse, Hidden, Secret, SecretValue};
 pub use settings::describe_settings;
-pub use sys::{
-    AppRole, AutopilotConfiguration, AutopilotServer, AutopilotState, HaNode, Health, Initialization, InstalledVersion,
-    Leader, Lease, LeaseInfo, Mount, Raft, RaftConfiguration, RaftServer, Role, SealStatus, SecretId, Sys, Wrapped,
-    WrappingInfo,
-};
+pub use sys::{AppRole, Raft, Sys};
 pub use timeout::Seconds;
 pub use token_source::{TokenError, TokenSource};
 pub use uri::{SecretPointer, SecretPrefix, SecretRef, SecretUri, escape, parse_secret_ref};

@@ -2,7 +2,7 @@
 
 use baokit::Generator;
 
-use crate::answers::{Rotated, record};
+use crate::answers::{IntoFfi, Rotated};
 use crate::client::Client;
 use crate::error::Result;
 use crate::timeout::{Seconds, Within};
@@ -58,6 +58,6 @@ impl Client {
     /// Carries a rotation out. It makes exactly one new version, however often it is cut off and resumed.
     #[uniffi::method(default(timeout = None))]
     pub async fn rotate_with(&self, uri: String, rotation: &Rotation, timeout: Option<Seconds>) -> Result<Rotated> {
-        record(self.0.within(timeout).rotate_with(uri, &rotation.0).await?)
+        Ok(self.0.within(timeout).rotate_with(uri, &rotation.0).await?.into_ffi())
     }
 }

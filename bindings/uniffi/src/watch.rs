@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::sync::Mutex;
 
-use crate::answers::{Watched, record};
+use crate::answers::{IntoFfi, Watched};
 use crate::client::Client;
 use crate::error::Result;
 
@@ -17,7 +17,7 @@ impl Watch {
     /// Waits for the next change: the newest version at first, then each new one, and its deletion. While no node answers, it
     /// goes on waiting.
     pub async fn next(&self) -> Result<Watched> {
-        record(self.0.lock().await.next_change().await?)
+        Ok(self.0.lock().await.next_change().await?.into_ffi())
     }
 }
 

@@ -9,7 +9,7 @@
 `AsyncClient` is the same for asyncio.
 """
 
-from . import _answers, _baokit, _errors, _methods, _uris
+from . import _answers, _baokit, _errors, _methods, _results, _uris
 
 _methods.set_up()
 
@@ -20,11 +20,12 @@ from ._answers import *
 from ._baokit import *
 from ._baokit import __version__
 from ._errors import *
+from ._results import *
 from ._uris import *
 
 _LISTS = ("Entries", "Names", "Search")
 # The exception classes come from core's table of codes, so they are not listed here.
-_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_uris.__all__, *_LISTS]
+_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS]
 __all__ = sorted(name for name in _NAMES if name[0] != "_")
 
 TYPE_CHECKING = False  # As typing has it, which takes long to import.

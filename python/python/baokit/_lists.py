@@ -5,12 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from . import _answers
+from ._results import Entry
 from ._uris import SecretUri
-
-TYPE_CHECKING = False  # As typing has it, which takes long to import.
-if TYPE_CHECKING:
-    from typing import Any
 
 __all__ = ["Entries", "Names", "Search"]
 
@@ -36,10 +32,10 @@ class Names:
 class Entries:
     """The names in a folder with the metadata of its secrets, as an iterable. `is_complete` is as in `Names`."""
 
-    entries: list[_answers.Entry]
+    entries: list[Entry]
     is_complete: bool
 
-    def __iter__(self) -> Iterator[_answers.Entry]:
+    def __iter__(self) -> Iterator[Entry]:
         return iter(self.entries)
 
     def __len__(self) -> int:
@@ -61,17 +57,6 @@ class Search:
 
     def __len__(self) -> int:
         return len(self.uris)
-
-
-def entries(names: list[dict[str, Any]], is_complete: bool) -> Entries:
-    """Entries from plain data; called by the Rust half, as the classes are."""
-    made = [_answers.Entry(it["name"], it["metadata"] and _answers.metadata(**it["metadata"])) for it in names]
-    return Entries(made, is_complete)
-
-
-def search(uris: list[tuple[Any, ...]], is_complete: bool) -> Search:
-    """Search from plain data."""
-    return Search([SecretUri._of(*parts) for parts in uris], is_complete)
 
 
 Names.__module__ = Entries.__module__ = Search.__module__ = "baokit"

@@ -8,7 +8,7 @@
 //!
 //! cargo compiles the modules, wasm-bindgen writes their glue, wasm-opt shrinks those of a release, and esbuild
 //! translates the JavaScript for `require`. The rest of the package is copied from `wasm/npm` as it is,
-//! but for the version and the type of error codes, which come from the workspace and from core's table.
+//! but for the version, the result types and the type of error codes, which come from the workspace and from core.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{env, fs};
 
+use baokit_codegen::{Core, javascript};
 use baokit_core::Code;
 use base64ct::{Base64, Encoding};
 use wasm_bindgen_cli_support::Bindgen;
@@ -80,6 +81,9 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
     let package = fs::read_to_string(folder.join("package.json"))?;
     fs::write(folder.join("package.json"), package.replace("0.0.0", env!("CARGO_PKG_VERSION")))?;
     fs::write(folder.join("codes.d.ts"), codes())?;
+    for (name, text) in javascript::declarations(&Core::parse()?) {
+        fs::write(folder.join(name), text)?;
+    }
 
     entries(&folder.join("entry"))?;
 

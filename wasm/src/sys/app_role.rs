@@ -1,14 +1,13 @@
 //! AppRole: its roles, their role ids, and the secret ids that are given out.
 
 use baokit_core::sys::AppRole as CoreAppRole;
-use baokit_wasm_host::{FetchHost, Promise, js_error, secret_value};
-use serde_json::json;
+use baokit_wasm_host::{FetchHost, Promise, js_error};
 use wasm_bindgen::prelude::*;
 
 use super::Handle;
-use super::shapes::{Number, RoleFields, period, with_secret, wrapped};
+use super::shapes::{Number, RoleFields, period};
+use crate::results::answer;
 use crate::shapes::{CallOptions, Text};
-use crate::values::answer;
 
 /// The operations on AppRole at one mount.
 #[wasm_bindgen]
@@ -61,25 +60,21 @@ impl AppRole {
     #[wasm_bindgen(js_name = roleId, unchecked_return_type = "Promise<SecretValue>")]
     pub fn role_id(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| secret_value(app_role.role_id(&name).await))
+        self.run(options, async move |app_role| answer(app_role.role_id(&name).await))
     }
 
     /// Creates a secret id.
     #[wasm_bindgen(js_name = secretId, unchecked_return_type = "Promise<SecretId>")]
     pub fn secret_id(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| {
-            let made = app_role.secret_id(&name).await.map_err(js_error)?;
-            let others = json!({ "accessor": made.accessor, "ttl": made.ttl, "num_uses": made.num_uses });
-            with_secret(&others, "secretId", made.secret_id)
-        })
+        self.run(options, async move |app_role| answer(app_role.secret_id(&name).await))
     }
 
     /// Creates a secret id and wraps it for `ttl` seconds, so that it can be passed on to the program that unwraps it.
     #[wasm_bindgen(js_name = wrappedSecretId, unchecked_return_type = "Promise<Wrapped>")]
     pub fn wrapped_secret_id(&self, name: &Text, ttl: &Number, options: Option<CallOptions>) -> Promise {
         let (name, ttl) = (name.text("name")?, period(ttl, "ttl")?);
-        self.run(options, async move |app_role| wrapped(app_role.wrapped_secret_id(&name, ttl).await))
+        self.run(options, async move |app_role| answer(app_role.wrapped_secret_id(&name, ttl).await))
     }
 
     /// Lists the accessors of a role's secret ids.

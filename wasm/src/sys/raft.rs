@@ -3,13 +3,13 @@
 use std::io::Cursor;
 
 use baokit_core::sys::Raft as CoreRaft;
-use baokit_wasm_host::{FetchHost, Promise, js_error, to_json};
+use baokit_wasm_host::{FetchHost, Promise, js_error};
 use wasm_bindgen::prelude::*;
 
 use super::Handle;
-use super::shapes::{AutopilotFields, JoinOptions, Snapshot, autopilot_state, bytes, copied, joining};
+use super::shapes::{AutopilotFields, JoinOptions, Snapshot, bytes, copied, joining};
+use crate::results::answer;
 use crate::shapes::{CallOptions, Text};
-use crate::values::answer;
 
 /// The operations on the Raft cluster.
 #[wasm_bindgen]
@@ -69,10 +69,7 @@ impl Raft {
     /// Reads the state of the cluster, as autopilot sees it.
     #[wasm_bindgen(js_name = autopilotState, unchecked_return_type = "Promise<AutopilotState>")]
     pub fn autopilot_state(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |raft| {
-            let state = raft.autopilot_state().await.map_err(js_error)?;
-            Ok(autopilot_state(&to_json(&state)?))
-        })
+        self.run(options, async move |raft| answer(raft.autopilot_state().await))
     }
 
     /// Reads the settings of autopilot.

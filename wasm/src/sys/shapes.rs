@@ -1,22 +1,17 @@
-//! Arguments and answers of the operations for operators, by their types in TypeScript.
+//! Arguments of the operations for operators, by their types in TypeScript.
 
 use std::time::Duration;
 
-use baokit_core::sys::{AutopilotConfiguration, Initialization, Join, MountConfig, Rekey, Role, Wrapped};
-use baokit_core::{Code, Error, Result, SecretValue};
-use baokit_wasm_host::{Promise, js_error, pairs, secret_value, to_js, to_json};
-use serde::Serialize;
-use serde_json::{Map, Value, json};
+use baokit_core::sys::{AutopilotConfiguration, Join, MountConfig, Role};
+use baokit_core::{Code, Error, Result};
+use baokit_wasm_host::{js_error, pairs};
+use serde_json::{Map, Value};
 use wasm_bindgen::prelude::*;
 
 use crate::shapes::{Text, each_field, flag, word};
 
 #[wasm_bindgen(typescript_custom_section)]
-const TYPES: &str = r#"import type {
-  AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion,
-  JoinOptions, Leader, Lease, LeaseInfo, Mount, MountOptions, RaftConfiguration, Rekey, Role, SealStatus, SecretId,
-  SecretIdInfo, Token, Wrapped, WrappingInfo,
-} from "../sys.js";"#;
+const TYPES: &str = r#"import type { JoinOptions, MountOptions } from "../sys.js";"#;
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
 extern "C" {
@@ -49,13 +44,6 @@ extern "C" {
     #[wasm_bindgen(catch, js_name = snapshot)]
     pub fn bytes(snapshot: &JsValue) -> Result<Vec<u8>, JsValue>;
     pub fn copied(bytes: &[u8]) -> JsValue;
-    #[wasm_bindgen(js_name = answerWith)]
-    fn answer_with(json: &str, name: &str, secret: JsValue) -> JsValue;
-    #[wasm_bindgen(js_name = answerWith)]
-    fn answer_with_all(json: &str, name: &str, secrets: Vec<JsValue>) -> JsValue;
-    fn initialization(shares: Vec<JsValue>, recovery_shares: Vec<JsValue>, root_token: JsValue) -> JsValue;
-    #[wasm_bindgen(js_name = autopilotState)]
-    pub fn autopilot_state(json: &str) -> JsValue;
 }
 
 impl AutopilotFields {
@@ -130,38 +118,4 @@ pub fn joining(leader: &Text, options: Option<&JsValue>) -> Result<Join, JsValue
     let join = if let Some(pem) = word(options, "caPem")? { join.ca_pem(pem) } else { join };
     let join = if flag(options, "nonVoter")? { join.non_voter() } else { join };
     Ok(if flag(options, "retry")? { join.retry() } else { join })
-}
-
-/// An answer whose keys are names from elsewhere, which stay as they are.
-pub fn table(result: Result<impl Serialize>) -> Promise {
-    to_js(&json!(result.map_err(js_error)?))
-}
-
-pub fn with_secret(others: &Value, name: &str, secret: SecretValue) -> Promise {
-    Ok(answer_with(&to_json(others)?, name, secret_value(Ok(secret))?))
-}
-
-pub fn wrapped(result: Result<Wrapped>) -> Promise {
-    let Wrapped { token, accessor, ttl, creation_time, creation_path, .. } = result.map_err(js_error)?;
-    let others =
-        json!({ "accessor": accessor, "ttl": ttl, "creation_time": creation_time, "creation_path": creation_path });
-    with_secret(&others, "token", token)
-}
-
-fn hidden(shares: Vec<SecretValue>) -> Result<Vec<JsValue>, JsValue> {
-    shares.into_iter().map(|share| secret_value(Ok(share))).collect()
-}
-
-pub fn rekeyed(result: Result<Rekey>) -> Promise {
-    let Rekey { started, nonce, shares, threshold, progress, required, new_shares, .. } = result.map_err(js_error)?;
-    let others = json!({
-        "started": started, "nonce": nonce, "shares": shares, "threshold": threshold, "progress": progress,
-        "required": required,
-    });
-    Ok(answer_with_all(&to_json(&others)?, "newShares", hidden(new_shares)?))
-}
-
-pub fn initialized(result: Result<Initialization>) -> Promise {
-    let made = result.map_err(js_error)?;
-    Ok(initialization(hidden(made.shares)?, hidden(made.recovery_shares)?, secret_value(Ok(made.root_token))?))
 }

@@ -4,11 +4,10 @@ use std::fs::{self, File};
 use std::io;
 
 use baokit::sys::Join;
-use baokit::{Code, Error};
+use baokit::{Code, Error, NativeHost};
 
-use super::answers::{AutopilotConfiguration, AutopilotState, RaftConfiguration};
 use super::table::{Handle, operations};
-use crate::answers::record;
+use crate::answers::*;
 
 /// The operations on the Raft cluster.
 #[derive(Debug, uniffi::Object)]
@@ -30,56 +29,49 @@ operations! {
         if retry {
             join = join.retry();
         }
-        Ok(raft.join(join).await?)
+        raft.join(join)
     };
 
     /// Lists the members of the cluster.
-    configuration() -> RaftConfiguration = record(raft.configuration().await?);
+    configuration() -> RaftConfiguration = raft.configuration();
 
     /// Removes a member by its id. Stop the node first: otherwise it keeps answering reads with old data.
-    remove_peer(id: String) -> () = Ok(raft.remove_peer(&id).await?);
+    remove_peer(id: String) -> () = raft.remove_peer(&id);
 
     /// Allows a member to vote.
-    promote(id: String) -> () = Ok(raft.promote(&id).await?);
+    promote(id: String) -> () = raft.promote(&id);
 
     /// Takes a member's vote away.
-    demote(id: String) -> () = Ok(raft.demote(&id).await?);
+    demote(id: String) -> () = raft.demote(&id);
 
     /// Reads the state of the cluster, as autopilot sees it.
-    autopilot_state() -> AutopilotState = record(raft.autopilot_state().await?);
+    autopilot_state() -> AutopilotState = raft.autopilot_state();
 
     /// Reads the settings of autopilot.
-    autopilot_configuration() -> AutopilotConfiguration = record(raft.autopilot_configuration().await?);
+    autopilot_configuration() -> AutopilotConfiguration = raft.autopilot_configuration();
 
     /// Changes the settings of autopilot: pass a changed copy of what `autopilot_configuration` returns.
-    set_autopilot_configuration(configuration: AutopilotConfiguration) -> () = {
-        let configuration = record(configuration)?;
-        Ok(raft.set_autopilot_configuration(&configuration).await?)
-    };
+    set_autopilot_configuration(configuration: AutopilotConfiguration) -> () =
+        raft.set_autopilot_configuration(&configuration.into());
 
     /// Writes a snapshot of the cluster's whole storage to a file, by way of one that ends in `.part`: so an older snapshot stays
     /// until the new one is complete. It has every secret, encrypted with the key that the unseal key protects.
-    snapshot(file: String) -> () = {
-        let path = format!("{file}.part");
-        let writer = File::create(&path).map_err(|error| local(&path, &error))?;
-        let part = Part(path);
-        raft.snapshot(writer).await?;
-        fs::rename(&part.0, &file).map_err(|error| local(&file, &error))?;
-        Ok(())
-    };
+    snapshot(file: String) -> () = snapshot(raft, &file);
 
     /// Replaces the cluster's whole storage by one of its snapshots. Later writes are lost, and version numbers of secrets
     /// repeat.
-    restore(file: String) -> () = {
-        let snapshot = File::open(&file).map_err(|error| local(&file, &error))?;
-        Ok(raft.restore(snapshot).await?)
-    };
+    restore(file: String) -> () = raft.restore(File::open(&file).map_err(|error| local(&file, &error))?);
 
     /// Replaces the cluster's whole storage by a snapshot of another cluster, whose unseal key is valid from then on.
-    restore_force(file: String) -> () = {
-        let snapshot = File::open(&file).map_err(|error| local(&file, &error))?;
-        Ok(raft.restore_force(snapshot).await?)
-    };
+    restore_force(file: String) -> () = raft.restore_force(File::open(&file).map_err(|error| local(&file, &error))?);
+}
+
+async fn snapshot(raft: baokit::sys::Raft<'_, NativeHost>, file: &str) -> Result<(), Error> {
+    let path = format!("{file}.part");
+    let writer = File::create(&path).map_err(|error| local(&path, &error))?;
+    let part = Part(path);
+    raft.snapshot(writer).await?;
+    fs::rename(&part.0, file).map_err(|error| local(file, &error))
 }
 
 /// The unfinished snapshot. Its file is removed if the snapshot fails or is cancelled.

@@ -20,7 +20,7 @@ macro_rules! operations {
             ) -> crate::error::Result<$answer> {
                 let $handle = self.0.with_client(crate::timeout::Within::within(self.0.client(), timeout));
                 let $it = $open;
-                $call
+                Ok(crate::answers::IntoFfi::into_ffi($call.await?))
             })*
         }
     };

@@ -501,3 +501,17 @@ pub struct AutopilotConfiguration {
     /// How long a member must have been well before it is given a vote.
     pub server_stabilization_time: String,
 }
+
+/// OpenBao's default settings.
+impl Default for AutopilotConfiguration {
+    fn default() -> Self {
+        Self {
+            cleanup_dead_servers: false,
+            dead_server_last_contact_threshold: "24h0m0s".to_owned(),
+            last_contact_threshold: "10s".to_owned(),
+            max_trailing_logs: 1000,
+            min_quorum: 0,
+            server_stabilization_time: "10s".to_owned(),
+        }
+    }
+}

@@ -5,9 +5,6 @@ package org.baokit
 import kotlin.time.Duration
 import org.baokit.ffi.Kv2 as NativeKv2
 
-/** The settings of a mount, which hold for every secret in it. */
-public typealias Kv2Config = org.baokit.ffi.Kv2Config
-
 /** Changes of a secret's metadata. What is left out stays as it is. */
 public typealias MetadataChange = org.baokit.ffi.MetadataChange
 

@@ -1,0 +1,62 @@
+//! The TypeScript interfaces, and the conversions into JavaScript objects.
+
+use heck::ToLowerCamelCase;
+
+use crate::model::{Record, Type};
+use crate::{Core, MODULES, NOTICE, block_comment, each};
+
+/// Returns the Rust source of the conversions, and of the import that lets wasm-bindgen's declarations name the types.
+pub fn conversions(core: &Core) -> String {
+    let names = each(&core.records, |record| format!("{}, ", record.name));
+    let import = format!("import type {{ {names}}} from \"../sys.js\";");
+    let conversions = each(&core.records, |record| {
+        let fields = each(&record.fields, |field| {
+            format!("            ({:?}, self{}.into_js()?),\n", field.name.to_lower_camel_case(), field.access)
+        });
+        let core = record.rust_path();
+        format!(
+            "impl IntoJs for {core} {{
+    fn into_js(self) -> Result<JsValue, JsValue> {{
+        Ok(record(&[\n{fields}        ]))
+    }}
+}}\n"
+        )
+    });
+    format!("#[wasm_bindgen(typescript_custom_section)]\nconst TYPES: &str = {import:?};\n{conversions}")
+}
+
+/// Returns the name and content of each declaration file.
+pub fn declarations(core: &Core) -> impl Iterator<Item = (String, String)> {
+    MODULES.iter().map(|module| {
+        let interfaces = each(core.records_in(module), interface);
+        let text = format!("// {NOTICE}\n\nimport type {{ SecretValue }} from \"./index.js\";\n{interfaces}");
+        (format!("{}.d.ts", module.typescript), text)
+    })
+}
+
+fn interface(record: &Record) -> String {
+    // Such a result is an instance of the class `Versions`.
+    let modifier = if record.custom_metadata().is_some() { "readonly " } else { "" };
+    let fields = each(&record.fields, |field| {
+        let (docs, name) = (block_comment(&field.docs, "  "), field.name.to_lower_camel_case());
+        format!("{docs}  {modifier}{name}: {};\n", typescript_type(&field.kind))
+    });
+    format!("\n{}export interface {} {{\n{fields}}}\n", block_comment(&record.docs, ""), record.name)
+}
+
+fn typescript_type(kind: &Type) -> String {
+    match kind {
+        Type::Bool => "boolean".into(),
+        Type::Integer(_) | Type::Duration => "number".into(),
+        Type::String => "string".into(),
+        Type::Secret => "SecretValue".into(),
+        Type::Enum(variants) => format!("\"{}\"", variants.join("\" | \"")),
+        Type::Record(name) => (*name).into(),
+        Type::Option(inner) => format!("{} | null", typescript_type(inner)),
+        Type::List(inner) => match typescript_type(inner) {
+            union if union.contains('|') => format!("({union})[]"),
+            item => format!("{item}[]"),
+        },
+        Type::Map(inner) => format!("Record<string, {}>", typescript_type(inner)),
+    }
+}

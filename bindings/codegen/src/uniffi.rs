@@ -1,0 +1,85 @@
+//! The UniFFI records, their conversions, and their Kotlin aliases.
+
+use crate::model::{Record, Type};
+use crate::{Core, NOTICE, block_comment, each};
+
+/// The types that operations also take as arguments. Core's struct needs `Default` and public fields.
+const ARGUMENTS: [&str; 3] = ["AutopilotConfiguration", "Kv2Config", "Role"];
+
+/// The first field that a record's constructor may omit. A field that is added to a released record needs a default.
+const DEFAULTS: [(&str, &str); 4] =
+    [("Change", "created"), ("Kv2Config", "max_versions"), ("Role", "token_ttl"), ("SealStatus", "recovery_seal_type")];
+
+/// Returns the Rust source of the records and their conversions.
+pub fn records(core: &Core) -> String {
+    each(&core.records, |record| declaration(record) + &conversions(record))
+}
+
+/// Returns the Kotlin source that exports the records from the package `org.baokit`.
+pub fn kotlin_aliases(core: &Core) -> String {
+    let aliases = each(&core.records, |Record { name, docs, .. }| {
+        format!("\n{}public typealias {name} = org.baokit.ffi.{name}\n", block_comment(docs, ""))
+    });
+    format!("// {NOTICE}\n\npackage org.baokit\n{aliases}")
+}
+
+fn declaration(record: &Record) -> String {
+    let fields = each(record.with_defaults(&DEFAULTS), |(field, has_default)| {
+        let default = match field.kind {
+            _ if !has_default => "",
+            Type::Bool => "#[uniffi(default = false)] ",
+            Type::Integer(_) => "#[uniffi(default = 0)] ",
+            Type::Option(_) => "#[uniffi(default = None)] ",
+            _ => "#[uniffi(default)] ",
+        };
+        format!("{}    {default}pub {}: {},\n", comment(&field.docs, "    "), field.name, rust_type(&field.kind))
+    });
+    // These have a hand-written `Display`, which leaves `custom_metadata` out.
+    let is_redacted = record.custom_metadata().is_some() || record.name == "Entry";
+    let printing = if is_redacted { "#[uniffi::export(Display)]" } else { "#[derive(Debug)]" };
+    let (docs, name) = (comment(&record.docs, ""), record.name);
+    format!("{docs}#[derive(Clone, uniffi::Record)]\n{printing}\npub struct {name} {{\n{fields}}}\n")
+}
+
+fn conversions(record: &Record) -> String {
+    let (name, core) = (record.name, record.rust_path());
+    let fields =
+        each(&record.fields, |field| format!("            {}: self{}.into_ffi(),\n", field.name, field.access));
+    let mut text = format!(
+        "impl IntoFfi for {core} {{
+    type Ffi = {name};
+    fn into_ffi(self) -> {name} {{
+        {name} {{\n{fields}        }}
+    }}
+}}\n"
+    );
+    if ARGUMENTS.contains(&name) {
+        let fields = each(&record.fields, |field| format!("        it.{0} = record.{0};\n", field.name));
+        text += &format!(
+            "impl From<{name}> for {core} {{
+    fn from(record: {name}) -> Self {{
+        let mut it = Self::default();\n{fields}        it
+    }}
+}}\n"
+        );
+    }
+    text
+}
+
+fn rust_type(kind: &Type) -> String {
+    match kind {
+        Type::Bool => "bool".into(),
+        Type::Integer(name) => name.clone(),
+        Type::String | Type::Enum(_) => "String".into(),
+        Type::Duration => "u64".into(),
+        Type::Secret => "Hidden".into(),
+        Type::Record(name) => (*name).into(),
+        Type::Option(inner) => format!("Option<{}>", rust_type(inner)),
+        Type::List(inner) => format!("Vec<{}>", rust_type(inner)),
+        Type::Map(inner) => format!("HashMap<String, {}>", rust_type(inner)),
+    }
+}
+
+fn comment(docs: &str, indent: &str) -> String {
+    each(docs.lines(), |line| format!("{indent}/// {line}\n"))
+}
