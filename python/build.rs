@@ -4,7 +4,8 @@ use baokit_codegen::{Core, Result, python, write_to_out_dir};
 
 fn main() -> Result<()> {
     let core = Core::parse()?;
-    for (path, text) in python::files(&core)? {
+    // maturin moves the Python files in a source distribution, where there is nothing to update.
+    for (path, text) in python::files(&core)?.into_iter().filter(|(path, _)| path.exists()) {
         println!("cargo::rerun-if-changed={}", path.display());
         // By lines, because git may check the file out with CRLF.
         if !std::fs::read_to_string(&path)?.lines().eq(text.lines()) {

@@ -182,7 +182,7 @@ class Metadata(NamedTuple):
     """Whether metadata is written with a check-and-set parameter only."""
 
     delete_version_after: int
-    """After how long a version is deleted by itself; zero where the mount decides."""
+    """After how long a version is deleted by itself; zero where the mount decides. In seconds."""
 
     def __repr__(self) -> str:
         """Leaves custom_metadata out, which may be confidential."""
