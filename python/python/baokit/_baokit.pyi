@@ -8,8 +8,9 @@ from collections.abc import Mapping
 from typing_extensions import Unpack
 from baokit._settings import MetadataChange, Settings
 from _typeshed import Incomplete, SupportsGetItem
-from baokit._answers import Change, Copied, Kv2Config, Metadata, Renewal, Request, Rotated, TokenInfo, Versions, Watched, Written
+from baokit._answers import Change, Request
 from baokit._lists import Entries, Names, Search
+from baokit._results import Copied, Kv2Config, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written
 from baokit._settings import Value
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo
 from collections.abc import Coroutine, Iterable, Mapping
