@@ -1,11 +1,12 @@
 /// <reference lib="esnext.disposable" />
 // The types of baokit, for TypeScript and for editors.
 
+import type { ReportedOptions, SharedOptions, Variables } from "./client-settings.js";
 import type { Code } from "./codes.js";
 import type { Entry, Rotated, Versions as VersionsFields, Watched } from "./results.js";
 import type { Sys } from "./sys.js";
 import type { Client as ClientOperations, Kv2 as Kv2Operations } from "./wasm/baokit.js";
-export type { Code };
+export type { Code, Variables };
 export * from "./results.js";
 
 /** A value that JSON can hold. */
@@ -14,90 +15,7 @@ export type Json = string | number | boolean | null | Json[] | { [key: string]: 
 /** A whole number, 0 or more. */
 export type Whole = number | bigint;
 
-export interface Options {
-  /** `openbao+kv2` (the default) or `hashicorp+kv2`. */
-  provider?: string | null;
-  /** The address of a node or load balancer: `https://host:port`. */
-  url?: string | null;
-  /** The addresses of all nodes of one cluster. */
-  urls?: readonly string[] | null;
-  /**
-   * The token, or a function that returns it. The function is called at the first need, and again when a server doesn't know the
-   * token. It may take until the call's deadline, and an exception from it is the `cause` of the call's error. It replaces every
-   * other login. The client neither renews nor revokes what it returns.
-   */
-  token?: string | (() => string | Promise<string>) | null;
-  /** The role id of an AppRole log-in, which takes precedence over `token`. */
-  roleId?: string | null;
-  /** The secret id of an AppRole log-in. */
-  secretId?: string | null;
-  /** The secret id of an AppRole as it came wrapped: the wrapping token. It needs `roleId`. */
-  wrappedSecretId?: string | null;
-  /** A user's name, for a log-in by name and password. */
-  username?: string | null;
-  password?: string | null;
-  /** The JWT of a log-in by `jwt`. It needs `authRole`. */
-  idToken?: string | null;
-  /**
-   * A file with the JWT of `jwt` and `kubernetes`, or without `authMethod` a file with a token that an agent keeps fresh. For
-   * runtimes that have files: Node, Deno and Bun.
-   */
-  tokenFile?: string | null;
-  /**
-   * How to log in, if the other options don't say it: `approle` (also for a role without secret id), `cert` (by the client's
-   * certificate, in Node), `jwt`, `kubernetes` (by the pod's service account), `token`, `userpass`, or `none` if an agent adds the
-   * token.
-   */
-  authMethod?: "approle" | "cert" | "jwt" | "kubernetes" | "token" | "userpass" | "none" | null;
-  /** The role of `cert`, `jwt` and `kubernetes`, and the one that `wrappedSecretId` must have been made for. */
-  authRole?: string | null;
-  /** The mount of the method; by default the method's name. */
-  authMount?: string | null;
-  /** The namespace of the log-in; the client's by default. */
-  authNamespace?: string | null;
-  /** Sends the credential with every request, so that the server stores no token. */
-  inline?: boolean | null;
-  /** The namespace; the root namespace by default. */
-  namespace?: string | null;
-  /** A private CA as PEM text. In Node alone: elsewhere it is refused for `https` addresses, because `fetch` uses the runtime's authorities. */
-  caPem?: string | null;
-  /** A file or folder with private CAs. In Node alone, like `caPem`. */
-  caPath?: string | null;
-  /** The name in the nodes' certificates. In Node alone, like `caPem`. */
-  tlsServerName?: string | null;
-  /** Refused: `fetch` uses the runtime's proxy settings. */
-  proxy?: string | null;
-  /** PEM text. In Node alone, like `caPem`. */
-  clientCertificatePem?: string | null;
-  /** PEM text. In Node alone, like `caPem`. */
-  clientKeyPem?: string | null;
-  /** False accepts any certificate. In Node alone, like `caPem`. */
-  verifyTls?: boolean | null;
-  /** The deadline of a whole operation, in seconds; 30 by default. */
-  timeout?: number | null;
-  /** How long before it expires a token is renewed, in seconds; 600 by default. */
-  renewalThreshold?: number | null;
-  /** Has no effect: `fetch` manages its connections. */
-  poolSize?: number | null;
-  /** The most operations in flight at once; 50 by default. */
-  maxConcurrent?: number | null;
-  /**
-   * How many seconds a secret is cached, 1 to 86400; no cache by default. A read from the cache may miss what others have changed.
-   */
-  cacheTtl?: number | null;
-  /** How many seconds longer it is served while the cluster can't be reached, is sealed or has no leader. */
-  cacheStaleIfError?: number | null;
-  /** The tenant's name in error texts; `dev` by default. */
-  tenantId?: string | null;
-  /** The mounts that URIs may name; none by default, so that every URI is refused. */
-  allowedMounts?: readonly string[] | null;
-  /** Accepts URIs with double slashes, or with white space around them. */
-  acceptLegacy?: boolean | null;
-  /**
-   * Makes `close`, `using` and `await using` revoke the token if the client got it by a log-in. A token that was given
-   * stays valid.
-   */
-  revokeOnClose?: boolean | null;
+export interface Options extends SharedOptions {
   /** Called instead of the runtime's `fetch`. */
   fetch?: (input: string, init: RequestInit) => Promise<Response>;
 }
@@ -122,70 +40,14 @@ export interface CallOptions {
 /** The keys and values of an environment: `process.env`, or the bindings of a Worker. It may have any others. */
 export type Environment = Variables | object;
 
-/** A text; a Worker's variables may be numbers and booleans, too. */
-type Variable = string | number | boolean;
-
-/** The variables that a client reads. Each also counts as `BAO_…` and `VAULT_…`, if it isn't set as `OPENBAO_…`. */
-export interface Variables {
-  /** The addresses of the nodes, separated by commas: `https://host:port`. */
-  OPENBAO_URL?: Variable;
-  OPENBAO_TOKEN?: Variable;
-  /** An AppRole log-in, which takes precedence over the token. */
-  OPENBAO_ROLE_ID?: Variable;
-  OPENBAO_SECRET_ID?: Variable;
-  /** `approle`, `cert`, `jwt`, `kubernetes`, `token`, or `none` if an agent adds the token. */
-  OPENBAO_AUTH_METHOD?: Variable;
-  /** The role of `cert`, `jwt` and `kubernetes`. */
-  OPENBAO_AUTH_ROLE?: Variable;
-  /** The mount of the method. */
-  OPENBAO_AUTH_MOUNT?: Variable;
-  /** The JWT of `jwt`. */
-  OPENBAO_ID_TOKEN?: Variable;
-  /** A file with the JWT, or without a method with a token. */
-  OPENBAO_TOKEN_FILE?: Variable;
-  /** The namespace of the log-in; the client's by default. */
-  OPENBAO_AUTH_NAMESPACE?: Variable;
-  /** The namespace; the root namespace by default. */
-  OPENBAO_NAMESPACE?: Variable;
-  /** The deadline of a whole operation in seconds, or with a unit such as `500ms`; 30 s by default. */
-  OPENBAO_TIMEOUT?: Variable;
-  /** How long before it expires a token is renewed; 600 s by default. */
-  OPENBAO_TOKEN_RENEWAL_THRESHOLD?: Variable;
-  /** The most operations in flight at once; 50 by default. */
-  OPENBAO_MAX_CONCURRENT_OPERATIONS?: Variable;
-  /** The mounts that URIs may name, separated by commas; none by default, so that every URI is refused. */
-  TENANT_ALLOWED_MOUNTS?: Variable;
-  /** A file or folder with private CAs; in Node alone. */
-  OPENBAO_CACERT?: Variable;
-  /** A file with the client's certificate; in Node alone. */
-  OPENBAO_CLIENT_CERT?: Variable;
-  OPENBAO_CLIENT_KEY?: Variable;
-  /** The tenant's name in error texts. */
-  TENANT_ID?: Variable;
-  /** Accepts URIs with double slashes, or with white space around them. */
-  SECRET_URI_ACCEPT_LEGACY?: Variable;
-}
-
 /** The settings of a client, without the credential. */
-export interface Settings {
-  readonly provider: string;
+export interface Settings extends ReportedOptions {
   readonly nodes: string[];
   readonly credential:
     | "token" | "token_file" | "token_from" | "app_role" | "wrapped_app_role" | "user_pass" | "jwt" | "certificate" | "inline"
     | "auto_auth";
-  readonly namespace: string | null;
   readonly ca: string | null;
   readonly client_certificate: [string, string] | null;
-  readonly tls_server_name: string | null;
-  readonly verify_tls: boolean;
-  readonly proxy: string | null;
-  readonly timeout: number;
-  readonly renewal_threshold: number;
-  readonly pool_size: number;
-  readonly max_concurrent: number;
-  readonly tenant_id: string;
-  readonly allowed_mounts: string[];
-  readonly accept_legacy: boolean;
   readonly warnings: string[];
 }
 
