@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Answer, Bearer, Call, Fields, Replay, RequestSpec};
-use crate::config::{Gate, check_token};
+use crate::config::check_token;
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
 use crate::secret::to_body;
@@ -21,7 +21,7 @@ pub(crate) enum Proof {
     /// A token.
     Token(Arc<SecretString>),
     /// A whole log-in in headers. The server carries it out for this one request and stores nothing of it.
-    Inline(Arc<[Header]>, Gate),
+    Inline(Arc<[Header]>),
 }
 
 impl Proof {
@@ -37,7 +37,7 @@ impl Proof {
     pub fn is(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Token(one), Self::Token(other)) => one.expose_secret() == other.expose_secret(),
-            (Self::Inline(one, _), Self::Inline(other, _)) => {
+            (Self::Inline(one), Self::Inline(other)) => {
                 one.iter().map(Header::expose).eq(other.iter().map(Header::expose))
             }
             _ => false,
@@ -142,14 +142,14 @@ impl<'a> LogIn<'a> {
     }
 
     /// The same log-in as headers of another request.
-    pub fn headers(&self, gate: Gate) -> Result<Proof> {
+    pub fn headers(&self) -> Result<Proof> {
         let mut headers = vec![Header::secret(INLINE_PATH, Arc::new(self.path.as_str().into()))];
         for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(&self.parameters) {
             let json = to_body(&Fields(&[("key", *key), ("value", *value)]))?;
             let text = SecretString::from(Base64UrlUnpadded::encode_string(json.as_ref()));
             headers.push(Header::secret(name, Arc::new(text)));
         }
-        Ok(Proof::Inline(headers.into(), gate))
+        Ok(Proof::Inline(headers.into()))
     }
 }
 

@@ -255,7 +255,7 @@ impl RetriedRequest {
             Some(proof @ Proof::Token(_)) => {
                 headers.extend(proof.token().map(|token| Header::secret("x-vault-token", token.clone())));
             }
-            Some(Proof::Inline(log_in, _)) => {
+            Some(Proof::Inline(log_in)) => {
                 headers.extend(log_in.iter().cloned());
                 if let Some(namespace) = &session.namespace {
                     headers.push(Header::plain(INLINE_NAMESPACE, namespace.to_string()));

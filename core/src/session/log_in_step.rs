@@ -38,8 +38,8 @@ pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretStrin
         (Credential::WrappedAppRole { wrapping_token, .. }, ..) => {
             return unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Ask);
         }
-        (Credential::Inline(inner, gate), ..) => match log_in(inner, loaded)? {
-            Some(log_in) => return Ok(LogInStep::Have(LeasedProof::lasting(log_in.headers(*gate)?))),
+        (Credential::Inline(inner, _), ..) => match log_in(inner, loaded)? {
+            Some(log_in) => return Ok(LogInStep::Have(LeasedProof::lasting(log_in.headers()?))),
             None => "this credential can't be sent with every request",
         },
         (Credential::None, ..) => "the client has no credential",
