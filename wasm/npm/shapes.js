@@ -15,8 +15,6 @@ export const OURS = Symbol("baokit");
 /** The codes that wrong types have, beside the language's own kind of error. */
 export const [VALUE, SETTING, URI] = ["INVALID_VALUE", "INVALID_SETTING", "INVALID_URI"];
 
-export const parseJson = (text) => JSON.parse(text);
-
 export const table = (keys, values) => Object.fromEntries(keys.map((key, at) => [key, values[at]]));
 
 /** Builds a result. One with `customMetadata` is a `Versions`, which keeps that field out of logs. */

@@ -1,5 +1,5 @@
 //! Arguments and answers as JavaScript has them: their types in TypeScript, and the functions of `npm/shapes.js` that check and
-//! convert them. JavaScript makes its own objects, which keeps the module smaller.
+//! convert them.
 
 use std::mem;
 use std::time::Duration;

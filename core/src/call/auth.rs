@@ -8,6 +8,7 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::object::null_as_default;
 use super::{Answer, Bearer, Call, Fields, Replay, RequestSpec};
 use crate::config::check_token;
 use crate::error::{Code, Error, Result};
@@ -288,14 +289,14 @@ impl fmt::Debug for TokenInfo {
 #[derive(Deserialize)]
 struct TokenLease {
     ttl: u64,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     creation_ttl: u64,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     period: u64,
     #[serde(default)]
     renewable: bool,
     /// 0 if unlimited, and negative if the lookup was the last use.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     num_uses: i64,
 }
 

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::metadata::Metadata;
-use super::object::Object;
+use super::object::{Object, null_as_default};
 use super::time::{since_epoch, timestamp};
 use super::{Answer, Call, Fields, Observation, Parser, Replay, RequestSpec};
 use crate::error::{Code, Error, Result};
@@ -230,7 +230,7 @@ fn parse_version(mut data: Object, part: &str, is_found: bool) -> Option<Option<
     }))
 }
 
-/// The fields that describe a version in the responses to reads, writes and metadata requests.
+/// The fields that describe a version in the responses to reads and metadata requests.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct VersionFields {
@@ -238,6 +238,7 @@ struct VersionFields {
     created_time: String,
     #[serde(deserialize_with = "timestamp")]
     deletion_time: String,
+    #[serde(deserialize_with = "null_as_default")]
     destroyed: bool,
 }
 
@@ -345,10 +346,16 @@ fn change_data(
     Call::with_body(method, at.target("data"), replay, &body, parser)
 }
 
+#[derive(Deserialize)]
+struct WrittenFields {
+    version: u64,
+    #[serde(default, deserialize_with = "timestamp")]
+    created_time: String,
+}
+
 fn parse_write(spec: &RequestSpec, answer: Answer) -> Result<WriteAnswer> {
     if answer.is_success() {
-        let written =
-            |data: Object| Some(Written::new(data.get("version")?, data.parse::<VersionFields>()?.created_time));
+        let written = |data: Object| data.parse().map(|it: WrittenFields| Written::new(it.version, it.created_time));
         return answer.data_as(spec, written).map(WriteAnswer::Version);
     }
     let error = answer.into_error(spec);

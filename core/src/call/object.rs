@@ -3,7 +3,7 @@
 //! The whole response is held in a [`SecretValue`], so it is wiped even if it has an unexpected shape. Move secrets out with
 //! [`Object::take`], and deserialize the other fields with [`Object::parse`] or [`Object::get`].
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
 
 use crate::secret::SecretValue;
@@ -55,4 +55,11 @@ impl Object {
     pub fn entries(&self) -> Option<&Map<String, Value>> {
         self.0.expose().as_object()
     }
+}
+
+/// Deserializes a field whose `null` means the default value.
+pub(super) fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
