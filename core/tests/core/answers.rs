@@ -42,7 +42,9 @@ fn null_in_optional_response_fields_is_accepted() {
         assert_eq!(fields(&answering(token).lookup_self().await?).get("num_uses"), Some(&json!(0)));
         let secret = r#"{"data":{"data":{},"metadata":{"version":3,"destroyed":null}}}"#;
         assert_eq!(answering(secret).read("openbao+kv2://secret/app").await?.version(), 3);
-        let written = r#"{"data":{"version":2,"deletion_time":null,"destroyed":null}}"#;
+        // The same response also serves the mount lookup before the write.
+        let written = r#"{"data":{"version":2,"deletion_time":null,"destroyed":null,
+            "path":"secret/","type":"kv","options":{"version":"2"}}}"#;
         assert_eq!(answering(written).kv2_write("secret", "app", &json!({}).into(), Some(1)).await?.version(), 2);
         Ok(())
     });
