@@ -22,4 +22,5 @@ jobs:
             3.11
             3.12
             3.13
+            3.14
       - run: tests/run nightly

@@ -97,11 +97,14 @@ export function obtain(token) {
   });
 }
 
+/** Node's `fetch` accepts only its own signals, and test environments such as jsdom replace the global class. */
+const NodeAbortController = isNode && globalThis.process.getBuiltinModule?.("node:util").transferableAbortController().constructor;
+
 /** Sends a request. Headers are `[name, value]` pairs. The outcome is `{ status, headers, body }` or `{ failure, reason }`. */
 export function send(fetch, method, node, target, headers, body, limit) {
   // Audit logs would otherwise show Node's default, `node`.
   if (isNode && !fetch && !new Map(headers).has("user-agent")) headers.push(["user-agent", "baokit"]);
-  const controller = new AbortController();
+  const controller = new ((!fetch && NodeAbortController) || AbortController)();
   // `body` is the module's own memory.
   const init = { method, headers, body: body?.slice(), signal: controller.signal };
   return new Effect((settle) => {

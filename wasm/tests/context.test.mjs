@@ -93,3 +93,15 @@ test("messages spell options in camelCase, and leave paths and keys unchanged", 
   connect({ url: "https://127.0.0.1:1", verifyTls: false, fetch: undefined });
   assert.match(warned.mock.calls[0].arguments[0], /TLS_NOT_VERIFIED: verifyTls is off/);
 });
+
+test("the global fetch gets Node's signal after jsdom replaces AbortController", async (t) => {
+  const original = AbortController;
+  t.after(() => Object.assign(globalThis, { AbortController: original }));
+  globalThis.AbortController = class {
+    signal = new EventTarget();
+    abort() {}
+  };
+  const { mock } = t.mock.method(globalThis, "fetch", async () => Response.json({}));
+  await connect({ fetch: undefined }).request("GET", "sys/mounts");
+  assert.ok(mock.calls.at(-1).arguments[1].signal instanceof AbortSignal);
+});

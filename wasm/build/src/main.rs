@@ -79,7 +79,12 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
         fs::copy(&source, folder.join(name))?;
     }
     let package = fs::read_to_string(folder.join("package.json"))?;
-    fs::write(folder.join("package.json"), package.replace("0.0.0", env!("CARGO_PKG_VERSION")))?;
+    let mut package = package.replace("0.0.0", env!("CARGO_PKG_VERSION"));
+    if !is_release {
+        // `npm publish` and `wasm/release` reject a private package.
+        package = package.replacen('{', "{\n  \"private\": true,", 1);
+    }
+    fs::write(folder.join("package.json"), package)?;
     fs::write(folder.join("codes.d.ts"), codes())?;
     for (name, text) in javascript::declarations(&Core::parse()?) {
         fs::write(folder.join(name), text)?;
