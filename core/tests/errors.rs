@@ -1,11 +1,11 @@
-//! The table of errors: every code once, stable and complete. docs/errors.md is made of it.
+//! The error table, from which docs/errors.md is generated: codes are unique and complete.
 
 use std::collections::BTreeSet;
 
 use baokit_core::Code;
 
 #[test]
-fn codes_are_unique_and_every_one_says_what_to_do() {
+fn codes_are_unique_and_have_advice() {
     let texts: BTreeSet<_> = Code::ALL.iter().map(|code| code.as_str()).collect();
     assert_eq!(texts.len(), Code::ALL.len());
     for code in Code::ALL {

@@ -1,5 +1,5 @@
-//! What the shared vectors of `tests/vectors` say of errors and settings that no other language could look at: texts, and
-//! credentials. The test `vectors` of `baokit` runs all of them.
+//! The parts of the shared vectors in `tests/vectors` that no binding can inspect: error messages and credentials. The
+//! `vectors` test of `baokit` runs all vectors.
 
 #![allow(clippy::indexing_slicing, clippy::panic, clippy::unwrap_used)]
 
@@ -12,7 +12,7 @@ use baokit_core::{Code, Error, Result};
 use secrecy::ExposeSecret;
 use serde_json::Value;
 
-/// The cases of one file, each with its name.
+/// Returns the cases in `file`, each with its name.
 fn cases(file: &str) -> Vec<(String, Value)> {
     let path = format!("{}/../tests/vectors/{file}", env!("CARGO_MANIFEST_DIR"));
     let text = std::fs::read_to_string(&path).unwrap();
@@ -22,14 +22,14 @@ fn cases(file: &str) -> Vec<(String, Value)> {
     cases.iter().map(|case| (format!("{file}: {}", case["name"].as_str().unwrap()), case.clone())).collect()
 }
 
-/// Runs every case of a file before it fails, so that one run shows all differences.
-fn run(file: &str, judge: impl Fn(&Value) -> Result<(), String>) {
-    let faults = cases(file).into_iter().filter_map(|(name, case)| Some(format!("{name}: {}", judge(&case).err()?)));
-    let faults: Vec<_> = faults.collect();
-    assert!(faults.is_empty(), "{} differences\n{}", faults.len(), faults.join("\n"));
+/// Runs all cases in `file` before failing, so that one run shows every difference.
+fn run(file: &str, check: impl Fn(&Value) -> Result<(), String>) {
+    let failures = cases(file).into_iter().filter_map(|(name, case)| Some(format!("{name}: {}", check(&case).err()?)));
+    let failures: Vec<_> = failures.collect();
+    assert!(failures.is_empty(), "{} differences\n{}", failures.len(), failures.join("\n"));
 }
 
-fn judge_names(case: &Value, error: &Error) -> Result<(), String> {
+fn check_names(case: &Value, error: &Error) -> Result<(), String> {
     let text = error.to_string();
     for name in case["names"].as_array().into_iter().flatten() {
         if !text.contains(name.as_str().unwrap()) {
@@ -44,7 +44,7 @@ fn text<'a>(case: &'a Value, key: &str) -> &'a str {
 }
 
 #[test]
-fn tenants() {
+fn tenant_vectors_pass() {
     run("tenant.json", |case| {
         let mounts = case["mounts"].as_array().unwrap().iter().map(|mount| mount.as_str().unwrap());
         let (guard, input) = (TenantGuard::new(text(case, "tenant"), mounts), text(case, "input"));
@@ -54,14 +54,14 @@ fn tenants() {
         });
         match (case["code"].as_str(), admit) {
             (None, Ok(())) => Ok(()),
-            (Some(code), Err(error)) if error.code().as_str() == code => judge_names(case, &error),
-            (code, found) => Err(format!("{code:?} expected, {found:?} came")),
+            (Some(code), Err(error)) if error.code().as_str() == code => check_names(case, &error),
+            (code, found) => Err(format!("expected {code:?}, got {found:?}")),
         }
     });
 }
 
 #[test]
-fn configurations() {
+fn config_vectors_pass() {
     run("config.json", |case| {
         let provider = match case["provider"].as_str() {
             None => Provider::OpenBao,
@@ -74,25 +74,25 @@ fn configurations() {
         let settings = match (case["code"].as_str(), Settings::from_lookup(provider, lookup)) {
             (None, Ok(settings)) => settings,
             (Some(code), Err(error)) if error.code().as_str() == code => {
-                // An error repeats no value at all, whatever its key.
+                // An error never echoes a value, whatever its key.
                 let leak = environment.values().filter_map(|value| value.as_str()).find(|value| {
                     let value = value.trim();
                     value.len() > 5 && format!("{error} {error:?}").contains(value)
                 });
-                return leak.map_or_else(|| judge_names(case, &error), |value| Err(format!("{value:?} in {error}")));
+                return leak.map_or_else(|| check_names(case, &error), |value| Err(format!("{value:?} in {error}")));
             }
-            (code, found) => return Err(format!("{code:?} expected, {found:?} came")),
+            (code, found) => return Err(format!("expected {code:?}, got {found:?}")),
         };
         let shown = format!("{settings:?} {:?}", settings.warnings());
         if shown.contains("canary") {
             return Err(format!("a credential in {shown}"));
         }
-        judge_settings(&case["expect"], &settings)
+        check_settings(&case["expect"], &settings)
     });
 }
 
-/// Compares what a case expects; fields that it does not name are free, save the warnings.
-fn judge_settings(expect: &Value, settings: &Settings) -> Result<(), String> {
+/// Compares the fields that the case specifies. Other fields are ignored, except for unexpected warnings.
+fn check_settings(expect: &Value, settings: &Settings) -> Result<(), String> {
     let mut found = settings.describe();
     let (token, app_role) = match settings.credential() {
         Some(Credential::Token(token)) => (Some(token), None),
@@ -109,7 +109,7 @@ fn judge_settings(expect: &Value, settings: &Settings) -> Result<(), String> {
             _ => wanted.clone(),
         };
         if found.get(field) != Some(&wanted) {
-            return Err(format!("{field}: {wanted} expected, {:?} came", found.get(field)));
+            return Err(format!("{field}: expected {wanted}, got {:?}", found.get(field)));
         }
     }
     if expect.get("warnings").is_none() && !settings.warnings().is_empty() {
@@ -118,9 +118,9 @@ fn judge_settings(expect: &Value, settings: &Settings) -> Result<(), String> {
     Ok(())
 }
 
-/// The vectors exercise every code that parsing, the guard and the settings can give.
+/// The vectors cover every code that parsing, the guard and the settings can return.
 #[test]
-fn every_code_occurs() {
+fn every_code_has_vector() {
     let files = ["uri.json", "path.json", "pointer.json", "tenant.json", "config.json"];
     let cases: Vec<_> = files.into_iter().flat_map(cases).collect();
     let codes = [

@@ -1,4 +1,4 @@
-//! Answers as other languages get them: their fields, and URIs as texts.
+//! Serialized results as the bindings receive them: their fields, with URIs as strings.
 
 #![allow(clippy::unwrap_used)]
 
@@ -6,7 +6,7 @@ use baokit_core_testing::{answering, run, server};
 use serde::Serialize;
 use serde_json::{Value, json, to_value};
 
-/// The fields of an answer, without those of which each run has its own.
+/// Serializes a result without `operation_id`, which differs between runs.
 fn fields(answer: &impl Serialize) -> Value {
     let mut fields = to_value(answer).unwrap();
     fields.as_object_mut().unwrap().remove("operation_id");
@@ -14,7 +14,7 @@ fn fields(answer: &impl Serialize) -> Value {
 }
 
 #[test]
-fn the_answers_of_operations_are_serialised() {
+fn results_serialize_with_expected_fields() {
     run(async {
         let client = server();
         let uri = "openbao+kv2://secret/app/api";
@@ -27,7 +27,7 @@ fn the_answers_of_operations_are_serialised() {
         assert_eq!(fields(&scan), json!({"keys": ["api"], "is_complete": true}));
         let config = fields(&client.kv2_config("secret").await?);
         assert_eq!((&config["cas_required"], &config["delete_version_after"]), (&json!(false), &json!(0)));
-        // As it was from the start.
+        // Unlike in the mount config, this duration keeps its original format.
         let metadata = fields(&client.metadata(uri).await?);
         assert_eq!(metadata["delete_version_after"], json!({"secs": 0, "nanos": 0}));
         Ok(())

@@ -1,5 +1,4 @@
-//! Every way to a token, on virtual time: what is sent, what is read from files and when, what is unwrapped
-//! once, and what becomes of it where an answer is lost.
+//! Auth methods, on virtual time: the requests sent, when files are read, one-time unwrapping, and lost responses.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -23,14 +22,14 @@ fn client(world: &World, credential: Result<Credential>) -> Client<World> {
     world.client(World::settings(1).credential(credential.unwrap()).max_concurrent(1000))
 }
 
-/// A server that lets everybody in.
-fn open_door() -> impl FnMut(&Seen) -> Reply {
+/// A server that accepts every login.
+fn accept_all() -> impl FnMut(&Seen) -> Reply {
     |seen| if seen.target.starts_with("/v1/auth/") { logged_in(1, 3600) } else { secret(1) }
 }
 
 #[test]
-fn each_method_logs_in_at_its_own_end_point_with_its_own_parameters() {
-    let world = World::new(open_door());
+fn each_method_logs_in_with_its_endpoint_and_parameters() {
+    let world = World::new(accept_all());
     world.put_file(SERVICE_ACCOUNT_TOKEN, "pod.canary.jwt");
     let cases = [
         (Credential::app_role("r", "s"), "approle/login", r#"{"role_id":"r","secret_id":"s"}"#),
@@ -56,7 +55,7 @@ fn each_method_logs_in_at_its_own_end_point_with_its_own_parameters() {
 }
 
 #[test]
-fn a_refused_log_in_is_a_failed_authentication_in_every_method_s_words() {
+fn rejected_login_is_authentication_failed_for_any_message() {
     for text in ["invalid username or password", "invalid role name \"x\"", "no client certificate found", "anything"] {
         let world = World::new(move |_| errors(400, text));
         let error = world.run(client(&world, Credential::user_pass("ann", "p")).read(URI)).unwrap_err();
@@ -66,7 +65,7 @@ fn a_refused_log_in_is_a_failed_authentication_in_every_method_s_words() {
 }
 
 #[test]
-fn log_in_and_all_calls_about_the_token_may_be_in_another_namespace_than_the_secrets() {
+fn login_and_token_calls_use_auth_namespace() {
     for (namespace, wanted) in [("/admin/", Some("admin")), ("/", None)] {
         let world = World::new(|seen| match seen.target.as_str() {
             "/v1/auth/approle/login" | "/v1/auth/token/renew-self" => logged_in(1, 300),
@@ -91,29 +90,29 @@ fn log_in_and_all_calls_about_the_token_may_be_in_another_namespace_than_the_sec
 }
 
 #[test]
-fn behind_an_agent_with_auto_auth_no_token_is_shown_and_nobody_logs_in() {
+fn auto_auth_sends_no_token_and_never_logs_in() {
     let world = World::new(|_| secret(1));
     let client = client(&world, Ok(Credential::AutoAuth));
     for _ in 0..3 {
         world.run(client.read(URI)).unwrap();
         world.pass(3600);
     }
-    // The agent would add its own token, which others use.
+    // Must send nothing: the agent would attach its own token, which other clients share.
     world.run(client.revoke_self()).unwrap();
     let tokens: Vec<_> = world.seen().into_iter().map(|seen| seen.token).collect();
     assert_eq!(tokens, [None, None, None], "no header at all, not an empty one");
 }
 
-/// A server that knows one token at a time.
-fn knows(token: &Rc<Cell<&'static str>>) -> impl FnMut(&Seen) -> Reply + use<> {
+/// A server that accepts only the current value of `token`.
+fn accepts_only(token: &Rc<Cell<&'static str>>) -> impl FnMut(&Seen) -> Reply + use<> {
     let token = token.clone();
     move |seen| if seen.token.as_deref() == Some(token.get()) { secret(1) } else { errors(403, "permission denied") }
 }
 
 #[test]
-fn a_token_file_is_read_at_the_first_need_and_again_when_its_token_is_dead() {
+fn token_file_is_read_lazily_and_reread_after_rejection() {
     let good = Rc::new(Cell::new("first"));
-    let world = World::new(knows(&good));
+    let world = World::new(accepts_only(&good));
     let client = client(&world, Ok(Credential::token_file(FILE)));
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(FILE)));
@@ -122,7 +121,7 @@ fn a_token_file_is_read_at_the_first_need_and_again_when_its_token_is_dead() {
     world.put_file(FILE, "first\n");
     world.run(client.read(URI)).unwrap();
     world.run(client.read(URI)).unwrap();
-    assert_eq!((world.loads(), world.seen().len()), (2, 2), "one failed, one for both reads");
+    assert_eq!((world.loads(), world.seen().len()), (2, 2), "one failed load, then one shared by both reads");
 
     good.set("second");
     world.put_file(FILE, "\u{feff}second\r\n");
@@ -131,9 +130,9 @@ fn a_token_file_is_read_at_the_first_need_and_again_when_its_token_is_dead() {
 }
 
 #[test]
-fn a_file_that_still_holds_the_dead_token_ends_the_operation_and_says_so() {
+fn token_file_with_rejected_token_fails_operation() {
     let good = Rc::new(Cell::new("first"));
-    let world = World::new(knows(&good));
+    let world = World::new(accepts_only(&good));
     world.put_file(FILE, "canary-stale");
     let client = client(&world, Ok(Credential::token_file(FILE)));
     let error = world.run(client.read(URI)).unwrap_err();
@@ -141,15 +140,15 @@ fn a_file_that_still_holds_the_dead_token_ends_the_operation_and_says_so() {
     assert!(error.to_string().contains("still holds") && !error.to_string().contains("canary"), "{error}");
     assert_eq!((world.loads(), world.seen().len()), (2, 1));
 
-    // Nothing of it sticks: the next operation begins anew.
+    // The failure isn't cached: the next operation reads the file again.
     world.put_file(FILE, "first");
     world.run(client.read(URI)).unwrap();
 }
 
 #[test]
-fn what_a_file_holds_is_never_shown_and_must_be_a_token() {
+fn invalid_token_file_is_rejected_without_leaking_contents() {
     for (text, reason) in [("", "empty"), ("canary token", "visible ASCII"), ("canary\n\n", "line break")] {
-        let world = World::new(open_door());
+        let world = World::new(accept_all());
         world.put_file(FILE, text);
         let error = world.run(client(&world, Ok(Credential::token_file(FILE))).read(URI)).unwrap_err();
         assert_eq!((error.code(), world.seen().len()), (Code::InvalidSetting, 0), "{text:?}");
@@ -158,7 +157,7 @@ fn what_a_file_holds_is_never_shown_and_must_be_a_token() {
 }
 
 #[test]
-fn the_service_account_s_token_is_read_afresh_at_every_log_in() {
+fn service_account_token_is_reread_for_every_login() {
     let world = World::new(move |seen| match seen.target.starts_with("/v1/auth/") {
         true => logged_in(if seen.body.contains("one") { 1 } else { 2 }, 3600),
         false if seen.token.as_deref() == Some("hvs.canary-token-2") => secret(1),
@@ -169,12 +168,12 @@ fn the_service_account_s_token_is_read_afresh_at_every_log_in() {
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::AuthenticationFailed);
     world.put_file(SERVICE_ACCOUNT_TOKEN, "two");
     world.run(client.read(URI)).unwrap();
-    assert_eq!(world.loads(), 3, "at the first, when it died, and when it died again");
+    assert_eq!(world.loads(), 3, "one initial load and one after each rejection");
 }
 
 #[test]
-fn a_thousand_operations_make_one_read_of_the_file_and_one_log_in() {
-    let world = World::new(open_door());
+fn concurrent_operations_share_one_file_read_and_login() {
+    let world = World::new(accept_all());
     world.put_file(SERVICE_ACCOUNT_TOKEN, "pod");
     let client = client(&world, Credential::kubernetes("app"));
     let results = world.run_all((0..1000).map(|_| client.read(URI)));
@@ -183,7 +182,7 @@ fn a_thousand_operations_make_one_read_of_the_file_and_one_log_in() {
 }
 
 #[test]
-fn a_jwt_from_a_file_replaces_a_token_that_can_not_be_renewed() {
+fn jwt_file_login_replaces_non_renewable_token() {
     let mut count = 0;
     let world = World::new(move |seen| match seen.target.starts_with("/v1/auth/") {
         true => {
@@ -203,7 +202,7 @@ fn a_jwt_from_a_file_replaces_a_token_that_can_not_be_renewed() {
     assert_eq!((tokens, world.loads()), (vec!["t-1".to_owned(), "t-2".to_owned()], 2));
 }
 
-/// A server that holds a wrapped secret id, made at this path.
+/// A server that holds a wrapped secret ID whose creation path is `path`.
 fn wrapping(path: &'static str) -> impl FnMut(&Seen) -> Reply {
     let (mut spent, mut logins) = (false, 0);
     move |seen| match seen.target.as_str() {
@@ -219,7 +218,7 @@ fn wrapping(path: &'static str) -> impl FnMut(&Seen) -> Reply {
             logins += 1;
             logged_in(logins, 3600)
         }
-        // The first token dies.
+        // The first token is rejected, which forces a second login.
         _ if seen.token.as_deref() == Some("hvs.canary-token-1") && logins == 1 => errors(403, "permission denied"),
         _ => secret(1),
     }
@@ -230,7 +229,7 @@ fn wrapped(role: Option<&str>) -> Result<Credential> {
 }
 
 #[test]
-fn a_wrapped_secret_id_is_looked_at_and_unwrapped_once_and_kept_for_later_log_ins() {
+fn wrapped_secret_id_is_unwrapped_once_and_reused() {
     let world = World::new(wrapping("auth/approle/role/app/secret-id"));
     let client = client(&world, wrapped(Some("app")));
     let results = world.run_all((0..10).map(|_| client.read(URI)));
@@ -244,7 +243,7 @@ fn a_wrapped_secret_id_is_looked_at_and_unwrapped_once_and_kept_for_later_log_in
 }
 
 #[test]
-fn the_name_of_a_wrapped_secret_id_s_role_has_no_case_and_its_mount_has() {
+fn creation_path_ignores_case_of_role_but_not_of_mount() {
     let code = |path: &'static str| {
         let (world, credential) = (World::new(wrapping(path)), wrapped(Some("My-App")));
         world.run(client(&world, credential).read(URI)).map(drop).map_err(|error| error.code())
@@ -254,7 +253,7 @@ fn the_name_of_a_wrapped_secret_id_s_role_has_no_case_and_its_mount_has() {
 }
 
 #[test]
-fn a_wrapping_token_that_was_made_for_something_else_is_not_unwrapped() {
+fn wrapping_token_with_wrong_creation_path_is_not_unwrapped() {
     for path in ["sys/wrapping/wrap", "auth/approle/role/other/secret-id", "auth/else/role/app/secret-id"] {
         let world = World::new(wrapping(path));
         let error = world.run(client(&world, wrapped(Some("app"))).read(URI)).unwrap_err();
@@ -266,7 +265,7 @@ fn a_wrapping_token_that_was_made_for_something_else_is_not_unwrapped() {
 }
 
 #[test]
-fn one_that_was_unwrapped_before_is_an_alarm_and_no_retry() {
+fn spent_wrapping_token_fails_without_retry() {
     let world = World::new(|_| errors(400, "wrapping token is not valid or does not exist"));
     for role in [None, Some("app")] {
         let before = world.seen().len();
@@ -279,7 +278,7 @@ fn one_that_was_unwrapped_before_is_an_alarm_and_no_retry() {
 }
 
 #[test]
-fn a_lost_answer_to_the_unwrapping_is_told_and_not_asked_for_again() {
+fn lost_unwrap_response_is_indeterminate_and_not_retried() {
     let mut lost = false;
     let mut server = wrapping("");
     let world = World::new(move |seen| {
@@ -294,14 +293,14 @@ fn a_lost_answer_to_the_unwrapping_is_told_and_not_asked_for_again() {
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!((error.code(), world.targets().len()), (Code::Indeterminate, 1));
     assert!(error.to_string().contains("probably the secret id with it"), "{error}");
-    // Who looks again is told that it was no thief, most likely.
+    // The next error explains that the token was probably spent by this client, not stolen.
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!(error.code(), Code::WrappingTokenSpent);
     assert!(error.to_string().contains("this client may have unwrapped it"), "{error}");
 }
 
 #[test]
-fn who_goes_away_while_it_is_unwrapped_leaves_the_same_word() {
+fn error_after_cancelled_unwrap_says_client_may_have_spent_token() {
     let mut server = wrapping("");
     let world = World::new(move |seen| {
         let reply = server(seen);
@@ -323,14 +322,14 @@ fn parameter(text: &str) -> serde_json::Value {
 }
 
 #[test]
-fn inline_auth_goes_along_with_every_request_in_place_of_a_token() {
+fn inline_auth_sends_credentials_instead_of_token() {
     let world = World::wrapping(|_| secret(1));
     let credential = Credential::app_role("r", CANARY_SECRET_ID).unwrap().inline();
     let client = world.client(World::settings(1).namespace("team").credential(credential));
     world.run(client.read(URI)).unwrap();
-    world.run(client.kv2_read_strongly()).unwrap();
+    world.run(client.leader_read()).unwrap();
     let seen = world.seen();
-    assert_eq!(seen.len(), 3, "a read, a wrapped one, and its unwrapping");
+    assert_eq!(seen.len(), 3, "a read, a wrapped read and an unwrap");
     for seen in seen.iter().filter(|seen| seen.target != UNWRAP) {
         assert_eq!(seen.token, None);
         assert_eq!(seen.header("x-vault-inline-auth-path"), Some("auth/approle/login"));
@@ -341,11 +340,11 @@ fn inline_auth_goes_along_with_every_request_in_place_of_a_token() {
         assert_eq!(two, serde_json::json!({"key": "secret_id", "value": CANARY_SECRET_ID}));
     }
     let unwrapping = seen.iter().find(|seen| seen.target == UNWRAP).unwrap();
-    assert_eq!(unwrapping.header("x-vault-inline-auth-path"), None, "a token and a log-in are refused together");
+    assert_eq!(unwrapping.header("x-vault-inline-auth-path"), None, "OpenBao rejects a token plus inline auth");
 }
 
 #[test]
-fn a_client_without_a_stored_token_finds_out_about_a_mount_by_itself() {
+fn inline_auth_detects_mount_engine_without_stored_token() {
     let server = |is_right: bool| {
         move |seen: &Seen| match seen.target.as_str() {
             target if !is_right || target.starts_with("/v1/sys/") => errors(403, "permission denied"),
@@ -363,19 +362,19 @@ fn a_client_without_a_stored_token_finds_out_about_a_mount_by_itself() {
     }
 }
 
-trait Strongly {
-    async fn kv2_read_strongly(&self) -> Result<()>;
+trait StrongRead {
+    async fn leader_read(&self) -> Result<()>;
 }
 
-impl Strongly for Client<World> {
-    async fn kv2_read_strongly(&self) -> Result<()> {
+impl StrongRead for Client<World> {
+    async fn leader_read(&self) -> Result<()> {
         self.read_with(URI, baokit_core::ReadOptions::new().strong()).await.map(drop)
     }
 }
 
 #[test]
-fn a_refused_inline_log_in_is_a_failed_authentication_without_a_second_try() {
-    // Known by its header, whatever else it says.
+fn rejected_inline_auth_fails_without_retry() {
+    // The header identifies the failure, whatever the status and body.
     let by_header = |reply| match reply {
         Reply::Answer(answer) => Reply::Answer(answer.header("X-Vault-Inline-Auth-Failed", b"true")),
         reply => reply,
@@ -404,7 +403,7 @@ fn a_refused_inline_log_in_is_a_failed_authentication_without_a_second_try() {
 }
 
 #[test]
-fn inline_with_a_file_reads_it_again_where_it_is_refused() {
+fn inline_auth_rereads_jwt_file_after_rejection() {
     let world = World::new(|seen| {
         let jwt = parameter(seen.header("x-vault-inline-auth-parameter-2").unwrap());
         if jwt["value"] == "new" { secret(1) } else { errors(400, "error validating token: token is expired") }
@@ -419,7 +418,7 @@ fn inline_with_a_file_reads_it_again_where_it_is_refused() {
 }
 
 #[test]
-fn revoking_the_client_s_own_token_asks_nobody_where_there_is_none() {
+fn revoke_self_with_inline_auth_sends_no_request() {
     let world = World::new(|_| secret(1));
     let client = client(&world, Credential::app_role("r", "s").map(Credential::inline));
     world.run(client.read(URI)).unwrap();
@@ -429,7 +428,7 @@ fn revoking_the_client_s_own_token_asks_nobody_where_there_is_none() {
 }
 
 #[test]
-fn no_debug_shows_a_secret_part() {
+fn debug_output_redacts_credentials() {
     let credentials = [
         Credential::token("canary"),
         Credential::app_role("canary", "canary").unwrap(),
@@ -447,7 +446,7 @@ fn no_debug_shows_a_secret_part() {
 }
 
 #[test]
-fn what_can_not_be_a_credential_is_refused_when_the_settings_are_made() {
+fn invalid_credentials_are_rejected_at_build_time() {
     let long = "x".repeat(8193);
     let jwt = |path: &str| Credential::jwt_file("ci", path).unwrap();
     let refused = [
@@ -470,17 +469,17 @@ fn what_can_not_be_a_credential_is_refused_when_the_settings_are_made() {
 }
 
 #[test]
-fn a_leader_that_is_late_with_the_secret_id_leaves_the_log_in_to_the_one_that_took_over() {
-    let (spent, mut log_ins) = (std::cell::Cell::new(false), 0);
+fn late_unwrap_leaves_login_to_task_that_took_over() {
+    let (spent, mut logins) = (std::cell::Cell::new(false), 0);
     let world = World::new(move |seen| match seen.target.as_str() {
         "/v1/sys/wrapping/unwrap" if spent.replace(true) => {
             scenario::errors(400, "wrapping token is not valid or does not exist")
         }
         "/v1/sys/wrapping/unwrap" => scenario::json(200, r#"{"data":{"secret_id":"unwrapped"}}"#),
         "/v1/auth/approle/login" => {
-            // It may be used once.
-            log_ins += 1;
-            if log_ins > 1 { scenario::errors(400, "invalid role or secret ID") } else { scenario::logged_in(1, 3600) }
+            // The secret ID is single-use.
+            logins += 1;
+            if logins > 1 { scenario::errors(400, "invalid role or secret ID") } else { scenario::logged_in(1, 3600) }
         }
         _ => scenario::secret(1),
     });
@@ -489,7 +488,7 @@ fn a_leader_that_is_late_with_the_secret_id_leaves_the_log_in_to_the_one_that_to
     let uri = "openbao+kv2://secret/app";
     let mut first = Box::pin(client.read(uri));
     world.poll_once(&mut first);
-    // Nobody polls it for longer than its lease.
+    // The first task isn't polled until its lease on the login has expired.
     world.pass(7);
     let mut second = Box::pin(client.read(uri));
     world.poll_once(&mut second);

@@ -1,5 +1,5 @@
-//! Bad input: each is answered by a code of its own, in a text that names the secret and says what to do, and
-//! never by a value. On virtual time; the same on real servers is in tests/openbao/tests/real/bad_mounts.rs.
+//! Bad input, on virtual time. Each case has its own error code, and a message that names the secret, says what to do
+//! and contains no value. See tests/openbao/tests/real/bad_mounts.rs for real servers.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -21,9 +21,9 @@ fn data() -> SecretValue {
     SecretValue::from(value!({"token": CANARY_VALUE}))
 }
 
-/// The error has this code, names these, says what to do, and shows no value.
+/// Asserts that the error has `code`, mentions all `names`, ends with advice and contains no secret value.
 #[track_caller]
-fn tells<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names: &[&str]) {
+fn assert_error<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names: &[&str]) {
     let error = result.unwrap_err();
     let text = error.to_string();
     assert_eq!(error.code(), code, "{text}");
@@ -33,12 +33,12 @@ fn tells<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names: &[&str
 }
 
 #[test]
-fn a_value_over_the_limits_is_told_with_the_limits_and_not_sent_again() {
+fn oversized_value_reports_limits_and_is_not_retried() {
     let (world, client) = served(1, |_| written(1));
     let large = SecretValue::from(value!({"token": CANARY_VALUE.repeat(3 << 20)}));
     let names = ["secret/data/app", "33554432"];
-    tells(world.run(client.kv2_write("secret", "app", &large, Some(0))), Code::ValueTooLarge, &names);
-    assert!(world.seen().is_empty(), "no server takes more than 32 MiB");
+    assert_error(world.run(client.kv2_write("secret", "app", &large, Some(0))), Code::ValueTooLarge, &names);
+    assert!(world.seen().is_empty(), "no server accepts more than 32 MiB");
 
     let answers: [fn() -> Reply; 3] = [
         || errors(500, "1 error occurred:\n\t* put failed due to value being too large; got 2097177, max: 1048576\n\n"),
@@ -48,30 +48,30 @@ fn a_value_over_the_limits_is_told_with_the_limits_and_not_sent_again() {
     for answer in answers {
         let (world, client) = served(2, move |_| answer());
         let names = ["secret/data/app", "1 MiB", "1000"];
-        tells(world.run(client.kv2_write("secret", "app", &data(), Some(0))), Code::ValueTooLarge, &names);
+        assert_error(world.run(client.kv2_write("secret", "app", &data(), Some(0))), Code::ValueTooLarge, &names);
         assert_eq!(world.writes(), 1);
     }
 }
 
 #[test]
-fn a_version_that_does_not_exist_is_named_and_is_another_case_than_a_secret_that_does_not() {
+fn missing_version_is_distinct_from_missing_secret() {
     let (world, client) = served(1, |_| nothing());
     let pinned = "openbao+kv2://secret/app?version=9";
-    tells(world.run(client.read(pinned)), Code::VersionNotFound, &[pinned, "no version 9"]);
+    assert_error(world.run(client.read(pinned)), Code::VersionNotFound, &[pinned, "no version 9"]);
     let read = client.kv2_read("secret", "app", Some(9), ReadOptions::new());
-    tells(world.run(read), Code::VersionNotFound, &["secret/app", "no version 9"]);
-    tells(world.run(client.read(URI)), Code::SecretNotFound, &[URI]);
-    // OpenBao would take it for the newest.
+    assert_error(world.run(read), Code::VersionNotFound, &["secret/app", "no version 9"]);
+    assert_error(world.run(client.read(URI)), Code::SecretNotFound, &[URI]);
+    // OpenBao would treat version 0 as the latest.
     let none = "openbao+kv2://secret/app?version=0";
-    tells(world.run(client.read(none)), Code::InvalidVersion, &["version"]);
+    assert_error(world.run(client.read(none)), Code::InvalidVersion, &["version"]);
     let read = client.kv2_read("secret", "app", Some(0), ReadOptions::new());
-    tells(world.run(read), Code::InvalidVersion, &["version 0"]);
-    tells(world.run(client.kv2_delete_versions("secret", "app", &[1, 0])), Code::InvalidVersion, &["version 0"]);
+    assert_error(world.run(read), Code::InvalidVersion, &["version 0"]);
+    assert_error(world.run(client.kv2_delete_versions("secret", "app", &[1, 0])), Code::InvalidVersion, &["version 0"]);
     assert_eq!(world.seen().len(), 3);
 }
 
 #[test]
-fn a_rotation_whose_rights_end_after_it_tried_to_record_itself_writes_nothing_without_a_record() {
+fn rotation_writes_nothing_if_permission_is_lost_while_recording() {
     for (is_lost, code) in [(true, Code::Indeterminate), (false, Code::PermissionDenied)] {
         let mut tries = 0;
         let (world, client) = served(1, move |seen| match (seen.target.as_str(), seen.method) {
@@ -96,34 +96,34 @@ fn a_rotation_whose_rights_end_after_it_tried_to_record_itself_writes_nothing_wi
 }
 
 #[test]
-fn a_number_beyond_2_53_is_refused_before_anything_is_sent_and_named_by_its_place() {
+fn number_above_2_53_is_rejected_locally_with_its_json_pointer() {
     let (world, client) = served(1, |seen| match seen.target.contains("/metadata/") {
         true => nothing(),
         false => secret(3),
     });
-    // The first is rounded, the second comes back with other digits: 1152921504606847000.
+    // OpenBao rounds the first, and returns the second with different digits: 1152921504606847000.
     for number in [9_007_199_254_740_993_u64, 1 << 60] {
         let (scalar, whole) = (value!(number), SecretValue::from(value!({"a": [1, {"token": number}]})));
         let place = "'/a/1/token'";
-        tells(world.run(client.write(URI, whole.clone())), Code::InvalidValue, &[URI, place, "as a string"]);
-        tells(world.run(client.write(KEY, whole.clone())), Code::InvalidValue, &[KEY, place, "as a string"]);
-        tells(world.run(client.write(KEY, scalar.clone())), Code::InvalidValue, &[KEY, "''", "as a string"]);
-        tells(world.run(client.rotate(KEY, scalar)), Code::InvalidValue, &[KEY, "as a string"]);
+        assert_error(world.run(client.write(URI, whole.clone())), Code::InvalidValue, &[URI, place, "as a string"]);
+        assert_error(world.run(client.write(KEY, whole.clone())), Code::InvalidValue, &[KEY, place, "as a string"]);
+        assert_error(world.run(client.write(KEY, scalar.clone())), Code::InvalidValue, &[KEY, "''", "as a string"]);
+        assert_error(world.run(client.rotate(KEY, scalar)), Code::InvalidValue, &[KEY, "as a string"]);
         for cas in [None, Some(3)] {
             let write = client.kv2_write("secret", "app", &whole, cas);
-            tells(world.run(write), Code::InvalidValue, &["secret/app", place, "as a string"]);
+            assert_error(world.run(write), Code::InvalidValue, &["secret/app", place, "as a string"]);
         }
         let given = client.rotation().value(whole.clone());
-        tells(world.run(client.rotate_with(URI, &given)), Code::InvalidValue, &[URI, place, "as a string"]);
+        assert_error(world.run(client.rotate_with(URI, &given)), Code::InvalidValue, &[URI, place, "as a string"]);
     }
     assert!(world.seen().is_empty());
 
-    // What is made of the secret that is there is looked at as soon as it is made.
+    // A value derived from the current secret is validated as soon as it is built.
     let made = client.rotation().make(|_, _| value!({"n": u64::MAX}));
-    tells(world.run(client.rotate_with(URI, &made)), Code::InvalidValue, &[URI, "'/n'", "as a string"]);
+    assert_error(world.run(client.rotate_with(URI, &made)), Code::InvalidValue, &[URI, "'/n'", "as a string"]);
     assert_eq!(world.writes(), 0);
 
-    // What others wrote is no error: it goes back as it came.
+    // Large numbers that others wrote are accepted and written back unchanged.
     let mut version = 3;
     let (world, client) = served(1, move |seen| match seen.method {
         Method::Get => {
@@ -143,32 +143,32 @@ fn a_number_beyond_2_53_is_refused_before_anything_is_sent_and_named_by_its_plac
 }
 
 #[test]
-fn a_path_that_ends_in_a_slash_or_no_versions_are_told_before_anything_is_sent() {
+fn invalid_paths_and_version_lists_are_rejected_locally() {
     let (world, client) = served(1, |_| nothing());
     let folder = "openbao+kv2://secret/app/";
-    tells(world.run(client.read(folder)), Code::TrailingSlash, &[]);
-    tells(world.run(client.write(folder, data())), Code::TrailingSlash, &[]);
-    tells(world.run(client.delete(folder)), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.read(folder)), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.write(folder, data())), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.delete(folder)), Code::TrailingSlash, &[]);
     let read = client.kv2_read("secret", "app/", None, ReadOptions::new());
-    tells(world.run(read), Code::TrailingSlash, &[]);
-    tells(world.run(client.kv2_write("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
-    tells(world.run(client.kv2_patch("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
-    tells(world.run(client.kv2_delete_newest("secret", "app/")), Code::TrailingSlash, &[]);
-    tells(world.run(client.kv2_delete_key("secret", "app/")), Code::TrailingSlash, &[]);
-    tells(world.run(client.kv2_versions("secret", "app/")), Code::TrailingSlash, &[]);
-    tells(client.kv2_list("secret", "a//b"), Code::IllegalSegment, &[]);
+    assert_error(world.run(read), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.kv2_write("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.kv2_patch("secret", "app/", &data(), None)), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.kv2_delete_newest("secret", "app/")), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.kv2_delete_key("secret", "app/")), Code::TrailingSlash, &[]);
+    assert_error(world.run(client.kv2_versions("secret", "app/")), Code::TrailingSlash, &[]);
+    assert_error(client.kv2_list("secret", "a//b"), Code::IllegalSegment, &[]);
 
     for none in [&[][..], &[0], &[1, 0]] {
-        tells(world.run(client.kv2_undelete("secret", "app", none)), Code::InvalidVersion, &["version"]);
-        tells(world.run(client.kv2_destroy("secret", "app", none)), Code::InvalidVersion, &["version"]);
-        tells(world.run(client.undelete(URI, none)), Code::InvalidVersion, &["version"]);
-        tells(world.run(client.destroy(URI, none)), Code::InvalidVersion, &["version"]);
+        assert_error(world.run(client.kv2_undelete("secret", "app", none)), Code::InvalidVersion, &["version"]);
+        assert_error(world.run(client.kv2_destroy("secret", "app", none)), Code::InvalidVersion, &["version"]);
+        assert_error(world.run(client.undelete(URI, none)), Code::InvalidVersion, &["version"]);
+        assert_error(world.run(client.destroy(URI, none)), Code::InvalidVersion, &["version"]);
     }
     assert!(world.seen().is_empty());
 }
 
 #[test]
-fn a_time_of_less_than_a_second_is_not_taken_for_none() {
+fn subsecond_ttl_is_not_treated_as_zero() {
     let (world, client) = served(1, |seen| {
         assert!(seen.body.contains("\"secret_id_ttl\":1,"), "{}", seen.body);
         json(204, "")
@@ -176,13 +176,13 @@ fn a_time_of_less_than_a_second_is_not_taken_for_none() {
     let roles = client.sys().app_role("approle").unwrap();
     let role = Role::new(["default"]).secret_id_ttl(Duration::from_millis(500));
     world.run(roles.put_role("app", &role)).unwrap();
-    // Wrapped for no time, it would come back as it is.
-    tells(world.run(roles.wrapped_secret_id("app", Duration::ZERO)), Code::RequestRejected, &["ttl", "a second"]);
+    // With a TTL of zero, the response would not be wrapped.
+    assert_error(world.run(roles.wrapped_secret_id("app", Duration::ZERO)), Code::RequestRejected, &["ttl", "a second"]);
     assert_eq!(world.seen().len(), 1);
 }
 
 #[test]
-fn metadata_over_its_limits_is_told_by_place_and_limit_before_anything_is_sent() {
+fn oversized_metadata_is_rejected_locally_with_position_and_limit() {
     let (world, client) = served(1, |seen| if seen.method == Method::Get { nothing() } else { json(204, "") });
     let new = MetadataChange::new;
     let many = |keys: usize| (0..keys).fold(new(), |change, i| change.custom(format!("key{i}"), "canary"));
@@ -195,28 +195,28 @@ fn metadata_over_its_limits_is_told_by_place_and_limit_before_anything_is_sent()
         (value(513), &["value 1 of custom_metadata has 513 bytes", "1 to 512"]),
         (value(0), &["value 1 of custom_metadata has 0 bytes"]),
         (new().delete_version_after(Duration::MAX), &["292 years"]),
-        // Rounded up to seconds, it is more than OpenBao counts.
+        // Rounded up to whole seconds, this exceeds OpenBao's maximum duration.
         (new().delete_version_after(Duration::from_nanos(i64::MAX as u64)), &["292 years"]),
     ] {
         let names: Vec<_> = names.iter().copied().chain(["secret/metadata/app"]).collect();
         let written = client.kv2_write_metadata("secret", "app", &change, None);
-        tells(world.run(written), Code::RequestRejected, &names);
-        tells(world.run(client.kv2_patch_metadata("secret", "app", &change, None)), Code::RequestRejected, &names);
+        assert_error(world.run(written), Code::RequestRejected, &names);
+        assert_error(world.run(client.kv2_patch_metadata("secret", "app", &change, None)), Code::RequestRejected, &names);
     }
     let removed = new().remove_custom("canary");
     let written = client.kv2_write_metadata("secret", "app", &removed, None);
-    tells(world.run(written), Code::RequestRejected, &["only a patch"]);
+    assert_error(world.run(written), Code::RequestRejected, &["only a patch"]);
     let owner = "canary".repeat(100);
-    tells(world.run(client.set_owner(URI, &owner)), Code::RequestRejected, &["secret/metadata/app", "1 to 512"]);
+    assert_error(world.run(client.set_owner(URI, &owner)), Code::RequestRejected, &["secret/metadata/app", "1 to 512"]);
     assert!(world.seen().is_empty());
-    // What is right at the limits is sent.
+    // Metadata exactly at the limits is sent.
     for change in [many(64), key(128), value(512)] {
         world.run(client.kv2_write_metadata("secret", "app", &change, None)).unwrap();
     }
 }
 
 #[test]
-fn times_that_openbao_can_not_count_are_told_before_anything_is_sent() {
+fn out_of_range_durations_are_rejected_locally() {
     let (world, client) = served(1, |_| json(204, ""));
     let roles = client.sys().app_role("approle").unwrap();
     let role = || Role::new(["app"]);
@@ -225,7 +225,7 @@ fn times_that_openbao_can_not_count_are_told_before_anything_is_sent() {
         (role().token_max_ttl(Duration::MAX), "token_max_ttl"),
         (role().secret_id_ttl(Duration::MAX), "secret_id_ttl"),
     ] {
-        tells(
+        assert_error(
             world.run(roles.put_role("app", &role)),
             Code::RequestRejected,
             &["auth/approle/role/app", name, "292 years"],
@@ -235,29 +235,29 @@ fn times_that_openbao_can_not_count_are_told_before_anything_is_sent() {
         let mut config = Kv2Config::default();
         config.delete_version_after = seconds;
         let written = client.kv2_write_config("secret", &config);
-        tells(world.run(written), Code::RequestRejected, &["secret/config", "292 years"]);
+        assert_error(world.run(written), Code::RequestRejected, &["secret/config", "292 years"]);
     }
     assert!(world.seen().is_empty());
     world.run(roles.put_role("app", &role().token_ttl(Duration::from_secs(9_223_372_036)))).unwrap();
 }
 
 #[test]
-fn a_patch_of_no_object_is_told_before_anything_is_sent_and_one_that_is_not_allowed_names_the_right() {
+fn patch_rejects_non_object_and_names_missing_permission() {
     let (world, client) = served(1, |seen| if seen.method == Method::Get { secret(3) } else { no_right() });
     let scalar = SecretValue::from(CANARY_VALUE);
     let names = ["secret/app", "an object"];
-    tells(world.run(client.kv2_patch("secret", "app", &scalar, None)), Code::InvalidValue, &names);
+    assert_error(world.run(client.kv2_patch("secret", "app", &scalar, None)), Code::InvalidValue, &names);
     assert!(world.seen().is_empty());
-    // Neither `patch` nor `update`: the client can't make it good by a write.
+    // The token has neither `patch` nor `update`, so the fallback write fails too.
     let names = ["secret/data/app", "mount/data/"];
-    tells(world.run(client.kv2_patch("secret", "app", &data(), None)), Code::PermissionDenied, &names);
+    assert_error(world.run(client.kv2_patch("secret", "app", &data(), None)), Code::PermissionDenied, &names);
     let methods: Vec<_> = world.seen().iter().map(|seen| seen.method).collect();
     assert_eq!(methods, [Method::Get, Method::Patch, Method::Post]);
 }
 
 #[test]
-fn a_uri_of_another_provider_is_refused_without_repeating_it() {
-    let (world, client) = served(1, |_| panic!("nothing is sent"));
+fn uri_of_other_provider_is_rejected_without_echoing_it() {
+    let (world, client) = served(1, |_| panic!("no request is expected"));
     for uri in
         ["hashicorp+kv2://user:CAN/ARY@secret/app", "hashicorp+kv2://CANARY@secret/app", "yaml://user:CANARY@a/b"]
     {
@@ -281,12 +281,12 @@ fn value_too_large_to_read_back_is_not_sent() {
         _ => written(2),
     });
     let names = ["secret/data/app", "read back"];
-    tells(world.run(client.kv2_write("secret", "app", &escaped(6), None)), Code::ValueTooLarge, &names);
-    tells(world.run(client.patch(URI, escaped(3))), Code::ValueTooLarge, &names);
+    assert_error(world.run(client.kv2_write("secret", "app", &escaped(6), None)), Code::ValueTooLarge, &names);
+    assert_error(world.run(client.patch(URI, escaped(3))), Code::ValueTooLarge, &names);
     let body = value!({"data": escaped(6).expose()}).into();
-    tells(world.run(client.request("POST", "secret/data/app", Some(&body))), Code::ValueTooLarge, &names);
-    tells(world.run(client.request("POST", "cubbyhole/app", Some(&body))), Code::ValueTooLarge, &["read back"]);
-    tells(world.run(client.sys().wrap(escaped(6), Duration::from_secs(1))), Code::ValueTooLarge, &["read back"]);
+    assert_error(world.run(client.request("POST", "secret/data/app", Some(&body))), Code::ValueTooLarge, &names);
+    assert_error(world.run(client.request("POST", "cubbyhole/app", Some(&body))), Code::ValueTooLarge, &["read back"]);
+    assert_error(world.run(client.sys().wrap(escaped(6), Duration::from_secs(1))), Code::ValueTooLarge, &["read back"]);
     assert!(world.seen().iter().all(|seen| seen.method == Method::Get));
     world.run(client.kv2_write("secret", "app", &escaped(5), None)).unwrap();
 }

@@ -1,4 +1,4 @@
-//! The cache on virtual time: who asks the cluster, who waits for it, and for how long an entry is served.
+//! The cache, on virtual time: request coalescing, refreshes, and how long entries are served.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -11,12 +11,12 @@ use std::time::Duration;
 use baokit_core::config::CacheConfig;
 use baokit_core::{CacheMetrics, Code, Host, ReadOptions, SecretUri};
 use kept::{
-    MS, Reading, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, told, unreachable, version,
+    MS, ReadFuture, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, scripted, unreachable, version,
 };
 use scenario::{EPOCH, Reply, SECOND, World, json, no_right, secret};
 
 #[test]
-fn without_being_asked_for_nothing_is_kept() {
+fn cache_is_disabled_by_default() {
     let (world, client) = World::new(|_| secret(1)).and_client(1);
     for _ in 0..2 {
         assert_eq!(version(&read(&world, &client, URI)), 1);
@@ -25,7 +25,7 @@ fn without_being_asked_for_nothing_is_kept() {
 }
 
 #[test]
-fn keys_and_the_whole_secret_share_one_entry_from_text_and_from_a_parsed_uri() {
+fn keys_and_whole_secret_share_one_entry() {
     let body = r#"{"data":{"data":{"a":"1","b":{"c":[2]}},"metadata":{"created_time":"2026-01-01T00:00:00Z","custom_metadata":{"owner":"me"},"deletion_time":"","destroyed":false,"version":4}}}"#;
     let world = World::new(move |_| json(200, body));
     let client = client(&world);
@@ -41,7 +41,7 @@ fn keys_and_the_whole_secret_share_one_entry_from_text_and_from_a_parsed_uri() {
 }
 
 #[test]
-fn the_guard_judges_a_parsed_uri_as_it_judges_text() {
+fn tenant_guard_checks_parsed_uris() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     for (uri, expected) in [
@@ -55,9 +55,9 @@ fn the_guard_judges_a_parsed_uri_as_it_judges_text() {
 }
 
 #[test]
-fn a_thousand_simultaneous_reads_of_one_cold_key_make_one_request() {
+fn concurrent_reads_of_cold_key_send_one_request() {
     for world in [World::new(|_| secret(1)), World::of_isolated_tasks(|_| secret(1))] {
-        // More than there are slots under the concurrency limit: a reader that waits for another needs none.
+        // More readers than permits: a reader that joins another's request needs no permit.
         let client = world.client(cached(CacheConfig::new(TTL)).max_concurrent(1));
         let results = world.run_all((0..1000).map(|i| client.read(if i % 2 == 0 { URI } else { WHOLE })));
         assert!(results.iter().all(|result| version(result) == 1));
@@ -68,7 +68,7 @@ fn a_thousand_simultaneous_reads_of_one_cold_key_make_one_request() {
 }
 
 #[test]
-fn a_hit_takes_no_place_under_the_concurrency_limit() {
+fn cache_hit_needs_no_concurrency_permit() {
     let world = World::new(|seen| if seen.target.ends_with("/slow") { Reply::Never } else { secret(1) });
     let client = world.client(cached(CacheConfig::new(TTL)).max_concurrent(1));
     assert_eq!(version(&read(&world, &client, URI)), 1);
@@ -80,7 +80,7 @@ fn a_hit_takes_no_place_under_the_concurrency_limit() {
 }
 
 #[test]
-fn a_reader_that_nobody_polls_is_not_waited_for_beyond_its_lease() {
+fn unpolled_reader_is_replaced_when_its_lease_expires() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     let mut leader = Box::pin(client.read(URI));
@@ -88,23 +88,23 @@ fn a_reader_that_nobody_polls_is_not_waited_for_beyond_its_lease() {
     let results = world.run_all((0..10).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| version(result) == 1));
     assert_eq!((reads(&world), world.elapsed().as_secs()), (2, 6));
-    // It comes back, and what it brings is for its caller alone.
+    // When the first reader resumes, its result goes only to its own caller.
     assert_eq!(version(&world.run(leader)), 1);
 }
 
 #[test]
-fn a_refusal_is_shared_with_those_who_waited() {
+fn denial_is_shared_with_waiting_readers() {
     let world = World::new(|_| no_right());
     let client = client(&world);
     let results = world.run_all((0..100).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| code(result) == Code::PermissionDenied));
     assert_eq!(reads(&world), 1);
     assert_eq!(code(&read(&world, &client, URI)), Code::PermissionDenied);
-    assert_eq!(reads(&world), 2, "a failure is not kept");
+    assert_eq!(reads(&world), 2, "failures are not cached");
 }
 
 #[test]
-fn a_leaders_deadline_is_not_that_of_a_follower_with_more_time() {
+fn follower_outlives_deadline_of_leading_reader() {
     let start = Cell::new(Duration::ZERO);
     let world = World::new(move |seen| {
         if start.get().is_zero() {
@@ -117,22 +117,22 @@ fn a_leaders_deadline_is_not_that_of_a_follower_with_more_time() {
         world.sleep(2 * SECOND).await;
         client.read(URI).await
     };
-    let both: [Reading<'_>; 2] = [Box::pin(client.read(URI)), Box::pin(late)];
+    let both: [ReadFuture<'_>; 2] = [Box::pin(client.read(URI)), Box::pin(late)];
     let results = world.run_all(both);
     assert!(results[0].is_err());
     assert_eq!(version(&results[1]), 1);
 }
 
 #[test]
-fn an_entry_is_asked_for_again_before_its_time_is_over_by_one_reader_on_the_way() {
-    let (world, says) = told(|| secret(1));
+fn one_reader_refreshes_entry_before_expiry() {
+    let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     assert_eq!(version(&read(&world, &client, URI)), 1);
     pass(&world, TTL * 79 / 100);
     assert_eq!(version(&read(&world, &client, URI)), 1);
-    assert_eq!(reads(&world), 1, "not before four fifths of its time");
+    assert_eq!(reads(&world), 1, "no refresh before 80% of the TTL");
     pass(&world, TTL * 17 / 100);
-    says.set(|| secret(2));
+    response.set(|| secret(2));
     let results = world.run_all((0..10).map(|_| client.read(URI)));
     let mut versions: Vec<_> = results.iter().map(version).collect();
     versions.sort_unstable();
@@ -144,7 +144,7 @@ fn an_entry_is_asked_for_again_before_its_time_is_over_by_one_reader_on_the_way(
 }
 
 #[test]
-fn entries_of_one_moment_are_asked_for_again_at_different_ones() {
+fn refresh_times_are_jittered() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     let uris: Vec<_> = (0..100).map(|i| format!("openbao+kv2://secret/app{i}")).collect();
@@ -156,62 +156,62 @@ fn entries_of_one_moment_are_asked_for_again_at_different_ones() {
 }
 
 #[test]
-fn a_refresh_that_fails_leaves_the_entry_until_its_time_is_over() {
-    let (world, says) = told(|| secret(1));
+fn failed_refresh_keeps_entry_until_expiry() {
+    let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     read(&world, &client, URI).unwrap();
-    says.set(unreachable);
+    response.set(unreachable);
     pass(&world, TTL * 96 / 100);
     let before = world.elapsed();
     assert_eq!(version(&read(&world, &client, URI)), 1);
-    assert!(world.elapsed() - before <= 2 * SECOND, "it does not wait for the whole deadline");
+    assert!(world.elapsed() - before <= 2 * SECOND, "a refresh doesn't use the whole deadline");
     let after = world.elapsed();
     assert_eq!(version(&read(&world, &client, URI)), 1);
-    assert_eq!(world.elapsed(), after, "the next does not try at once");
+    assert_eq!(world.elapsed(), after, "the next read doesn't retry immediately");
     pass(&world, TTL - world.elapsed() + MS);
     assert_eq!(code(&read(&world, &client, URI)), Code::ServerUnreachable);
 }
 
 #[test]
-fn beyond_its_time_an_entry_is_served_while_nobody_answers_up_to_its_bound() {
-    let (world, says) = told(|| secret(1));
+fn expired_entry_is_served_during_outage_up_to_stale_limit() {
+    let (world, response) = scripted(|| secret(1));
     let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
     read(&world, &client, URI).unwrap();
     pass(&world, TTL + SECOND);
-    says.set(unreachable);
+    response.set(unreachable);
     let results = world.run_all((0..10).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| version(result) == 1));
     assert_eq!(client.cache_metrics().stale, 10);
     let options = ReadOptions::new().max_age(TTL);
-    assert_eq!(code(&world.run(client.read_with(URI, options))), Code::ServerUnreachable, "a bound of the caller's");
+    assert_eq!(code(&world.run(client.read_with(URI, options))), Code::ServerUnreachable, "max_age still applies");
     pass(&world, STALE);
     assert_eq!(code(&read(&world, &client, URI)), Code::ServerUnreachable);
 }
 
 #[test]
-fn beyond_its_time_an_entry_is_not_served_while_the_cluster_answers() {
-    let (world, says) = told(|| secret(1));
+fn expired_entry_is_not_served_while_cluster_is_up() {
+    let (world, response) = scripted(|| secret(1));
     let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
     read(&world, &client, URI).unwrap();
     pass(&world, TTL + SECOND);
-    says.set(|| secret(2));
+    response.set(|| secret(2));
     let results = world.run_all((0..10).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| version(result) == 2));
     assert_eq!((reads(&world), client.cache_metrics().stale), (2, 0));
 }
 
 #[test]
-fn a_refusal_is_not_overruled_by_what_was_read_before_in_any_partition() {
-    let (world, says) = told(|| secret(1));
+fn denial_evicts_entries_in_all_partitions() {
+    let (world, response) = scripted(|| secret(1));
     let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
     for who in ["a", "b"] {
         read_for(&world, &client, who).unwrap();
     }
-    says.set(no_right);
+    response.set(no_right);
     pass(&world, TTL * 96 / 100);
     assert_eq!(code(&read_for(&world, &client, "a")), Code::PermissionDenied);
     assert_eq!(client.cache_metrics().entries, 0);
-    says.set(unreachable);
+    response.set(unreachable);
     for who in ["a", "b"] {
         assert_eq!(code(&read_for(&world, &client, who)), Code::ServerUnreachable);
     }

@@ -1,4 +1,4 @@
-//! The cache on virtual time: whom an entry is served to, what ends it, and how much is kept.
+//! The cache, on virtual time: partitions, invalidation and size limits.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -10,13 +10,13 @@ use std::time::Duration;
 use baokit_core::config::CacheConfig;
 use baokit_core::{Code, Host, Partition, ReadOptions, Result, SecretValue};
 use kept::{
-    Answer, LATER, MS, PINNED, Reading, STALE, TTL, URI, WHOLE, cached, client, code, is_read, pass, read, read_for,
-    reads, told, unreachable, version,
+    Responder, LATER, MS, PINNED, ReadFuture, STALE, TTL, URI, WHOLE, cached, client, code, is_read, pass, read, read_for,
+    reads, scripted, unreachable, version,
 };
 use scenario::{EPOCH, Reply, SECOND, World, errors, gone, holding, json, no_right, nothing, secret, written};
 
 #[test]
-fn one_partition_is_not_served_what_was_read_for_another() {
+fn partitions_do_not_share_entries() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     let of = |key| ReadOptions::new().partition(Partition::new("t", "p", "why", key));
@@ -26,7 +26,7 @@ fn one_partition_is_not_served_what_was_read_for_another() {
         }
     }
     assert_eq!((reads(&world), client.cache_metrics().entries), (3, 3));
-    // Not while it is being read either.
+    // Partitions don't share in-flight reads either.
     world.run_all(["x", "y", "x", "y"].map(|who| {
         let options = ReadOptions::new().partition(Partition::new("t", who, "why", None));
         client.read_with("openbao+kv2://secret/cold", options)
@@ -35,11 +35,11 @@ fn one_partition_is_not_served_what_was_read_for_another() {
 }
 
 #[test]
-fn what_this_client_writes_or_deletes_ends_all_entries_of_the_path_pinned_ones_too() {
-    let (world, says) = told(|| secret(1));
+fn own_write_or_delete_invalidates_path_including_pinned_entries() {
+    let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     let fill = || {
-        says.set(|| secret(1));
+        response.set(|| secret(1));
         for uri in [URI, PINNED, "openbao+kv2://secret/other"] {
             let _ = read(&world, &client, uri);
         }
@@ -49,17 +49,17 @@ fn what_this_client_writes_or_deletes_ends_all_entries_of_the_path_pinned_ones_t
     assert_eq!(client.cache_metrics().entries, 4);
     let data = SecretValue::from(serde_json::json!({"token": "new"}));
     world.run(client.kv2_write("secret", "app", &data, Some(1))).unwrap();
-    assert_eq!(client.cache_metrics().entries, 1, "that of the other secret");
-    says.set(|| secret(2));
+    assert_eq!(client.cache_metrics().entries, 1, "only the other secret's entry remains");
+    response.set(|| secret(2));
     assert_eq!(version(&read(&world, &client, URI)), 2);
     assert_eq!(version(&read_for(&world, &client, "a")), 2);
-    says.set(|| gone(1));
+    response.set(|| gone(1));
     world.run(client.kv2_delete_versions("secret", "app", &[1])).unwrap();
     assert_eq!(client.cache_metrics().entries, 1);
 }
 
 #[test]
-fn a_write_whose_outcome_is_not_known_ends_the_entry_and_so_does_one_that_is_dropped() {
+fn indeterminate_or_cancelled_write_invalidates_entry() {
     let world = World::new(|seen| if is_read(seen) { secret(1) } else { Reply::Never });
     let client = world.client(cached(CacheConfig::new(TTL)).deadline(3 * SECOND));
     let data = SecretValue::from(serde_json::json!({"token": "new"}));
@@ -75,8 +75,8 @@ fn a_write_whose_outcome_is_not_known_ends_the_entry_and_so_does_one_that_is_dro
 }
 
 #[test]
-fn a_read_that_was_overtaken_by_a_write_is_kept_by_nobody_and_joined_by_nobody() {
-    // The read takes 5 s, and the write is over in between.
+fn read_overtaken_by_write_is_neither_cached_nor_joined() {
+    // The first read is slow, and the write completes while it is in flight.
     let mut count = 0;
     let world = World::slow(move |seen| {
         if !is_read(seen) {
@@ -96,15 +96,15 @@ fn a_read_that_was_overtaken_by_a_write_is_kept_by_nobody_and_joined_by_nobody()
         world.sleep(MS).await;
         client.read(URI).await
     };
-    let all: [Reading<'_>; 3] = [Box::pin(client.read(URI)), Box::pin(late), Box::pin(follower)];
+    let all: [ReadFuture<'_>; 3] = [Box::pin(client.read(URI)), Box::pin(late), Box::pin(follower)];
     let versions: Vec<_> = world.run_all(all).iter().map(version).collect();
-    assert_eq!(versions, [1, 2, 2], "who waited looks again; the leader's own answer is as old as its question");
+    assert_eq!(versions, [1, 2, 2], "the follower reads again; only the first reader gets the old version");
     assert_eq!(version(&read(&world, &client, URI)), 2);
     assert_eq!(reads(&world), 2);
 }
 
 #[test]
-fn a_newer_version_that_is_seen_in_any_other_way_ends_what_is_older_and_leaves_what_is_pinned() {
+fn newer_version_invalidates_older_entries_except_pinned() {
     let world = World::new(|seen| match seen.target.contains("version=1") {
         true => secret(1),
         false if seen.at < SECOND => secret(1),
@@ -124,35 +124,35 @@ fn a_newer_version_that_is_seen_in_any_other_way_ends_what_is_older_and_leaves_w
 }
 
 #[test]
-fn a_secret_that_is_made_anew_ends_all_entries_of_the_path_pinned_ones_too() {
-    let (world, says) = told(|| secret(5));
+fn recreated_secret_invalidates_path_including_pinned_entries() {
+    let (world, response) = scripted(|| secret(5));
     let client = client(&world);
     read(&world, &client, URI).unwrap();
-    says.set(|| secret(1));
+    response.set(|| secret(1));
     read(&world, &client, PINNED).unwrap();
-    // The secret was deleted and made anew.
-    says.set(|| holding(2, "x", LATER));
+    // The secret was deleted and recreated.
+    response.set(|| holding(2, "x", LATER));
     assert_eq!(version(&world.run(client.read_with(WHOLE, ReadOptions::new().strong()))), 2);
     assert_eq!(world.notices().len(), 1);
     assert_eq!(client.cache_metrics().entries, 1);
     assert_eq!(version(&read(&world, &client, URI)), 2);
-    says.set(|| holding(1, "y", LATER));
+    response.set(|| holding(1, "y", LATER));
     assert_eq!(read(&world, &client, PINNED).unwrap().created_time(), LATER);
 }
 
 #[test]
-fn a_secret_that_is_gone_ends_all_entries_of_the_path_and_is_not_served_for_an_error() {
-    for absent in [nothing as Answer, || gone(1), || errors(404, "no handler for route \"secret/data/app\"")] {
-        let (world, says) = told(|| secret(1));
+fn missing_secret_invalidates_path_and_is_not_served_stale() {
+    for absent in [nothing as Responder, || gone(1), || errors(404, "no handler for route \"secret/data/app\"")] {
+        let (world, response) = scripted(|| secret(1));
         let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
         for uri in [URI, PINNED] {
             read(&world, &client, uri).unwrap();
         }
         read_for(&world, &client, "a").unwrap();
-        says.set(absent);
+        response.set(absent);
         pass(&world, TTL * 96 / 100);
         let result = read(&world, &client, URI);
-        // Before, version 1 was seen: that there is nothing has to be settled first.
+        // The client has seen version 1, so it must first confirm that the secret is gone.
         assert!(result.is_err() && code(&result) != Code::ServerUnreachable, "{result:?}");
         if code(&result) != Code::StaleRead {
             assert_eq!(client.cache_metrics().entries, 0, "{result:?}");
@@ -161,13 +161,13 @@ fn a_secret_that_is_gone_ends_all_entries_of_the_path_and_is_not_served_for_an_e
 }
 
 #[test]
-fn a_path_that_is_refused_to_one_is_served_to_nobody_since_all_read_with_the_same_token() {
-    let (world, says) = told(|| secret(1));
+fn denial_applies_to_all_partitions_since_they_share_one_token() {
+    let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     for who in ["a", "b"] {
         read_for(&world, &client, who).unwrap();
     }
-    says.set(no_right);
+    response.set(no_right);
     pass(&world, 2 * SECOND);
     let options = ReadOptions::new().partition(Partition::new("tenant", "a", "purpose", None)).max_age(SECOND);
     assert_eq!(code(&world.run(client.read_with(URI, options))), Code::PermissionDenied);
@@ -176,10 +176,10 @@ fn a_path_that_is_refused_to_one_is_served_to_nobody_since_all_read_with_the_sam
 }
 
 #[test]
-fn what_is_too_old_is_served_where_the_cluster_can_not_be_had_and_not_for_what_a_server_answers() {
-    let sealed: Answer = || errors(503, "Vault is sealed");
-    let html: Answer = || scenario::raw(200, "text/html", b"<html>".to_vec());
-    let cases: [(Answer, Option<Code>); 5] = [
+fn stale_entry_is_served_for_outages_but_not_other_errors() {
+    let sealed: Responder = || errors(503, "Vault is sealed");
+    let html: Responder = || scenario::raw(200, "text/html", b"<html>".to_vec());
+    let cases: [(Responder, Option<Code>); 5] = [
         (unreachable, None),
         (sealed, None),
         (|| errors(429, "rate limit quota exceeded"), Some(Code::RateLimited)),
@@ -187,13 +187,13 @@ fn what_is_too_old_is_served_where_the_cluster_can_not_be_had_and_not_for_what_a
         (html, Some(Code::MalformedAnswer)),
     ];
     for (answer, expected) in cases {
-        let (world, says) = told(|| secret(1));
+        let (world, response) = scripted(|| secret(1));
         let settings = cached(CacheConfig::new(TTL).stale_if_error(STALE)).deadline(5 * SECOND);
         let client = world.client(settings);
         read(&world, &client, URI).unwrap();
-        says.set(answer);
+        response.set(answer);
         pass(&world, TTL * 96 / 100);
-        assert!(read(&world, &client, URI).is_ok(), "it is not too old yet: {expected:?}");
+        assert!(read(&world, &client, URI).is_ok(), "the entry hasn't expired yet: {expected:?}");
         pass(&world, TTL * 5 / 100);
         for _ in 0..2 {
             let requests = world.seen().len();
@@ -202,27 +202,27 @@ fn what_is_too_old_is_served_where_the_cluster_can_not_be_had_and_not_for_what_a
             assert!(world.seen().len() - requests < 40, "{expected:?}: {}", world.seen().len() - requests);
         }
         if expected.is_some() {
-            says.set(unreachable);
-            assert!(read(&world, &client, URI).is_ok(), "it is still there for an outage");
+            response.set(unreachable);
+            assert!(read(&world, &client, URI).is_ok(), "the entry is still available for an outage");
         }
     }
 }
 
 #[test]
-fn a_token_that_is_refused_ends_all_entries_and_nothing_is_served_for_a_later_error() {
-    let (world, says) = told(|| secret(1));
+fn rejected_token_clears_cache_including_stale_entries() {
+    let (world, response) = scripted(|| secret(1));
     let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
     read(&world, &client, URI).unwrap();
-    says.set(|| errors(403, "permission denied"));
+    response.set(|| errors(403, "permission denied"));
     pass(&world, TTL + SECOND);
     assert_eq!(code(&read(&world, &client, URI)), Code::AuthenticationFailed);
-    says.set(unreachable);
+    response.set(unreachable);
     assert_eq!(code(&read(&world, &client, URI)), Code::ServerUnreachable);
 }
 
 #[test]
-fn what_is_changed_by_calls_that_name_no_secret_ends_all_entries() {
-    let (world, _) = told(|| secret(1));
+fn raw_writes_and_mount_changes_clear_cache() {
+    let (world, _) = scripted(|| secret(1));
     let client = client(&world);
     for _ in 0..2 {
         read(&world, &client, URI).unwrap();
@@ -236,7 +236,7 @@ fn what_is_changed_by_calls_that_name_no_secret_ends_all_entries() {
 }
 
 #[test]
-fn a_version_that_the_metadata_shows_to_be_gone_is_not_served() {
+fn version_that_metadata_reports_deleted_is_not_served() {
     let metadata = |gone: &str, destroyed: bool| {
         let version = |created: &str, deleted: &str, destroyed: bool| {
             format!(r#"{{"created_time":"{created}","deletion_time":"{deleted}","destroyed":{destroyed}}}"#)
@@ -261,7 +261,7 @@ fn a_version_that_the_metadata_shows_to_be_gone_is_not_served() {
 }
 
 #[test]
-fn a_secret_that_is_too_large_leaves_the_others_where_they_are() {
+fn oversized_secret_does_not_evict_other_entries() {
     let world = World::new(|seen| match seen.target.contains("big") {
         true => holding(1, &"x".repeat(200_000), EPOCH),
         false => secret(1),
@@ -275,11 +275,11 @@ fn a_secret_that_is_too_large_leaves_the_others_where_they_are() {
 }
 
 #[test]
-fn a_leader_read_goes_to_the_leader_and_what_it_shows_is_kept() {
-    let (world, says) = told(|| secret(1));
+fn leader_read_bypasses_and_updates_cache() {
+    let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     read(&world, &client, URI).unwrap();
-    says.set(|| secret(2));
+    response.set(|| secret(2));
     assert_eq!(version(&read(&world, &client, URI)), 1);
     assert_eq!(version(&world.run(client.read_with(URI, ReadOptions::new().strong()))), 2);
     let before = world.seen().len();
@@ -288,7 +288,7 @@ fn a_leader_read_goes_to_the_leader_and_what_it_shows_is_kept() {
 }
 
 #[test]
-fn a_leader_read_does_not_join_one_that_was_begun_before() {
+fn leader_read_does_not_join_in_flight_read() {
     let mut count = 0;
     let world = World::wrapping(move |_| {
         count += 1;
@@ -302,11 +302,11 @@ fn a_leader_read_does_not_join_one_that_was_begun_before() {
 }
 
 #[test]
-fn a_read_that_asks_for_a_newer_version_than_there_is_asks_the_cluster_and_keeps_the_answer() {
-    let (world, says) = told(|| secret(1));
+fn min_version_above_cached_version_fetches_and_caches() {
+    let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     read(&world, &client, URI).unwrap();
-    says.set(|| secret(7));
+    response.set(|| secret(7));
     let least = |version| ReadOptions::new().min_version(version);
     assert_eq!(version(&world.run(client.read_with(URI, least(1)))), 1);
     assert_eq!(version(&world.run(client.read_with(URI, least(7)))), 7);
@@ -318,7 +318,7 @@ fn a_read_that_asks_for_a_newer_version_than_there_is_asks_the_cluster_and_keeps
 }
 
 #[test]
-fn what_is_older_than_a_reader_allows_is_asked_for_again() {
+fn entry_older_than_max_age_is_fetched_again() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     let young = ReadOptions::new().max_age(10 * SECOND);
@@ -332,7 +332,7 @@ fn what_is_older_than_a_reader_allows_is_asked_for_again() {
 }
 
 #[test]
-fn no_more_entries_are_kept_than_are_allowed_and_what_was_used_stays() {
+fn max_entries_evicts_unused_entries_first() {
     let world = World::new(|_| secret(1));
     let client = world.client(cached(CacheConfig::new(TTL).max_entries(10)));
     for i in 0..100 {
@@ -341,11 +341,11 @@ fn no_more_entries_are_kept_than_are_allowed_and_what_was_used_stays() {
     }
     let metrics = client.cache_metrics();
     assert_eq!((metrics.entries, metrics.evictions), (10, 91));
-    assert_eq!(reads(&world), 101, "the one that is read again and again never left");
+    assert_eq!(reads(&world), 101, "the frequently read entry was never evicted");
 }
 
 #[test]
-fn no_more_bytes_are_kept_than_are_allowed_and_what_is_too_large_alone_is_not_kept() {
+fn max_bytes_is_enforced_and_oversized_secret_is_not_cached() {
     let large = |size: usize| holding(1, &"x".repeat(size), EPOCH);
     let world = World::new(move |seen| large(if seen.target.ends_with("huge") { 20_000 } else { 1000 }));
     let client = world.client(cached(CacheConfig::new(TTL).max_bytes(10_000)));
@@ -357,12 +357,12 @@ fn no_more_bytes_are_kept_than_are_allowed_and_what_is_too_large_alone_is_not_ke
     assert!(client.cache_metrics().entries >= 5);
     let results = world.run_all((0..100).map(|_| client.read("openbao+kv2://secret/huge")));
     assert!(results.iter().all(Result::is_ok));
-    assert_eq!(reads(&world), 101, "those who wait for it have it all the same");
+    assert_eq!(reads(&world), 101, "waiting readers still share the response");
     assert!(client.cache_metrics().bytes <= 10_000);
 }
 
 #[test]
-fn what_nobody_may_be_served_any_more_leaves_as_others_come() {
+fn expired_entries_are_evicted_on_insert() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     for i in 0..10 {
@@ -376,7 +376,7 @@ fn what_nobody_may_be_served_any_more_leaves_as_others_come() {
 }
 
 #[test]
-fn to_close_a_client_wipes_its_cache_and_wakes_those_who_wait() {
+fn close_clears_cache_and_wakes_waiters() {
     let world = World::new(|seen| if seen.target.ends_with("never") { Reply::Never } else { secret(1) });
     let client = client(&world);
     read(&world, &client, URI).unwrap();
@@ -386,7 +386,7 @@ fn to_close_a_client_wipes_its_cache_and_wakes_those_who_wait() {
         client.read(URI).await
     };
     let never = "openbao+kv2://secret/never";
-    let all: [Reading<'_>; 3] = [Box::pin(client.read(never)), Box::pin(client.read(never)), Box::pin(closing)];
+    let all: [ReadFuture<'_>; 3] = [Box::pin(client.read(never)), Box::pin(client.read(never)), Box::pin(closing)];
     let results = world.run_all(all);
     assert_eq!((code(&results[1]), code(&results[2])), (Code::ClientClosed, Code::ClientClosed));
     let metrics = client.cache_metrics();
@@ -394,7 +394,7 @@ fn to_close_a_client_wipes_its_cache_and_wakes_those_who_wait() {
 }
 
 #[test]
-fn hits_and_their_ages_are_counted() {
+fn metrics_count_hits_and_their_ages() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     read(&world, &client, URI).unwrap();
@@ -408,7 +408,7 @@ fn hits_and_their_ages_are_counted() {
 }
 
 #[test]
-fn settings_beyond_their_limits_are_refused_by_name() {
+fn out_of_range_cache_setting_is_named_in_error() {
     let config = || CacheConfig::new(TTL);
     for (cache, name) in [
         (CacheConfig::new(Duration::ZERO), "cache.ttl"),
@@ -422,7 +422,7 @@ fn settings_beyond_their_limits_are_refused_by_name() {
     }
 }
 
-/// The rules are needed: without one, what they prevent happens.
+/// Disables a rule to show that the failure it prevents then occurs.
 #[cfg(feature = "broken-rules")]
 mod broken {
     use super::*;
@@ -430,11 +430,11 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn without_partitions_one_caller_is_served_what_was_read_for_another() {
-        let (world, says) = told(|| secret(1));
+    fn without_partitions_callers_share_entries() {
+        let (world, response) = scripted(|| secret(1));
         let client = client(&world).without(Rule::CacheIsPartitioned);
         read_for(&world, &client, "a").unwrap();
-        says.set(no_right);
+        response.set(no_right);
         assert_eq!(version(&read_for(&world, &client, "b")), 1);
     }
 }

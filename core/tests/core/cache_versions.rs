@@ -1,5 +1,5 @@
-//! The cache on virtual time: that no older version takes an entry's place, that a version is not served past the
-//! moment at which it deletes itself, and what answers other than those of its data tell it.
+//! The cache, on virtual time: entries never go back to an older version, versions aren't served past their deletion
+//! time, and metadata responses invalidate entries.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -10,13 +10,13 @@ use baokit_core::config::CacheConfig;
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Error, ReadOptions, SecretValue};
 use kept::{
-    Answer, PINNED, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, told, unreachable,
+    Responder, PINNED, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, scripted, unreachable,
     version,
 };
 use scenario::{CANARY_VALUE, Reply, SECOND, Seen, World, ending, errors, holding, json, no_right, nothing, secret};
 
-/// Reads, past the cache, as many secrets as one row of last seen versions holds, of those that share the row of `secret/app`:
-/// 1024 rows of 8, found by FNV-1a.
+/// Evicts `secret/app` from the table of last seen versions (1024 rows of 8, indexed by FNV-1a), by filling its row
+/// with uncached reads of other secrets.
 fn forget_last_seen(world: &World, client: &Client<World>) {
     let row = |key: &str| {
         let hash = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
@@ -28,9 +28,8 @@ fn forget_last_seen(world: &World, client: &Client<World>) {
     }
 }
 
-/// A world whose everyday reads of `secret/app` are answered from the second second on by a standby that is behind,
-/// and does not say so.
-fn with_standby_behind() -> World {
+/// After the first second, ordinary reads of `secret/app` reach a lagging standby that doesn't report its lag.
+fn with_lagging_standby() -> World {
     World::wrapping(|seen| match seen.target.ends_with("/app") {
         true if seen.is_wrapped() || seen.at < SECOND => secret(2),
         _ => secret(1),
@@ -38,9 +37,9 @@ fn with_standby_behind() -> World {
 }
 
 #[test]
-fn a_refresh_does_not_put_an_older_version_in_an_entry_s_place_where_the_last_seen_version_was_forgotten() {
-    let world = with_standby_behind();
-    // It is forgotten indeed: who keeps nothing does not know better.
+fn refresh_does_not_regress_entry_after_last_seen_version_is_evicted() {
+    let world = with_lagging_standby();
+    // Control: a client without a cache does accept the older version after the eviction.
     let forgetful = world.client(World::settings(1));
     assert_eq!(version(&read(&world, &forgetful, URI)), 2);
     let client = client(&world);
@@ -52,12 +51,12 @@ fn a_refresh_does_not_put_an_older_version_in_an_entry_s_place_where_the_last_se
     assert_eq!(version(&read(&world, &forgetful, URI)), 1);
     assert_eq!(version(&read(&world, &client, URI)), 2);
     assert_eq!(client.cache_metrics().refreshes, 1);
-    assert_eq!(version(&read(&world, &client, URI)), 2, "it stays");
+    assert_eq!(version(&read(&world, &client, URI)), 2, "the entry is still cached");
 }
 
 #[test]
-fn what_is_cached_for_one_counts_as_seen_for_all_where_the_table_has_forgotten_it() {
-    let world = with_standby_behind();
+fn cached_version_counts_as_last_seen_for_all_partitions() {
+    let world = with_lagging_standby();
     let client = client(&world);
     assert_eq!(version(&read_for(&world, &client, "a")), 2);
     forget_last_seen(&world, &client);
@@ -68,7 +67,7 @@ fn what_is_cached_for_one_counts_as_seen_for_all_where_the_table_has_forgotten_i
 }
 
 #[test]
-fn a_write_whose_answer_is_lost_is_judged_by_what_is_cached_where_the_last_seen_version_was_forgotten() {
+fn lost_write_response_is_resolved_using_cached_version() {
     let is_write = |seen: &Seen| seen.method == Method::Post && seen.target.ends_with("/data/app");
     let mut is_written = false;
     let world = World::wrapping(move |seen| {
@@ -88,7 +87,7 @@ fn a_write_whose_answer_is_lost_is_judged_by_what_is_cached_where_the_last_seen_
 }
 
 #[test]
-fn an_older_version_takes_an_entry_s_place_where_a_leader_read_shows_that_it_is_the_newest() {
+fn older_version_replaces_entry_if_leader_read_confirms_it() {
     let world = World::wrapping(|seen| match seen.target.ends_with("/app") && seen.at < SECOND {
         true => secret(2),
         false => holding(1, "anew", kept::LATER),
@@ -98,71 +97,71 @@ fn an_older_version_takes_an_entry_s_place_where_a_leader_read_shows_that_it_is_
     forget_last_seen(&world, &client);
     pass(&world, TTL * 96 / 100);
     assert_eq!(version(&read(&world, &client, URI)), 1);
-    assert_eq!(world.notices().len(), 1, "it is told: {:?}", world.notices());
+    assert_eq!(world.notices().len(), 1, "one warning is expected: {:?}", world.notices());
 }
 
-/// What a server says of a version that deletes itself 30 s after the world begins.
+/// A version whose deletion time is 30 s after the start of virtual time.
 fn short_lived() -> Reply {
     ending(1, "2026-01-01T00:00:30.5Z")
 }
 
 #[test]
-fn a_version_is_not_served_past_the_moment_at_which_it_deletes_itself() {
-    let (world, says) = told(short_lived);
+fn version_is_not_served_past_its_deletion_time() {
+    let (world, response) = scripted(short_lived);
     let client = world.client(cached(CacheConfig::new(TTL).stale_if_error(STALE)));
     assert_eq!(version(&read(&world, &client, URI)), 1);
     pass(&world, 29 * SECOND);
     assert_eq!((version(&read(&world, &client, URI)), reads(&world)), (1, 1));
     pass(&world, SECOND);
-    says.set(unreachable);
+    response.set(unreachable);
     assert_eq!(code(&read(&world, &client, URI)), Code::ServerUnreachable, "neither fresh nor stale");
-    says.set(|| secret(2));
+    response.set(|| secret(2));
     assert_eq!(version(&read(&world, &client, URI)), 2);
 }
 
 #[test]
-fn a_version_whose_end_is_over_or_can_not_be_read_is_served_and_not_kept() {
-    let answers: [Answer; 4] = [
+fn version_with_past_or_invalid_deletion_time_is_not_cached() {
+    let answers: [Responder; 4] = [
         || ending(1, "2025-12-31T23:59:59Z"),
         || ending(1, "2026-13-01T00:00:00Z"),
         || ending(1, "2026-02-01T00:00:00+01:00"),
         || ending(1, "-"),
     ];
     for answer in answers {
-        let (world, _) = told(answer);
+        let (world, _) = scripted(answer);
         let client = client(&world);
         for _ in 0..2 {
             assert_eq!(version(&read(&world, &client, URI)), 1);
         }
         assert_eq!((reads(&world), client.cache_metrics().entries), (2, 0));
-        // Those who wait for it have it all the same.
+        // Concurrent readers still share one response.
         assert!(world.run_all((0..10).map(|_| client.read(URI))).iter().all(|result| version(result) == 1));
         assert_eq!(reads(&world), 3);
     }
 }
 
-/// A world whose data is version 1, and whose other answers are these from the second second on.
-fn with_metadata(answer: Answer) -> World {
+/// A world whose secret is at version 1. After the first second, requests other than data reads get `answer`.
+fn with_metadata(answer: Responder) -> World {
     World::wrapping(move |seen| match seen.target.contains("/data/") || seen.at < SECOND {
         true if seen.is_wrapped() && seen.at >= SECOND => nothing(),
         true => secret(1),
-        // A node that leads: what is missing there is missing.
+        // The node passes the leader probe, so its 404s are authoritative.
         false if seen.target == "/v1/sys/wrapping/wrap" => json(200, "{}"),
         false => answer(),
     })
 }
 
 #[test]
-fn metadata_or_keys_that_are_gone_with_their_secret_or_their_mount_end_all_entries_of_the_path() {
-    let no_mount: Answer = || errors(404, "no handler for route \"secret/metadata/app\"");
-    type Ask = fn(&World, &Client<World>) -> Option<Error>;
-    let asked: [Ask; 3] = [
+fn not_found_from_metadata_or_subkeys_invalidates_path() {
+    let no_mount: Responder = || errors(404, "no handler for route \"secret/metadata/app\"");
+    type Query = fn(&World, &Client<World>) -> Option<Error>;
+    let queries: [Query; 3] = [
         |world, client| world.run(client.versions(WHOLE)).err(),
         |world, client| world.run(client.metadata(WHOLE)).err(),
         |world, client| world.run(client.kv2_subkeys("secret", "app", None, 0, ReadOptions::new())).err(),
     ];
-    for (answer, expected) in [(nothing as Answer, Code::SecretNotFound), (no_mount, Code::MountNotFound)] {
-        for ask in asked {
+    for (answer, expected) in [(nothing as Responder, Code::SecretNotFound), (no_mount, Code::MountNotFound)] {
+        for query in queries {
             let world = with_metadata(answer);
             let client = client(&world);
             for uri in [URI, PINNED] {
@@ -171,14 +170,14 @@ fn metadata_or_keys_that_are_gone_with_their_secret_or_their_mount_end_all_entri
             read_for(&world, &client, "a").unwrap();
             assert_eq!(client.cache_metrics().entries, 3);
             pass(&world, SECOND);
-            assert_eq!(ask(&world, &client).unwrap().code(), expected);
+            assert_eq!(query(&world, &client).unwrap().code(), expected);
             assert_eq!(client.cache_metrics().entries, 0, "{expected}");
         }
     }
 }
 
 #[test]
-fn who_may_not_read_the_metadata_is_served_the_data_all_the_same() {
+fn metadata_denial_keeps_cached_data() {
     let world = with_metadata(no_right);
     let client = client(&world);
     read(&world, &client, URI).unwrap();
@@ -191,7 +190,7 @@ fn who_may_not_read_the_metadata_is_served_the_data_all_the_same() {
 }
 
 #[test]
-fn a_token_that_is_refused_for_metadata_ends_all_entries() {
+fn token_rejected_on_metadata_read_clears_cache() {
     let world = with_metadata(|| errors(403, "permission denied"));
     let client = client(&world);
     read(&world, &client, URI).unwrap();

@@ -1,4 +1,4 @@
-//! What settings promise beyond the vectors: the builder, origins, and that nothing leaks.
+//! Settings behaviour that the shared vectors don't cover: the builder, origins and redaction.
 
 #![allow(clippy::unwrap_used)]
 
@@ -20,12 +20,12 @@ fn builder() -> SettingsBuilder {
     Settings::builder(Provider::OpenBao).urls([URL]).credential(Credential::token("canary-token"))
 }
 
-fn refusal(builder: SettingsBuilder) -> Error {
+fn build_error(builder: SettingsBuilder) -> Error {
     builder.build().unwrap_err()
 }
 
 #[test]
-fn code_says_the_same_as_a_lookup_and_overrules_it() {
+fn builder_matches_and_overrides_lookup() {
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => Some(URL.to_owned()),
         "OPENBAO_TOKEN" => Some("canary-token".to_owned()),
@@ -46,13 +46,13 @@ fn code_says_the_same_as_a_lookup_and_overrules_it() {
 }
 
 #[test]
-fn the_first_fault_is_reported() {
-    let error = refusal(builder().pool_size(0).max_concurrent(0).urls(["x"]));
+fn first_invalid_setting_is_reported() {
+    let error = build_error(builder().pool_size(0).max_concurrent(0).urls(["x"]));
     assert_eq!(error.subject(), Some("pool_size"));
 }
 
 #[test]
-fn no_debug_shows_a_credential() {
+fn debug_output_redacts_credentials() {
     let pem = || Pem::Text(SecretString::from("-----BEGIN PRIVATE KEY----- canary"));
     let builder = builder()
         .credential(Credential::app_role("canary-role", "canary-secret").unwrap())
@@ -94,8 +94,8 @@ fn text(text: &str) -> Option<String> {
     Some(text.to_owned())
 }
 
-/// What is needed, so that one option can be tried at a time.
-fn needed() -> Options {
+/// The minimal valid options, so that tests can vary one at a time.
+fn minimal_options() -> Options {
     Options { url: text(URL), token: text("canary-token"), ..Options::default() }
 }
 
@@ -104,7 +104,7 @@ fn given(options: Options) -> SettingsBuilder {
 }
 
 #[test]
-fn options_say_what_setters_say() {
+fn options_are_equivalent_to_setters() {
     let options = Options {
         provider: text("HashiCorp+KV2"),
         url: None,
@@ -146,7 +146,7 @@ fn options_say_what_setters_say() {
 }
 
 #[test]
-fn options_overrule_a_lookup_which_may_fail() {
+fn options_override_lookup_and_lookup_errors_are_returned() {
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => Ok(text("https://another.example")),
         "OPENBAO_TOKEN" | "OPENBAO_ROLE_ID" | "OPENBAO_SECRET_ID" => Ok(text("canary-token")),
@@ -155,16 +155,16 @@ fn options_overrule_a_lookup_which_may_fail() {
         _ => Ok(None),
     };
     let healthy = |key: &str| lookup(key).or(Ok::<_, Infallible>(None));
-    let settings = SettingsBuilder::from_options(needed(), healthy).unwrap().build().unwrap();
+    let settings = SettingsBuilder::from_options(minimal_options(), healthy).unwrap().build().unwrap();
     assert_eq!((settings.nodes()[0].as_str(), settings.deadline().as_secs()), ("https://bao.example:8200", 12));
     assert!(matches!(settings.credential(), Some(Credential::Token(_))));
-    // The token of the lookup was ignored, and the one that is given is not.
+    // No `TokenIgnored` warning: only the token from the lookup was ignored, not the explicit one.
     assert!(settings.warnings().is_empty());
-    assert_eq!(SettingsBuilder::from_options(needed(), lookup).unwrap_err(), "VAULT_NAMESPACE");
+    assert_eq!(SettingsBuilder::from_options(minimal_options(), lookup).unwrap_err(), "VAULT_NAMESPACE");
 }
 
 #[test]
-fn a_setting_that_is_refused_is_named_as_it_was_given() {
+fn invalid_setting_is_reported_under_name_caller_used() {
     let in_code: [(SettingsBuilder, &str); 7] = [
         (builder().urls(["bao.example"]), "urls"),
         (builder().credential(Credential::token("")), "token"),
@@ -176,55 +176,55 @@ fn a_setting_that_is_refused_is_named_as_it_was_given() {
     ];
     let urls = |urls: &[&str]| Some(urls.iter().map(|url| (*url).to_owned()).collect());
     let cases: [(Options, &str); 25] = [
-        (Options { urls: urls(&[URL]), ..needed() }, "urls"),
-        (Options { url: text("canary"), ..needed() }, "url"),
-        (Options { url: None, urls: urls(&[URL, "canary"]), ..needed() }, "urls, entry 2"),
-        (Options { token: text("canary\n"), ..needed() }, "token"),
-        (Options { role_id: text("canary"), ..needed() }, "secret_id"),
-        (Options { secret_id: text("canary"), ..needed() }, "role_id"),
-        (Options { role_id: text("canary"), secret_id: text(""), ..needed() }, "secret_id"),
-        (Options { namespace: text("a//canary"), ..needed() }, "namespace"),
-        (Options { ca_pem: text("canary"), ..needed() }, "ca_pem"),
-        (Options { client_certificate_pem: text(PEM), ..needed() }, "client_key_pem"),
-        (Options { client_key_pem: text(PEM), ..needed() }, "client_certificate_pem"),
-        (Options { client_certificate_pem: text(PEM), client_key_pem: text("canary"), ..needed() }, "client_key_pem"),
-        (Options { timeout: Some(0.0), ..needed() }, "timeout"),
-        (Options { timeout: Some(-1.0), ..needed() }, "timeout"),
-        (Options { timeout: Some(f64::NAN), ..needed() }, "timeout"),
-        (Options { timeout: Some(f64::INFINITY), ..needed() }, "timeout"),
-        (Options { timeout: Some(86_400.5), ..needed() }, "timeout"),
-        (Options { renewal_threshold: Some(-1.0), ..needed() }, "renewal_threshold"),
-        (Options { renewal_threshold: Some(1e30), ..needed() }, "renewal_threshold"),
-        (Options { pool_size: Some(0.0), ..needed() }, "pool_size"),
-        (Options { pool_size: Some(-1.0), ..needed() }, "pool_size"),
-        (Options { pool_size: Some(1.5), ..needed() }, "pool_size"),
-        (Options { max_concurrent: Some(1e30), ..needed() }, "max_concurrent"),
-        (Options { max_concurrent: Some(f64::NAN), ..needed() }, "max_concurrent"),
-        (Options { max_concurrent: Some(f64::INFINITY), ..needed() }, "max_concurrent"),
+        (Options { urls: urls(&[URL]), ..minimal_options() }, "urls"),
+        (Options { url: text("canary"), ..minimal_options() }, "url"),
+        (Options { url: None, urls: urls(&[URL, "canary"]), ..minimal_options() }, "urls, entry 2"),
+        (Options { token: text("canary\n"), ..minimal_options() }, "token"),
+        (Options { role_id: text("canary"), ..minimal_options() }, "secret_id"),
+        (Options { secret_id: text("canary"), ..minimal_options() }, "role_id"),
+        (Options { role_id: text("canary"), secret_id: text(""), ..minimal_options() }, "secret_id"),
+        (Options { namespace: text("a//canary"), ..minimal_options() }, "namespace"),
+        (Options { ca_pem: text("canary"), ..minimal_options() }, "ca_pem"),
+        (Options { client_certificate_pem: text(PEM), ..minimal_options() }, "client_key_pem"),
+        (Options { client_key_pem: text(PEM), ..minimal_options() }, "client_certificate_pem"),
+        (Options { client_certificate_pem: text(PEM), client_key_pem: text("canary"), ..minimal_options() }, "client_key_pem"),
+        (Options { timeout: Some(0.0), ..minimal_options() }, "timeout"),
+        (Options { timeout: Some(-1.0), ..minimal_options() }, "timeout"),
+        (Options { timeout: Some(f64::NAN), ..minimal_options() }, "timeout"),
+        (Options { timeout: Some(f64::INFINITY), ..minimal_options() }, "timeout"),
+        (Options { timeout: Some(86_400.5), ..minimal_options() }, "timeout"),
+        (Options { renewal_threshold: Some(-1.0), ..minimal_options() }, "renewal_threshold"),
+        (Options { renewal_threshold: Some(1e30), ..minimal_options() }, "renewal_threshold"),
+        (Options { pool_size: Some(0.0), ..minimal_options() }, "pool_size"),
+        (Options { pool_size: Some(-1.0), ..minimal_options() }, "pool_size"),
+        (Options { pool_size: Some(1.5), ..minimal_options() }, "pool_size"),
+        (Options { max_concurrent: Some(1e30), ..minimal_options() }, "max_concurrent"),
+        (Options { max_concurrent: Some(f64::NAN), ..minimal_options() }, "max_concurrent"),
+        (Options { max_concurrent: Some(f64::INFINITY), ..minimal_options() }, "max_concurrent"),
     ];
     for (builder, name) in cases.map(|(options, name)| (given(options), name)).into_iter().chain(in_code) {
-        let error = refusal(builder);
+        let error = build_error(builder);
         assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(name)), "{error}");
         assert!(!error.to_string().contains("canary"), "{error}");
     }
     for timeout in [0.0, -1.0, 1e30, f64::INFINITY, f64::NAN] {
-        let error = refusal(given(Options { timeout: Some(timeout), ..needed() }));
+        let error = build_error(given(Options { timeout: Some(timeout), ..minimal_options() }));
         assert!(error.to_string().contains("at most 86400"), "{timeout}: {error}");
     }
-    let provider = |name| refusal(given(Options { provider: text(name), ..needed() })).code();
+    let provider = |name| build_error(given(Options { provider: text(name), ..minimal_options() })).code();
     assert_eq!(provider("openbao+kv1"), Code::UnsupportedEngine);
     assert_eq!(provider("yaml"), Code::UnsupportedEngine);
     assert_eq!(provider(""), Code::InvalidUri);
-    assert_eq!(refusal(given(Options::default())).code(), Code::MissingSetting);
-    assert_eq!(refusal(Settings::builder(Provider::OpenBao).urls([URL])).code(), Code::MissingSetting);
-    assert_eq!(refusal(builder().urls(Vec::<String>::new())).code(), Code::MissingSetting);
-    assert_eq!(refusal(builder().tenant_id("")).subject(), Some("TENANT_ID"));
-    assert_eq!(refusal(builder().allowed_mounts(["*"])).subject(), Some("allowed_mounts"));
+    assert_eq!(build_error(given(Options::default())).code(), Code::MissingSetting);
+    assert_eq!(build_error(Settings::builder(Provider::OpenBao).urls([URL])).code(), Code::MissingSetting);
+    assert_eq!(build_error(builder().urls(Vec::<String>::new())).code(), Code::MissingSetting);
+    assert_eq!(build_error(builder().tenant_id("")).subject(), Some("TENANT_ID"));
+    assert_eq!(build_error(builder().allowed_mounts(["*"])).subject(), Some("allowed_mounts"));
     assert_eq!(Credential::app_role_at("../sys", "canary", "canary").unwrap_err().code(), Code::IllegalSegment);
 }
 
 #[test]
-fn a_prefix_is_read_by_the_settings_and_shown_to_the_guard() {
+fn admit_prefix_applies_parse_options_and_tenant_guard() {
     let settings = builder().allowed_mounts(["secret"]).accept_legacy(true).build().unwrap();
     let admit = |text| settings.admit_prefix(text);
     assert_eq!(admit("openbao+kv2://secret/app/").unwrap().prefix().as_str(), "openbao+kv2://secret/app/");
@@ -235,7 +235,7 @@ fn a_prefix_is_read_by_the_settings_and_shown_to_the_guard() {
 }
 
 #[test]
-fn an_address_says_what_a_host_needs_of_it() {
+fn origin_exposes_base_host_prefix_socket_and_port() {
     let parts = |text: &str| {
         let origin = Origin::parse(text).unwrap();
         assert_eq!(origin, origin.as_str().parse().unwrap());
@@ -256,7 +256,7 @@ fn an_address_says_what_a_host_needs_of_it() {
 }
 
 #[test]
-fn a_proxy_keeps_its_password_to_itself() {
+fn proxy_redacts_password() {
     let url = |text: &str| Proxy::parse(text).map(|proxy| proxy.url().expose_secret().to_owned()).ok();
     let proxy = Proxy::parse("http://ada:canary@proxy.example:3128/").unwrap();
     assert_eq!(
@@ -273,24 +273,24 @@ fn a_proxy_keeps_its_password_to_itself() {
 }
 
 #[test]
-fn more_options_say_what_setters_say() {
+fn named_options_are_equivalent_to_setters() {
     let values = [("ca_path", "/ca"), ("tls_server_name", "bao.internal"), ("proxy", "http://proxy.example")];
     assert_eq!(values.map(|(name, _)| name), MORE_OPTIONS[..3]);
-    let said = values.iter().fold(given(needed()), |builder, (name, value)| builder.option(name, value));
+    let said = values.iter().fold(given(minimal_options()), |builder, (name, value)| builder.option(name, value));
     let said = said.build().unwrap();
     assert_eq!((said.tls().ca_setting(), said.tls().server_name()), ("ca_path", Some("bao.internal")));
     let set = builder().ca(Pem::File("/ca".into())).tls_server_name("bao.internal").proxy("http://proxy.example");
     assert_eq!(said.describe(), set.build().unwrap().describe());
     for (name, value) in [("ca_path", ""), ("tls_server_name", "a/b"), ("proxy", "ftp://canary"), ("colour", "canary")]
     {
-        let error = refusal(given(needed()).option(name, value));
+        let error = build_error(given(minimal_options()).option(name, value));
         assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(name)));
         assert!(!error.to_string().contains("canary"));
     }
 }
 
-/// The credential that these variables come to, or the subject of the error.
-fn logs_in(variables: &[(&str, &str)]) -> String {
+/// Returns the credential that `variables` configure, or the subject of the error.
+fn credential_of(variables: &[(&str, &str)]) -> String {
     let lookup = |key: &str| {
         let set = variables.iter().find(|(name, _)| *name == key).map(|(_, value)| *value);
         set.or(if key == "OPENBAO_URL" { Some(URL) } else { None }).map(str::to_owned)
@@ -302,14 +302,14 @@ fn logs_in(variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn a_pod_or_a_pipeline_logs_in_by_its_environment() {
+fn environment_selects_auth_method() {
     let (method, role) = ("BAO_AUTH_METHOD", ("BAO_AUTH_ROLE", "app"));
     let cases: [(&[(&str, &str)], &str); 11] = [
         (&[(method, "Kubernetes"), role], "jwt([redacted])"),
         (&[(method, "kubernetes")], "OPENBAO_AUTH_ROLE"),
         (&[(method, "jwt"), role, ("BAO_TOKEN_FILE", "/run/jwt")], "jwt([redacted])"),
         (&[(method, "jwt"), role], "OPENBAO_TOKEN_FILE, with the JWT"),
-        // As GitLab names them.
+        // GitLab's variable names.
         (&[("VAULT_AUTH_ROLE", "ci"), ("VAULT_AUTH_PATH", "gitlab"), ("VAULT_ID_TOKEN", "canary")], "jwt([redacted])"),
         (&[(method, "cert")], "certificate"),
         (&[(method, "approle"), ("BAO_ROLE_ID", "canary")], "app_role([redacted])"),
@@ -319,14 +319,14 @@ fn a_pod_or_a_pipeline_logs_in_by_its_environment() {
         (&[("BAO_TOKEN", "canary"), ("OPENBAO_AUTH_NAMESPACE", "/admin/")], "token([redacted]) in \"admin\""),
     ];
     for (variables, wanted) in cases {
-        assert_eq!(logs_in(variables), wanted, "{variables:?}");
+        assert_eq!(credential_of(variables), wanted, "{variables:?}");
     }
 }
 
 #[test]
-fn a_credential_in_code_replaces_what_the_environment_says_of_the_log_in() {
+fn explicit_credential_overrides_environment() {
     type Pairs = &'static [(&'static str, &'static str)];
-    let logs_in = |variables: Pairs, given: Pairs| {
+    let credential_of = |variables: Pairs, given: Pairs| {
         let lookup = |key: &str| {
             let found = variables.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
             Ok::<_, Infallible>(found)
@@ -352,19 +352,19 @@ fn a_credential_in_code_replaces_what_the_environment_says_of_the_log_in() {
         (elsewhere, &[("role_id", "canary"), ("secret_id", "canary")], "app_role([redacted])"),
         (&[("OPENBAO_TOKEN", "canary")], file, "TokenFile(\"/run/token\")"),
         (app_role, file, "TokenFile(\"/run/token\")"),
-        // The method stays: it says what the file is for.
+        // The auth method is kept, since it determines how the file is used.
         (pod, file, "jwt([redacted])"),
         (&[("BAO_TOKEN_FILE", "/x"), ("BAO_AUTH_ROLE", "ci")], &[("id_token", "canary")], "jwt([redacted])"),
         (app_role, &[("auth_namespace", "admin")], "app_role([redacted]) in \"admin\""),
         (&[("OPENBAO_TOKEN", "canary")], &[("auth_method", "none")], "auto_auth"),
     ];
     for (variables, given, wanted) in cases {
-        assert_eq!(logs_in(variables, given), wanted, "{variables:?} {given:?}");
+        assert_eq!(credential_of(variables, given), wanted, "{variables:?} {given:?}");
     }
 }
 
 #[test]
-fn an_error_about_a_blank_or_a_comment_says_so() {
+fn error_points_out_stray_whitespace_or_comment() {
     for (variable, value, cause) in [
         ("OPENBAO_TIMEOUT", "30 ", "blanks"),
         ("VAULT_VERIFY_SSL", "true ", "blanks"),
@@ -385,7 +385,7 @@ fn an_error_about_a_blank_or_a_comment_says_so() {
 }
 
 #[test]
-fn the_credential_of_an_environment_may_be_shown_with_every_request() {
+fn inline_and_namespace_combine_with_credential_in_any_order() {
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => text(URL),
         "BAO_ROLE_ID" | "BAO_SECRET_ID" => text("canary"),
@@ -393,13 +393,13 @@ fn the_credential_of_an_environment_may_be_shown_with_every_request() {
     };
     let settings = SettingsBuilder::from_lookup(Provider::OpenBao, lookup).inline().build().unwrap();
     assert_eq!(format!("{:?}", settings.credential().unwrap()), "Inline(app_role([redacted]))");
-    assert_eq!(refusal(Settings::builder(Provider::OpenBao).urls([URL]).inline()).subject(), Some("inline"));
-    // The order doesn't matter, and what can't be sent with every request is refused.
+    assert_eq!(build_error(Settings::builder(Provider::OpenBao).urls([URL]).inline()).subject(), Some("inline"));
+    // The order doesn't matter, and credentials that can't be sent inline are rejected.
     let either =
         Settings::builder(Provider::OpenBao).urls([URL]).inline().app_role("canary", "canary").build().unwrap();
     assert_eq!(format!("{:?}", either.credential().unwrap()), "Inline(app_role([redacted]))");
     let function = Settings::builder(Provider::OpenBao).urls([URL]).token_from(async || Ok::<_, &str>("canary"));
-    assert_eq!(refusal(function.clone().option("inline", "true")).subject(), Some("inline"));
+    assert_eq!(build_error(function.clone().option("inline", "true")).subject(), Some("inline"));
     let named = Settings::builder(Provider::OpenBao).urls([URL]).option("auth_namespace", "team");
     for either in [function.option("auth_namespace", "team"), named.token_from(async || Ok::<_, &str>("canary"))] {
         let settings = either.build().unwrap();
@@ -410,9 +410,9 @@ fn the_credential_of_an_environment_may_be_shown_with_every_request() {
 }
 
 #[test]
-fn a_cache_is_set_by_options() {
+fn options_configure_cache() {
     let build = |given: &[(&str, &str)]| {
-        let builder = SettingsBuilder::from_options(needed(), |_| Ok::<_, Error>(None)).unwrap();
+        let builder = SettingsBuilder::from_options(minimal_options(), |_| Ok::<_, Error>(None)).unwrap();
         given.iter().fold(builder, |builder, (name, value)| builder.option(name, value)).build()
     };
     let (minute, hour) = (Duration::from_secs(60), Duration::from_secs(3600));
@@ -432,7 +432,7 @@ fn a_cache_is_set_by_options() {
 }
 
 #[test]
-fn names_and_passwords_wrapped_secret_ids_and_inline_are_settings() {
+fn options_configure_userpass_wrapped_secret_id_and_inline() {
     type Pairs = &'static [(&'static str, &'static str)];
     let environment = |key: &str| match key {
         "OPENBAO_TOKEN" | "OPENBAO_ROLE_ID" => text("canary"),
@@ -447,21 +447,21 @@ fn names_and_passwords_wrapped_secret_ids_and_inline_are_settings() {
     };
     let user: Pairs = &[("password", "canary"), ("username", "ada"), ("auth_mount", "people")];
     let Some(Credential::UserPass { mount, name, .. }) = build(user).unwrap().credential().cloned() else {
-        panic!("not a user")
+        panic!("expected a userpass credential")
     };
     assert_eq!((mount.wire(), name.wire()), ("people", "ada"));
     let wrapped: Pairs = &[("wrapped_secret_id", "canary"), ("role_id", "canary"), ("auth_role", "app")];
     let Some(Credential::WrappedAppRole { role, .. }) = build(wrapped).unwrap().credential().cloned() else {
-        panic!("not a wrapped secret id")
+        panic!("expected a wrapped secret ID")
     };
     assert_eq!(role.unwrap().wire(), "app");
-    // The role id and its mount may be in the environment.
+    // The role ID and its mount may come from the environment.
     let Some(Credential::WrappedAppRole { mount, .. }) = build(&wrapped[..1]).unwrap().credential().cloned() else {
-        panic!("not a wrapped secret id")
+        panic!("expected a wrapped secret ID")
     };
     assert_eq!(mount.wire(), "team");
-    let alone = given(Options { token: None, ..needed() }).option("wrapped_secret_id", "canary");
-    assert_eq!(refusal(alone).subject(), Some("role_id"));
+    let alone = given(Options { token: None, ..minimal_options() }).option("wrapped_secret_id", "canary");
+    assert_eq!(build_error(alone).subject(), Some("role_id"));
     let inline: Pairs = &[("inline", "true"), ("username", "ada"), ("password", "canary"), ("auth_method", "userpass")];
     assert!(matches!(build(inline).unwrap().credential(), Some(Credential::Inline(..))));
     let app_role: Pairs = &[("role_id", "canary"), ("secret_id", "canary"), ("inline", "false")];
@@ -486,23 +486,23 @@ fn names_and_passwords_wrapped_secret_ids_and_inline_are_settings() {
 }
 
 #[test]
-fn a_role_id_does_alone_where_the_method_is_named() {
-    let alone = || given(Options { token: None, role_id: text("canary"), ..needed() });
-    assert_eq!(refusal(alone()).subject(), Some("secret_id"));
+fn role_id_alone_suffices_if_method_is_explicit() {
+    let alone = || given(Options { token: None, role_id: text("canary"), ..minimal_options() });
+    assert_eq!(build_error(alone()).subject(), Some("secret_id"));
     let settings = alone().option("auth_method", "approle").option("auth_mount", "team").build().unwrap();
     assert!(matches!(settings.credential(), Some(Credential::AppRoleId { mount, .. }) if mount.wire() == "team"));
-    let none = given(Options { token: None, ..needed() }).option("auth_method", "none").build().unwrap();
+    let none = given(Options { token: None, ..minimal_options() }).option("auth_method", "none").build().unwrap();
     assert!(matches!(none.credential(), Some(Credential::AutoAuth)));
 }
 
 #[test]
-fn an_error_about_mounts_names_what_the_caller_can_change() {
+fn mount_mismatch_names_setting_caller_used() {
     let subject = |settings: Settings| {
         let error = settings.admit_prefix("openbao+kv2://other/").unwrap_err();
         assert_eq!(error.code(), Code::TenantMountMismatch);
         error.to_string()
     };
-    let in_code = subject(given(Options { allowed_mounts: Some(vec!["secret".into()]), ..needed() }).build().unwrap());
+    let in_code = subject(given(Options { allowed_mounts: Some(vec!["secret".into()]), ..minimal_options() }).build().unwrap());
     assert!(in_code.contains("allowed_mounts") && !in_code.contains("TENANT_ALLOWED_MOUNTS"), "{in_code}");
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => text(URL),
@@ -515,7 +515,7 @@ fn an_error_about_mounts_names_what_the_caller_can_change() {
 }
 
 #[test]
-fn a_ca_and_a_certificate_know_the_variable_that_set_them() {
+fn tls_settings_remember_their_source_variable() {
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => text(URL),
         "OPENBAO_TOKEN" => text("canary-token"),
@@ -529,7 +529,7 @@ fn a_ca_and_a_certificate_know_the_variable_that_set_them() {
 }
 
 #[test]
-fn a_redirect_is_split_without_touching_its_path() {
+fn redirect_location_is_split_without_normalizing_path() {
     let split = |location| Origin::of_location(location).map(|(origin, rest)| (origin.to_string(), rest.to_owned()));
     let found = |origin: &str, rest: &str| Some((origin.to_owned(), rest.to_owned()));
     assert_eq!(
@@ -544,7 +544,7 @@ fn a_redirect_is_split_without_touching_its_path() {
 }
 
 #[test]
-fn cli_token_file_is_not_sent_as_a_jwt() {
+fn cli_token_file_is_not_sent_as_jwt() {
     let jwt_source = |method: &str, variables: &[(&str, &str)]| {
         let all = [&[("BAO_ADDR", URL), ("BAO_AUTH_ROLE", "app")], variables].concat();
         let lookup = |key: &str| all.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
@@ -568,23 +568,23 @@ fn cli_token_file_is_not_sent_as_a_jwt() {
 }
 
 #[test]
-fn ipv6_address_without_brackets_is_named_as_the_cause() {
+fn ipv6_address_without_brackets_is_named_as_cause() {
     for address in
         ["::1", "::1:8200", "2001:db8::1", "fd00::a:8200/bao", "2001:db8:0:0:0:0:0:1:8200", "::ffff:10.0.0.1"]
     {
         for setting in ["url", "proxy"] {
-            let error = refusal(builder().option(setting, &format!("http://{address}")));
+            let error = build_error(builder().option(setting, &format!("http://{address}")));
             assert!(error.to_string().contains("IPv6 address must be in brackets"), "{address}: {error}");
         }
     }
     for address in ["bao.example:8200:8200", "10.0.0.1:8200:8200", "db:8200:"] {
-        let error = refusal(builder().url(format!("http://{address}")));
+        let error = build_error(builder().url(format!("http://{address}")));
         assert!(error.to_string().contains("a port is a number"), "{address}: {error}");
     }
 }
 
 #[test]
-fn missing_allowed_mounts_are_named_as_the_cause() {
+fn missing_allowed_mounts_are_named_as_cause() {
     let message = |builder: SettingsBuilder| {
         builder.build().unwrap().admit_prefix("openbao+kv2://secret/").unwrap_err().to_string()
     };

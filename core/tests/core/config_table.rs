@@ -1,4 +1,4 @@
-//! The table of settings, and the options that it defines.
+//! The settings table and the options that it defines.
 
 #![allow(clippy::unwrap_used)]
 
@@ -23,14 +23,14 @@ fn names_and_variables_are_unique() {
 }
 
 #[test]
-fn released_option_names_stay() {
+fn released_option_names_are_still_accepted() {
     for name in MORE_OPTIONS {
         assert!(SETTINGS.iter().any(|setting| setting.name == *name && setting.is_option()), "{name}");
     }
 }
 
 #[test]
-fn lists_and_settings_of_bindings_are_not_options() {
+fn lists_and_binding_settings_are_not_options() {
     for name in ["provider", "urls", "allowed_mounts", "revoke_on_close"] {
         let error = builder().option(name, "true").build().unwrap_err();
         assert_eq!((error.subject(), error.reason()), (Some(name), Some("there is no such setting")));
@@ -45,7 +45,7 @@ fn options_apply_in_order() {
 }
 
 #[test]
-fn described_durations_equal_the_given_numbers() {
+fn described_durations_round_trip() {
     for seconds in [1.14, 0.000_000_001, 30.0, 86_399.999_999_999] {
         let settings = builder().option("timeout", &parse::seconds_text(seconds)).build().unwrap();
         assert_eq!(settings.describe()["timeout"], seconds);

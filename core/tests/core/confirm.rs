@@ -1,4 +1,4 @@
-//! Changes whose answer is lost or wrong, on virtual time: what the leader has tells whether they were carried out.
+//! Changes with a lost or wrong response, on virtual time: a leader read determines whether they were applied.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -23,8 +23,8 @@ fn is_write(seen: &Seen) -> bool {
     seen.method == Method::Post && seen.target == DATA
 }
 
-/// Whether it reads this version by its number.
-fn is_of(seen: &Seen, version: u64) -> bool {
+/// Returns `true` if the request is pinned to `version`.
+fn reads_version(seen: &Seen, version: u64) -> bool {
     seen.target.ends_with(&format!("?version={version}"))
 }
 
@@ -33,10 +33,10 @@ fn write(world: &World, client: &Client<World>, cas: u64) -> Result<u64, Error> 
 }
 
 #[test]
-fn where_only_a_standby_can_be_had_that_wraps_nothing_a_read_waits_until_it_has_caught_up() {
+fn read_waits_for_standby_to_catch_up_if_wrapping_is_unavailable() {
     for is_closing in [false, true] {
         let server = |seen: &Seen| match seen.method {
-            // As the standbys before OpenBao 2.6.2.
+            // Like standbys before OpenBao 2.6.2.
             _ if seen.is_wrapped() => errors(500, "internal error"),
             Method::Get if seen.at < 5 * SECOND => secret(3),
             Method::Get => secret(4),
@@ -44,18 +44,18 @@ fn where_only_a_standby_can_be_had_that_wraps_nothing_a_read_waits_until_it_has_
         };
         let world = if is_closing { World::of_closing_connections(server) } else { World::new(server) };
         let client = world.client(World::settings(2));
-        // No answer about such a name can be wrapped.
+        // Responses for a path that contains `..` can't be wrapped.
         world.run(client.kv2_write("secret", "x..y", &data(), Some(3))).unwrap();
         let secret = world.run(client.kv2_read("secret", "x..y", None, ReadOptions::new())).unwrap();
         assert_eq!(secret.version(), 4);
         assert!(world.elapsed() < 12 * SECOND, "{:?}", world.elapsed());
-        // Whoever asks for what the leader has does not get what a standby has.
+        // A leader read never falls back to the standby's data.
         let strong = client.kv2_read("secret", "x..y", None, ReadOptions::new().strong());
         assert_eq!(world.run(strong).unwrap_err().code(), Code::StaleRead);
     }
 }
 
-/// A load balancer that leads to a standby as those before OpenBao 2.6.2, which pass on changes and wrap no answer.
+/// A load balancer in front of a standby older than OpenBao 2.6.2, which forwards writes but can't wrap responses.
 fn old_standby(mut changed: impl FnMut(&Seen) -> Reply + 'static, held: fn() -> Reply) -> World {
     World::new(move |seen| match seen.method {
         Method::Get if seen.is_wrapped() => errors(500, "internal error"),
@@ -66,7 +66,7 @@ fn old_standby(mut changed: impl FnMut(&Seen) -> Reply + 'static, held: fn() -> 
 }
 
 #[test]
-fn an_old_standby_behind_one_address_is_not_asked_until_the_deadline_to_wrap_an_answer() {
+fn wrapped_reads_to_old_standby_are_not_retried_until_deadline() {
     let wrapped =
         |world: &World| world.seen().iter().filter(|seen| seen.is_wrapped() && seen.method == Method::Get).count();
 
@@ -80,7 +80,7 @@ fn an_old_standby_behind_one_address_is_not_asked_until_the_deadline_to_wrap_an_
 }
 
 #[test]
-fn behind_one_address_a_leader_read_does_not_believe_a_deposed_leader_that_answers_after_the_real_one() {
+fn leader_read_behind_load_balancer_ignores_deposed_leader() {
     // The load balancer chooses a node for each request.
     let mut wrapped_reads = 0;
     let world = World::new(move |seen| match seen.method {
@@ -88,7 +88,7 @@ fn behind_one_address_a_leader_read_does_not_believe_a_deposed_leader_that_answe
             wrapped_reads += 1;
             if wrapped_reads < 3 { errors(500, "internal error") } else { json(200, scenario::wrap_info("token")) }
         }
-        // A node that never got the secret.
+        // A node that never received the secret.
         Method::Get if wrapped_reads == 2 => nothing(),
         Method::Get => secret(3),
         _ if seen.target == "/v1/sys/wrapping/wrap" => json(200, scenario::wrap_info("nothing")),
@@ -99,7 +99,7 @@ fn behind_one_address_a_leader_read_does_not_believe_a_deposed_leader_that_answe
 }
 
 #[test]
-fn a_wrapped_read_that_a_proxy_or_a_quota_holds_up_is_waited_for() {
+fn wrapped_read_is_retried_after_proxy_error_or_throttling() {
     let held_up: [fn() -> Reply; 3] = [
         || errors(502, "bad gateway"),
         || scenario::retry_after(errors(503, "busy"), "1"),
@@ -114,8 +114,8 @@ fn a_wrapped_read_that_a_proxy_or_a_quota_holds_up_is_waited_for() {
 }
 
 #[test]
-fn a_leader_read_of_a_path_that_the_engine_does_not_have_ends_at_once() {
-    // OpenBao wraps that answer as well.
+fn leader_read_of_unsupported_path_fails_immediately() {
+    // OpenBao wraps this response too.
     let world =
         World::wrapping(|_| match json(404, r#"{"data":null,"warnings":["Invalid path for a versioned K/V"]}"#) {
             Reply::Answer(response) => Reply::Gone(response),
@@ -127,7 +127,7 @@ fn a_leader_read_of_a_path_that_the_engine_does_not_have_ends_at_once() {
 }
 
 #[test]
-fn a_conflict_after_several_rounds_says_how_many_there_were_and_a_write_without_read_what_is_missing() {
+fn write_errors_report_attempt_count_and_missing_capability() {
     let mut newest = 3;
     let world = World::wrapping(move |seen| {
         if is_write(seen) {
@@ -146,8 +146,8 @@ fn a_conflict_after_several_rounds_says_how_many_there_were_and_a_write_without_
     assert!(error.to_string().contains("the capability read"), "{error}");
 }
 
-/// A server that loses the answer to the first write, calls the next a mismatch, and holds this.
-fn after_a_lost_answer(mut held: impl FnMut(&Seen) -> Reply + 'static) -> World {
+/// A server that drops the response to the first write and rejects later ones as CAS mismatches. Reads get `held`.
+fn after_lost_response(mut held: impl FnMut(&Seen) -> Reply + 'static) -> World {
     let mut first = true;
     World::wrapping(move |seen| match is_write(seen) {
         true if std::mem::take(&mut first) => Reply::Fail(FailureKind::AfterSend),
@@ -157,7 +157,7 @@ fn after_a_lost_answer(mut held: impl FnMut(&Seen) -> Reply + 'static) -> World 
 }
 
 #[test]
-fn a_mismatch_is_a_conflict_only_where_the_leader_has_another_version() {
+fn cas_mismatch_is_conflict_only_if_leader_has_other_version() {
     let write_at = |nodes, held: fn() -> Reply| {
         let world = World::wrapping(move |seen| if is_write(seen) { errors(400, MISMATCH) } else { held() });
         let error = write(&world, &world.client(World::settings(nodes).deadline(2 * SECOND)), 3).unwrap_err();
@@ -171,9 +171,9 @@ fn a_mismatch_is_a_conflict_only_where_the_leader_has_another_version() {
         let text = error.to_string();
         assert!(text.contains(&format!("the newest version is {newest}, not 3")), "{text}");
     }
-    // Who may write and not read has to take the server's word.
+    // A token without read permission can't verify the mismatch, so the client trusts it.
     assert_eq!(write_at(2, no_right).0.code(), Code::CasConflict);
-    // Behind one address there are lagging nodes; or no node leads.
+    // Either lagging nodes share one address, or there is no leader.
     let unexplained: [(usize, fn() -> Reply); 2] = [(1, || secret(3)), (2, || errors(500, "boom"))];
     for (nodes, held) in unexplained {
         let (error, world) = write_at(nodes, held);
@@ -183,8 +183,8 @@ fn a_mismatch_is_a_conflict_only_where_the_leader_has_another_version() {
 }
 
 #[test]
-fn a_conflict_that_a_restored_snapshot_undid_before_it_was_told_is_none() {
-    // Between the looks at version 4 and at what it followed the cluster goes back to version 3.
+fn conflict_undone_by_snapshot_restore_is_not_reported() {
+    // The cluster is restored to version 3 between the reads of version 4 and of its predecessor.
     let (mut newest, mut writes) = (3, 0);
     let world =
         World::wrapping(move |seen| match (is_write(seen), seen.target.ends_with("?version=3"), seen.is_wrapped()) {
@@ -210,41 +210,41 @@ fn a_conflict_that_a_restored_snapshot_undid_before_it_was_told_is_none() {
 }
 
 #[test]
-fn after_a_lost_answer_the_leader_s_versions_tell_whether_the_write_was_carried_out() {
+fn lost_write_response_is_resolved_from_leader_versions() {
     type Server = fn(&Seen) -> Reply;
     type Outcome = Result<u64, (Code, &'static str)>;
     const GONE: Outcome = Err((Code::Indeterminate, "deleted, destroyed or pruned"));
-    const ANEW: Outcome = Err((Code::Indeterminate, "recreated"));
+    const RECREATED: Outcome = Err((Code::Indeterminate, "recreated"));
     const UNREAD: Outcome = Err((Code::Indeterminate, ""));
-    // What the leader has; the outcome for a client that has read version 3 before, and for one that has not.
+    // The leader's state, then the outcome with and without an earlier read of version 3.
     let cases: [(Server, Outcome, Outcome); 12] = [
         (|_| holding(4, "new", EPOCH), Ok(4), Ok(4)),
-        // Others have written after it.
+        // Other clients have written since.
         (
-            |seen| holding(if is_of(seen, 4) { 4 } else { 6 }, if is_of(seen, 4) { "new" } else { "x" }, EPOCH),
+            |seen| holding(if reads_version(seen, 4) { 4 } else { 6 }, if reads_version(seen, 4) { "new" } else { "x" }, EPOCH),
             Ok(4),
             Ok(4),
         ),
         (
-            |seen| if is_of(seen, 3) { holding(3, "base", EPOCH) } else { holding(4, "theirs", EPOCH) },
+            |seen| if reads_version(seen, 3) { holding(3, "base", EPOCH) } else { holding(4, "theirs", EPOCH) },
             Err((Code::CasConflict, "the newest version is 4")),
-            ANEW,
+            RECREATED,
         ),
         (|_| gone(4), GONE, GONE),
-        (|seen| if is_of(seen, 4) { gone(4) } else { holding(6, "x", EPOCH) }, GONE, GONE),
-        (|seen| if is_of(seen, 4) { nothing() } else { holding(6, "x", EPOCH) }, GONE, GONE),
-        (|_| holding(1, "new", LATER), ANEW, ANEW),
-        (|_| nothing(), ANEW, ANEW),
-        (|seen| holding(if is_of(seen, 3) { 3 } else { 4 }, "theirs", LATER), ANEW, ANEW),
+        (|seen| if reads_version(seen, 4) { gone(4) } else { holding(6, "x", EPOCH) }, GONE, GONE),
+        (|seen| if reads_version(seen, 4) { nothing() } else { holding(6, "x", EPOCH) }, GONE, GONE),
+        (|_| holding(1, "new", LATER), RECREATED, RECREATED),
+        (|_| nothing(), RECREATED, RECREATED),
+        (|seen| holding(if reads_version(seen, 3) { 3 } else { 4 }, "theirs", LATER), RECREATED, RECREATED),
         (|_| no_right(), UNREAD, UNREAD),
         (|_| errors(500, "boom"), UNREAD, UNREAD),
         (|_| Reply::Fail(FailureKind::AfterSend), UNREAD, UNREAD),
     ];
     for (place, (held, after_read, without)) in cases.into_iter().enumerate() {
         for (has_read, wanted) in [(true, after_read), (false, without)] {
-            let mut is_everyday = has_read;
-            let world = after_a_lost_answer(move |seen| match seen.target.as_str() {
-                _ if std::mem::take(&mut is_everyday) => holding(3, "base", EPOCH),
+            let mut is_first_read = has_read;
+            let world = after_lost_response(move |seen| match seen.target.as_str() {
+                _ if std::mem::take(&mut is_first_read) => holding(3, "base", EPOCH),
                 "/v1/sys/wrapping/wrap" => json(200, "{}"),
                 _ => held(seen),
             });
@@ -268,8 +268,8 @@ fn after_a_lost_answer_the_leader_s_versions_tell_whether_the_write_was_carried_
 }
 
 #[test]
-fn after_a_lost_answer_a_write_starts_over_if_another_writer_has_made_its_version() {
-    // The other writer creates the secret, or prunes the version that the write followed.
+fn write_restarts_after_lost_response_if_other_writer_won() {
+    // The other writer creates the secret, or prunes the version that the write was based on.
     for base in [0, 3] {
         let server = || {
             let mut writes = 0;
@@ -281,7 +281,7 @@ fn after_a_lost_answer_a_write_starts_over_if_another_writer_has_made_its_versio
                     (true, _) => written(base + 2),
                     _ if !seen.target.starts_with(DATA) => json(200, "{}"),
                     (_, 0) if base > 0 => holding(base, "base", EPOCH),
-                    _ if writes == 0 || is_of(seen, base) => nothing(),
+                    _ if writes == 0 || reads_version(seen, base) => nothing(),
                     _ => holding(base + 1, "theirs", LATER),
                 }
             })
@@ -290,7 +290,7 @@ fn after_a_lost_answer_a_write_starts_over_if_another_writer_has_made_its_versio
         let change = world.run(world.client(World::settings(1)).write(URI, "new")).unwrap();
         assert_eq!((change.old_version, change.new_version, world.writes()), (base + 1, base + 2, 3));
 
-        // A rotation doesn't start over, and nothing proves that its first try failed.
+        // A rotation doesn't restart, and nothing proves that its first attempt failed.
         let world = server();
         let error = world.run(world.client(World::settings(1)).rotate(URI, "new")).unwrap_err();
         assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 2), "{error}");
@@ -298,19 +298,19 @@ fn after_a_lost_answer_a_write_starts_over_if_another_writer_has_made_its_versio
 }
 
 #[test]
-fn after_a_lost_answer_a_write_does_not_start_over_in_a_secret_that_was_recreated() {
+fn write_does_not_restart_after_lost_response_if_secret_was_recreated() {
     let mut is_first = true;
-    let world = after_a_lost_answer(move |seen| match std::mem::take(&mut is_first) {
+    let world = after_lost_response(move |seen| match std::mem::take(&mut is_first) {
         true => holding(3, "base", EPOCH),
-        false => holding(if is_of(seen, 3) { 3 } else { 4 }, "theirs", LATER),
+        false => holding(if reads_version(seen, 3) { 3 } else { 4 }, "theirs", LATER),
     });
     let error = world.run(world.client(World::settings(1)).write(URI, "new")).unwrap_err();
     assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 2), "{error}");
 }
 
 #[test]
-fn a_mismatch_before_anything_was_lost_is_written_again_and_then_a_loss_still_counts() {
-    // A deposed leader's mismatch, then an answer that is lost, then our own version's mismatch.
+fn lost_response_after_false_mismatch_is_still_resolved() {
+    // A mismatch from a deposed leader, then a lost response, then a mismatch caused by our own write.
     let mut step = 0;
     let (world, client) = served(1, move |seen| {
         if is_write(seen) {
@@ -323,7 +323,7 @@ fn a_mismatch_before_anything_was_lost_is_written_again_and_then_a_loss_still_co
 }
 
 #[test]
-fn a_lost_answer_to_a_write_without_cas_is_made_good_by_a_look_and_never_by_another_write() {
+fn lost_response_without_cas_is_resolved_by_reading_not_rewriting() {
     let lost = |before: u64, held: fn() -> Reply| {
         let mut is_written = false;
         let (world, client) = served(2, move |seen| match is_write(seen) {
@@ -345,12 +345,12 @@ fn a_lost_answer_to_a_write_without_cas_is_made_good_by_a_look_and_never_by_anot
     assert_eq!(lost(6, || holding(7, "old", EPOCH)), Err(Code::Indeterminate));
     assert_eq!(lost(6, || gone(7)), Err(Code::Indeterminate));
     assert_eq!(lost(6, no_right), Err(Code::Indeterminate));
-    // It may have been there before.
+    // The value may have been stored before this write.
     assert_eq!(lost(7, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
     assert_eq!(lost(0, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
 }
 
-/// A server that is behind with its first answers: it deletes nothing and calls that a success.
+/// Deletes a secret on a lagging server that acknowledges the first `behind` deletions without applying them.
 fn deletions(behind: usize, before: bool) -> (Result<(), Code>, Vec<String>) {
     let mut deletions = 0;
     let world = World::wrapping(move |seen| match seen.method {
@@ -371,7 +371,7 @@ fn deletions(behind: usize, before: bool) -> (Result<(), Code>, Vec<String>) {
 }
 
 #[test]
-fn a_deletion_that_a_node_behind_did_not_carry_out_is_sent_again_by_its_number() {
+fn deletion_ignored_by_lagging_node_is_resent_with_version() {
     assert_eq!(deletions(0, true), (Ok(()), vec!["DELETE ".to_owned()]));
     let again = r#"POST {"versions":[4]}"#.to_owned();
     assert_eq!(deletions(1, true), (Ok(()), vec!["DELETE ".to_owned(), again]));
@@ -381,12 +381,12 @@ fn a_deletion_that_a_node_behind_did_not_carry_out_is_sent_again_by_its_number()
 }
 
 #[test]
-fn a_deletion_that_may_have_hit_the_version_before_is_not_sent_again() {
+fn deletion_that_may_have_hit_previous_version_is_not_resent() {
     assert_eq!(deletions(1, false), (Err(Code::Indeterminate), vec!["DELETE ".to_owned()]));
 }
 
 #[test]
-fn versions_that_the_client_deleted_are_not_shown_to_it_again_by_a_node_that_is_behind() {
+fn lagging_node_cannot_resurrect_deleted_version() {
     let (world, client) = served(1, |seen| match (seen.method, seen.is_wrapped()) {
         (Method::Post, _) => json(204, ""),
         (_, true) if seen.target.contains('?') => gone(2),
@@ -401,7 +401,7 @@ fn versions_that_the_client_deleted_are_not_shown_to_it_again_by_a_node_that_is_
 }
 
 #[test]
-fn a_read_of_a_pinned_version_says_nothing_of_the_newest() {
+fn pinned_read_does_not_update_state_of_latest_version() {
     let (world, client) = served(1, |seen| match (seen.method, seen.target.contains('?'), seen.is_wrapped()) {
         (Method::Delete, ..) => json(204, ""),
         (_, true, _) => secret(2),
@@ -414,7 +414,7 @@ fn a_read_of_a_pinned_version_says_nothing_of_the_newest() {
 }
 
 #[test]
-fn an_operator_hears_of_a_secret_made_anew_that_a_write_came_across() {
+fn write_to_recreated_secret_emits_warning() {
     let mut first = true;
     let (world, client) = served(1, move |seen| match is_write(seen) {
         true if std::mem::take(&mut first) => written(5),
@@ -427,7 +427,7 @@ fn an_operator_hears_of_a_secret_made_anew_that_a_write_came_across() {
 }
 
 #[test]
-fn an_answer_of_another_version_than_was_written_names_its_node() {
+fn unexpected_written_version_is_indeterminate_and_names_node() {
     let (world, client) = served(1, |_| written(9));
     let error = write(&world, &client, 3).unwrap_err();
     assert_eq!((error.code(), error.node(), error.tries()), (Code::Indeterminate, Some("http://127.0.0.1:1"), 1));
@@ -439,7 +439,7 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn each_rule_here_is_needed() {
+    fn disabling_each_rule_causes_its_failure() {
         let conflict = |rule: Rule, world: World| {
             let client = world.client(World::settings(2)).without(rule);
             write(&world, &client, 3).map_err(|error| error.code())
@@ -452,8 +452,8 @@ mod broken {
             })
         };
         assert_eq!(conflict(Rule::MismatchIsConfirmed, deposed()), Err(Code::CasConflict));
-        assert_eq!(conflict(Rule::DoubtIsTold, deposed()), Ok(4), "another rule makes no difference");
-        let lost = || after_a_lost_answer(|_| holding(4, "new", EPOCH));
+        assert_eq!(conflict(Rule::DoubtIsTold, deposed()), Ok(4), "an unrelated rule has no effect");
+        let lost = || after_lost_response(|_| holding(4, "new", EPOCH));
         assert_eq!(conflict(Rule::MismatchIsResolved, lost()), Err(Code::CasConflict));
         assert_eq!(conflict(Rule::IndexIsJudged, lost()), Ok(4));
     }

@@ -1,4 +1,4 @@
-//! Reads are never older than what the client has seen, on virtual time: indices, last seen versions, leader reads.
+//! Monotonic reads, on virtual time: indices, last seen versions and leader reads.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -26,7 +26,7 @@ fn version(result: &Result<Secret>) -> u64 {
     result.as_ref().unwrap().version()
 }
 
-/// A client that has written versions up to this one. The server must answer writes.
+/// Returns a client that has written version `newest`. The server must accept writes.
 fn having_written(world: &World, nodes: usize, newest: u64) -> Client<World> {
     let client = world.client(World::settings(nodes));
     world.run(client.kv2_write("secret", "app", &data(), newest.checked_sub(1))).unwrap();
@@ -37,9 +37,9 @@ fn is_write(seen: &Seen) -> bool {
     seen.method == Method::Post && seen.target == DATA
 }
 
-/// The node and kind of each request since the n-th: `r` an everyday read, `w` a wrapped one, `u` an
-/// unwrapping, `p` a probe of the leader.
-fn story(world: &World, from: usize) -> String {
+/// Returns the kind and node of each request from index `from` on: `r` is an ordinary read, `w` a wrapped read, `u` an
+/// unwrap and `p` a leader probe.
+fn trace(world: &World, from: usize) -> String {
     let tell = |seen: &Seen| {
         let kind = match seen.target.as_str() {
             UNWRAP => 'u',
@@ -54,8 +54,8 @@ fn story(world: &World, from: usize) -> String {
 }
 
 #[test]
-fn an_answer_behind_the_index_is_asked_elsewhere_and_its_node_goes_to_the_back_until_it_acknowledges_a_write() {
-    // Node 1 slept through an election. The other secret was never seen: the index alone tells.
+fn response_with_old_index_fails_over_and_deprioritizes_node() {
+    // Node 1 missed an election. The client has never read the other secret, so only the index reveals the lag.
     let mut deposed = false;
     let world = World::new(move |seen| match (seen.place(), is_write(seen)) {
         (1, true) if !std::mem::replace(&mut deposed, true) => at_index(written(1), "c", 9),
@@ -67,12 +67,12 @@ fn an_answer_behind_the_index_is_asked_elsewhere_and_its_node_goes_to_the_back_u
     for _ in 0..2 {
         assert_eq!(version(&world.run(client.read("openbao+kv2://secret/other"))), 2);
     }
-    assert_eq!(story(&world, 1), "r1 r2 r2");
+    assert_eq!(trace(&world, 1), "r1 r2 r2");
 }
 
 #[test]
-fn where_every_node_is_behind_the_index_a_read_that_needs_the_leader_settles_it() {
-    // After a restore from a disk's copy the cluster counts on from a lower number, wrapped reads too.
+fn leader_read_resolves_old_index_on_all_nodes() {
+    // After a restore from a disk image, the index continues from a lower number, for wrapped reads too.
     let world = World::new(|seen| match seen.target.as_str() {
         UNWRAP => secret(2),
         _ if is_write(seen) => at_index(written(1), "c", 9),
@@ -81,23 +81,23 @@ fn where_every_node_is_behind_the_index_a_read_that_needs_the_leader_settles_it(
     });
     let client = having_written(&world, 2, 1);
     assert_eq!(version(&world.run(client.read("openbao+kv2://secret/other"))), 2);
-    assert_eq!(story(&world, 1), "r1 r2 w1 u1");
+    assert_eq!(trace(&world, 1), "r1 r2 w1 u1");
 }
 
 #[test]
-fn a_leader_read_may_show_less_than_was_seen_and_an_operator_hears_of_it_once() {
+fn leader_read_may_regress_version_and_warns_once() {
     let world = World::wrapping(|seen| if is_write(seen) { written(5) } else { holding(2, "x", LATER) });
     let client = having_written(&world, 1, 5);
     assert_eq!(version(&world.run(client.read(URI))), 2);
     assert_eq!(version(&world.run(client.read(URI))), 2);
-    assert_eq!(story(&world, 1), "r1 w1 u1 r1", "the second read meets the floor where it is now");
+    assert_eq!(trace(&world, 1), "r1 w1 u1 r1", "the second read is checked against the lowered floor");
     assert_eq!(world.notices().len(), 1);
     assert!(world.notices()[0].contains("secret/app: the newest version was 5 and is now 2"), "{:?}", world.notices());
 }
 
 #[test]
-fn a_secret_that_is_gone_is_believed_of_the_leader_alone() {
-    // Node 2 is a standby: it can store nothing of ours.
+fn missing_secret_is_confirmed_by_leader() {
+    // Node 2 is a standby, so it fails the probe, which needs a write.
     let world = World::wrapping(|seen| match (seen.target.as_str(), seen.place()) {
         (PROBE, 2) => errors(500, "standby"),
         (PROBE, _) => json(200, "{}"),
@@ -106,15 +106,15 @@ fn a_secret_that_is_gone_is_believed_of_the_leader_alone() {
     });
     let client = having_written(&world, 2, 5);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
-    assert_eq!(story(&world, 1), "r1 w2 p2 p1 r1");
+    assert_eq!(trace(&world, 1), "r1 w2 p2 p1 r1");
     assert_eq!(world.notices().len(), 1);
     let seen = world.seen().len();
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::SecretNotFound);
-    assert_eq!(world.seen().len(), seen + 1, "it is known now");
+    assert_eq!(world.seen().len(), seen + 1, "no second confirmation is needed");
 }
 
 #[test]
-fn a_deposed_leader_s_404_of_a_secret_that_is_there_is_not_believed() {
+fn not_found_from_deposed_leader_is_ignored() {
     let world = World::wrapping(|seen| match (seen.target.as_str(), seen.place()) {
         (PROBE, 1 | 2) => errors(500, "no leader any more"),
         (PROBE, _) => json(200, "{}"),
@@ -124,13 +124,13 @@ fn a_deposed_leader_s_404_of_a_secret_that_is_there_is_not_believed() {
     });
     let client = having_written(&world, 3, 1);
     assert_eq!(version(&world.run(client.read(URI))), 1);
-    assert_eq!(story(&world, 1), "r1 w2 p2 p3 r3");
+    assert_eq!(trace(&world, 1), "r1 w2 p2 p3 r3");
     assert!(world.notices().is_empty());
 }
 
 #[test]
-fn a_node_that_was_right_to_show_less_is_not_suspect() {
-    // Node 2, which serves the leader read, dies then.
+fn node_is_not_suspect_if_leader_confirms_its_older_version() {
+    // Node 2 goes down after serving the leader read.
     let mut dead = false;
     let world = World::wrapping(move |seen| match (is_write(seen), seen.place()) {
         (true, _) => written(5),
@@ -143,16 +143,16 @@ fn a_node_that_was_right_to_show_less_is_not_suspect() {
     let client = having_written(&world, 3, 5);
     world.run(client.read(URI)).unwrap();
     world.run(client.read(URI)).unwrap();
-    assert_eq!(story(&world, 1), "r1 w2 u2 r2 r1");
+    assert_eq!(trace(&world, 1), "r1 w2 u2 r2 r1");
 }
 
 #[test]
-fn a_pinned_version_that_was_pruned_does_not_lower_what_was_seen() {
+fn pruned_pinned_version_does_not_lower_last_seen_version() {
     let world = World::wrapping(|seen| match seen.target.as_str() {
         PROBE => json(200, "{}"),
         _ if is_write(seen) => written(5),
         target if target.ends_with("?version=5") => nothing(),
-        // A stale node; the truth is version 6.
+        // Ordinary reads reach a stale node. The latest version is 6.
         _ if seen.is_wrapped() => secret(6),
         _ => secret(4),
     });
@@ -164,8 +164,8 @@ fn a_pinned_version_that_was_pruned_does_not_lower_what_was_seen() {
 }
 
 #[test]
-fn a_leader_read_counts_though_a_newer_version_was_seen_meanwhile() {
-    // The leader read takes a second and shows 7; meanwhile an everyday read shows 6.
+fn leader_read_raises_last_seen_version_despite_concurrent_read() {
+    // The leader read takes a second and returns version 7. Meanwhile, an ordinary read returns version 6.
     let (world, client) = World::slow(|seen| match (seen.target.as_str(), seen.is_wrapped()) {
         (UNWRAP, _) => (Duration::ZERO, secret(7)),
         (_, true) => (SECOND, json(200, wrap_info("w"))),
@@ -185,12 +185,12 @@ fn a_leader_read_counts_though_a_newer_version_was_seen_meanwhile() {
     assert_eq!((version(&results[0]), version(&results[1])), (7, 6));
     let seen = world.seen().len();
     assert_eq!(version(&world.run(client.read(URI))), 7, "7 was seen");
-    assert_eq!(story(&world, seen), "r1 w1 u1");
+    assert_eq!(trace(&world, seen), "r1 w1 u1");
 }
 
 #[test]
-fn an_older_answer_that_comes_late_does_not_undo_what_was_seen_meanwhile() {
-    // The first answer, of the time before the secret was made anew, takes a second.
+fn late_response_does_not_overwrite_newer_state() {
+    // The first response predates the secret's recreation and takes a second to arrive.
     let mut first = true;
     let (world, client) = World::slow(move |seen| match (seen.target.as_str(), seen.is_wrapped()) {
         (UNWRAP, _) => (Duration::ZERO, holding(1, "anew", LATER)),
@@ -212,20 +212,20 @@ fn an_older_answer_that_comes_late_does_not_undo_what_was_seen_meanwhile() {
 }
 
 #[test]
-fn a_reader_may_ask_for_a_version_that_another_process_wrote() {
+fn min_version_enforces_version_written_by_other_process() {
     let (world, client) = World::wrapping(|seen| if seen.is_wrapped() { secret(7) } else { secret(6) }).and_client(1);
     let read = world.run(client.read_with(URI, ReadOptions::new().min_version(7)));
-    assert_eq!((version(&read), story(&world, 0)), (7, "r1 w1 u1".to_owned()));
+    assert_eq!((version(&read), trace(&world, 0)), (7, "r1 w1 u1".to_owned()));
 
     let error = world.run(client.read_with(URI, ReadOptions::new().min_version(8))).unwrap_err();
     assert_eq!(error.code(), Code::StaleRead);
     assert_eq!((error.node(), error.tries()), (Some("http://127.0.0.1:1"), 1));
     assert!(error.to_string().contains("the newest version is 7, and 8"), "{error}");
-    assert!(world.elapsed() < SECOND, "nobody waits for a version that may never come");
+    assert!(world.elapsed() < SECOND, "the client doesn't wait for a version that may never exist");
 }
 
 #[test]
-fn a_refused_or_lost_unwrapping_says_nothing_of_the_secret_and_another_token_is_asked_for() {
+fn rejected_or_lost_unwrap_retries_with_new_wrapping_token() {
     let wrong: [fn() -> Reply; 6] = [
         || errors(400, "wrapping token is not valid or does not exist"),
         || errors(403, "permission denied"),
@@ -243,13 +243,13 @@ fn a_refused_or_lost_unwrapping_says_nothing_of_the_secret_and_another_token_is_
         })
         .and_client(1);
         let read = world.run(client.read_with(URI, ReadOptions::new().strong()));
-        assert_eq!((i, version(&read), story(&world, 0)), (i, 3, "w1 u1 w1 u1".to_owned()));
+        assert_eq!((i, version(&read), trace(&world, 0)), (i, 3, "w1 u1 w1 u1".to_owned()));
         assert!(world.elapsed() < SECOND);
     }
 }
 
 #[test]
-fn a_leader_read_that_can_not_be_had_is_a_stale_read_at_the_deadline_with_node_and_tries_and_no_token() {
+fn failed_leader_read_is_stale_read_at_deadline_without_leaking_token() {
     let world = World::new(|seen| match seen.target.as_str() {
         UNWRAP => errors(400, "wrapping token is not valid or does not exist"),
         _ => json(200, wrap_info(scenario::CANARY_WRAP)),
@@ -264,7 +264,7 @@ fn a_leader_read_that_can_not_be_had_is_a_stale_read_at_the_deadline_with_node_a
 }
 
 #[test]
-fn behind_one_address_a_read_that_is_sent_again_may_reach_another_node_than_the_one_that_leads() {
+fn read_retried_behind_load_balancer_probes_leader_again() {
     let mut plain = 0;
     let (world, client) = World::wrapping(move |seen| match seen.target.as_str() {
         PROBE => json(200, ""),
@@ -274,7 +274,7 @@ fn behind_one_address_a_read_that_is_sent_again_may_reach_another_node_than_the_
             plain += 1;
             match plain {
                 1 => Reply::Fail(FailureKind::AfterSend),
-                // A standby that has not heard of it.
+                // A standby that hasn't replicated the secret yet.
                 2 => nothing(),
                 _ => secret(3),
             }
@@ -283,12 +283,12 @@ fn behind_one_address_a_read_that_is_sent_again_may_reach_another_node_than_the_
     .and_client(1);
     let read = world.run(client.read_with(URI, ReadOptions::new().strong()));
     assert_eq!(version(&read), 3);
-    let [one, two] = ["p1", "r1"].map(|kind| story(&world, 0).matches(kind).count());
+    let [one, two] = ["p1", "r1"].map(|kind| trace(&world, 0).matches(kind).count());
     assert_eq!((one, two), (2, 3));
 }
 
 #[test]
-fn an_answer_that_should_have_come_wrapped_proves_nothing() {
+fn unwrapped_response_to_leader_read_is_rejected() {
     for reply in [|| secret(3), || gone(3)] {
         let world = World::new(move |seen| if seen.target == PROBE { errors(500, "standby") } else { reply() });
         let client = world.client(World::settings(1).deadline(SECOND));
@@ -300,7 +300,7 @@ fn an_answer_that_should_have_come_wrapped_proves_nothing() {
 }
 
 #[test]
-fn a_token_that_may_not_find_the_leader_is_told_so_at_once() {
+fn denied_leader_probe_fails_immediately() {
     let world = World::wrapping(|seen| match seen.target.as_str() {
         PROBE => scenario::no_right(),
         _ if is_write(seen) => written(1),
@@ -315,14 +315,14 @@ fn a_token_that_may_not_find_the_leader_is_told_so_at_once() {
 }
 
 #[test]
-fn a_deletion_is_looked_after_and_not_forgotten_where_the_server_does_not_say_how_far_it_is() {
+fn deletion_is_verified_and_remembered_with_or_without_index() {
     let run = |with_index: bool| {
         let (world, client) = World::wrapping(move |seen| {
             let reply = match seen.method {
                 Method::Delete => json(204, ""),
                 _ if seen.is_wrapped() => gone(3),
                 _ if with_index => gone(3),
-                // A standby is behind.
+                // A lagging standby.
                 _ => secret(3),
             };
             if with_index { at_index(reply, "c", 1) } else { reply }
@@ -330,16 +330,16 @@ fn a_deletion_is_looked_after_and_not_forgotten_where_the_server_does_not_say_ho
         .and_client(1);
         world.run(client.delete("openbao+kv2://secret/app")).unwrap();
         let codes = [(); 2].map(|()| world.run(client.read(URI)).unwrap_err().code());
-        (codes, story(&world, 1))
+        (codes, trace(&world, 1))
     };
-    // The everyday answers contradict what was seen.
+    // The ordinary reads contradict the known deletion, so each needs a leader read.
     assert_eq!(run(false), ([Code::SecretDeleted; 2], "w1 u1 r1 w1 u1 r1 w1 u1".to_owned()));
-    // Before the first answer nobody has said how far the cluster is.
+    // The client has no index before the first response, so only the deletion needs a leader read.
     assert_eq!(run(true), ([Code::SecretDeleted; 2], "w1 u1 r1 r1".to_owned()));
 }
 
 #[test]
-fn what_baokit_does_not_model_is_read_as_safely() {
+fn raw_reads_are_checked_against_index() {
     let world = World::wrapping(|seen| match (is_write(seen), seen.is_wrapped()) {
         (true, _) => at_index(written(1), "c", 9),
         (_, true) => at_index(json(200, r#"{"data":"fresh"}"#), "c", 9),
@@ -348,11 +348,11 @@ fn what_baokit_does_not_model_is_read_as_safely() {
     let client = having_written(&world, 2, 1);
     let value = world.run(client.request("GET", "sys/mounts", None)).unwrap();
     assert_eq!(value.expose()["data"], "fresh");
-    assert_eq!(story(&world, 1), "r1 r2 w1 u1");
+    assert_eq!(trace(&world, 1), "r1 r2 w1 u1");
 }
 
 #[test]
-fn versions_are_not_older_than_what_was_seen_either() {
+fn versions_are_checked_against_last_seen_version() {
     let metadata = |current: u64| {
         let versions = format!(r#"{{"{current}":{{"created_time":"{EPOCH}"}}}}"#);
         json(200, format!(r#"{{"data":{{"current_version":{current},"versions":{versions}}}}}"#))
@@ -367,7 +367,7 @@ fn versions_are_not_older_than_what_was_seen_either() {
 }
 
 #[test]
-fn another_cluster_behind_the_address_begins_anew() {
+fn new_cluster_id_resets_consistency_state() {
     let mut cluster = "a";
     let world = World::new(move |seen| match is_write(seen) {
         true => at_index(written(5), cluster, 9),
@@ -379,11 +379,11 @@ fn another_cluster_behind_the_address_begins_anew() {
     let client = having_written(&world, 1, 5);
     world.run(client.read("openbao+kv2://secret/other")).unwrap();
     assert_eq!(version(&world.run(client.read(URI))), 2);
-    assert!(world.notices().is_empty() && story(&world, 1) == "r1 r1", "{}", story(&world, 1));
+    assert!(world.notices().is_empty() && trace(&world, 1) == "r1 r1", "{}", trace(&world, 1));
 }
 
 #[test]
-fn how_a_node_is_and_a_snapshot_are_asked_without_an_index() {
+fn health_and_snapshot_requests_carry_no_index() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/storage/raft/snapshot" => at_index(raw(200, "application/gzip", Vec::new()), "c", 5),
         _ if is_write(seen) => at_index(written(1), "c", 9),
@@ -392,23 +392,23 @@ fn how_a_node_is_and_a_snapshot_are_asked_without_an_index() {
     let client = having_written(&world, 2, 1);
     world.run(client.sys().health()).unwrap_or_else(|error| panic!("{error}"));
     let file = world.run(client.sys().raft().snapshot(Vec::new())).unwrap();
-    assert_eq!(file, scenario::SNAPSHOT, "once");
+    assert_eq!(file, scenario::SNAPSHOT, "the snapshot is written only once");
     let seen = world.seen();
     let asked: Vec<&str> = seen.iter().skip(1).filter_map(|seen| seen.target.split('?').next()).collect();
-    // Each of the two nodes says whether it leads.
+    // Both nodes are queried to find the leader.
     let leader = "/v1/sys/leader";
     assert_eq!(asked, ["/v1/sys/health", leader, leader, "/v1/sys/storage/raft/snapshot"]);
     assert!(seen.iter().all(|seen| seen.header("x-vault-index").is_none()));
 }
 
 #[test]
-fn an_index_that_can_not_be_decoded_is_passed_on_and_does_not_prove_that_a_deletion_was_done() {
+fn undecodable_index_is_forwarded_but_does_not_confirm_deletion() {
     let mut left = 1;
     let (world, client) = World::wrapping(move |seen| {
         let is_deletion = seen.target == "/v1/secret/delete/app";
         let reply = match (is_deletion, seen.is_wrapped()) {
             (true, _) => json(204, ""),
-            // The first was answered by a node that is behind, and did nothing.
+            // The first deletion reached a lagging node and had no effect.
             (_, true) if std::mem::take(&mut left) > 0 => secret(1),
             (_, true) => gone(1),
             _ => secret(1),
@@ -422,7 +422,7 @@ fn an_index_that_can_not_be_decoded_is_passed_on_and_does_not_prove_that_a_delet
     world.run(client.read(URI)).unwrap();
     world.run(client.kv2_delete_versions("secret", "app", &[1])).unwrap();
     let deletions: Vec<_> = world.seen().into_iter().filter(|seen| seen.target.contains("/delete/")).collect();
-    assert_eq!(deletions.len(), 2, "a leader read looked whether it was done");
+    assert_eq!(deletions.len(), 2, "a leader read showed that the first had no effect");
     assert!(deletions.iter().all(|seen| seen.header("x-vault-index") == Some("opaque")));
 }
 
@@ -431,7 +431,8 @@ mod broken {
     use super::*;
     use baokit_core::Rule;
 
-    /// What is read after version 5 was seen, if everyday answers show 4 and leader reads this.
+    /// Reads twice after writing version 5, while ordinary reads return version 4 and leader reads return `strong`.
+    /// Returns both versions and the number of requests.
     fn read(rule: Rule, strong: u64) -> (u64, u64, usize) {
         let world = World::wrapping(move |seen| match (is_write(seen), seen.is_wrapped()) {
             (true, _) => written(5),
@@ -445,12 +446,12 @@ mod broken {
     }
 
     #[test]
-    fn each_rule_here_is_needed() {
-        assert_eq!(read(Rule::DoubtIsTold, 5), (5, 5, 6), "another rule makes no difference");
+    fn disabling_each_rule_causes_its_failure() {
+        assert_eq!(read(Rule::DoubtIsTold, 5), (5, 5, 6), "an unrelated rule has no effect");
         assert_eq!(read(Rule::FloorIsJudged, 5), (4, 4, 2));
-        assert_eq!(read(Rule::StrongReadsAreStrong, 5), (4, 4, 3), "and lowers the floor");
+        assert_eq!(read(Rule::StrongReadsAreStrong, 5), (4, 4, 3), "the floor is lowered too");
         assert_eq!(read(Rule::DoubtIsTold, 4), (4, 4, 4));
-        assert_eq!(read(Rule::FloorsFall, 4), (4, 4, 6), "each read pays for what was settled");
+        assert_eq!(read(Rule::FloorsFall, 4), (4, 4, 6), "every read needs a leader read");
 
         let world = World::new(|seen| match is_write(seen) {
             true => at_index(written(1), "c", 9),

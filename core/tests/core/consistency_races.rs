@@ -1,4 +1,4 @@
-//! Reads side by side are not older than what the client has seen, on virtual time.
+//! Concurrent reads are monotonic too, on virtual time.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -15,15 +15,15 @@ const URI: &str = "openbao+kv2://secret/app#token";
 const LATER: &str = "2026-03-01T00:00:00Z";
 const UNWRAP: &str = "/v1/sys/wrapping/unwrap";
 
-/// Writes the version that follows this one.
+/// Writes version `cas + 1`.
 fn write(world: &World, client: &Client<World>, cas: u64) {
     let data = SecretValue::from(serde_json::json!({"token": "new"}));
     world.run(client.kv2_write("secret", "app", &data, Some(cas))).unwrap();
 }
 
 #[test]
-fn the_leader_s_own_lower_index_is_believed_by_all_who_asked_before_it_was_known() {
-    // After a restore from a disk's copy the cluster counts on from a lower number.
+fn lower_index_from_leader_is_accepted_by_in_flight_reads() {
+    // After a restore from a disk image, the index continues from a lower number.
     for (count, options) in [(2, ReadOptions::new().strong()), (20, ReadOptions::new())] {
         let (world, client) = World::new(|seen| match seen.target.as_str() {
             UNWRAP => secret(2),
@@ -41,9 +41,9 @@ fn the_leader_s_own_lower_index_is_believed_by_all_who_asked_before_it_was_known
     }
 }
 
-/// What is read where a read that began before version 5 became version 2 of another life ends after that: its own
-/// version, that of the read in between, and those of two later ones from a node that still shows version 5.
-fn around_a_fall(settings: SettingsBuilder, between: ReadOptions) -> Vec<u64> {
+/// Runs a slow read during which the secret is recreated, going from version 5 to 2. Returns the versions of that read,
+/// of one in between, and of two later reads from a node that still has version 5.
+fn reads_around_recreation(settings: SettingsBuilder, between: ReadOptions) -> Vec<u64> {
     let mut plain = 0;
     let world = World::slow(move |seen| {
         if seen.method == Method::Post && seen.target != UNWRAP {
@@ -74,17 +74,17 @@ fn around_a_fall(settings: SettingsBuilder, between: ReadOptions) -> Vec<u64> {
 }
 
 #[test]
-fn an_answer_that_comes_late_does_not_count_for_a_secret_that_was_made_anew_meanwhile() {
-    assert_eq!(around_a_fall(World::settings(1), ReadOptions::new()), [5, 2, 2, 2]);
+fn late_response_does_not_affect_recreated_secret() {
+    assert_eq!(reads_around_recreation(World::settings(1), ReadOptions::new()), [5, 2, 2, 2]);
     let cached = World::settings(1).cache(baokit_core::config::CacheConfig::new(100 * SECOND));
-    // Or it would wait for the first.
+    // Without `max_age`, this read would join the first one.
     let between = ReadOptions::new().max_age(SECOND);
-    assert_eq!(around_a_fall(cached, between), [5, 2, 2, 2]);
+    assert_eq!(reads_around_recreation(cached, between), [5, 2, 2, 2]);
 }
 
 #[test]
-fn who_has_made_a_secret_anew_is_not_shown_what_it_was_before() {
-    // A standby that is behind, and whose answers bear no index.
+fn client_that_recreated_secret_never_reads_old_one() {
+    // A lagging standby whose responses have no index.
     let (world, client) = World::new(|seen| match seen.target.as_str() {
         UNWRAP => secret(1),
         _ if seen.method == Method::Post => written(1),

@@ -65,7 +65,7 @@ fn reads_that_resemble_credential_paths_are_retried() {
 }
 
 #[test]
-fn ambiguous_failures_of_a_credential_request_are_indeterminate() {
+fn ambiguous_credential_request_failures_are_indeterminate() {
     let failures: [fn() -> Reply; 4] = [
         || Reply::Never,
         || errors(500, "internal error"),
@@ -93,7 +93,7 @@ fn credential_request_fails_over_if_it_was_not_executed() {
 }
 
 #[test]
-fn credential_with_an_old_index_is_not_requested_again() {
+fn credential_with_old_index_is_not_requested_again() {
     let world = World::new(|seen| match seen.target.ends_with(CREDS) {
         true => at_index(user(), "cluster", 5),
         false => at_index(written(1), "cluster", 9),

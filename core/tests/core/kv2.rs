@@ -1,6 +1,5 @@
-//! KVv2 below the URI level, on virtual time: what is sent again, what is believed, and what a right that is missing
-//! is made good by. Lists are in kv2_lists.rs; the same calls against real
-//! servers are in tests/openbao/tests/real/kv2.rs.
+//! The low-level KVv2 API, on virtual time: retries, verification, and fallbacks for missing permissions. Lists are in
+//! kv2_lists.rs, and tests against real servers in tests/openbao/tests/real/kv2.rs.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -17,7 +16,7 @@ use serde_json::json as value;
 const LATER: &str = "2026-03-01T00:00:00Z";
 const METADATA_MISMATCH: &str = "metadata check-and-set parameter does not match the current version";
 
-/// A world whose server wraps answers where it is asked to, and a client of so many of its nodes.
+/// Returns a world whose server supports response wrapping, and a client of `nodes` nodes.
 pub fn served(nodes: usize, server: impl FnMut(&Seen) -> Reply + 'static) -> (World, Client<World>) {
     World::wrapping(server).and_client(nodes)
 }
@@ -30,7 +29,7 @@ fn owner() -> MetadataChange {
     MetadataChange::new().custom("owner", "canary")
 }
 
-/// The metadata of a secret of three versions; `owner` is told where it is not empty.
+/// Metadata of a secret with three versions. Includes `owner` unless it is empty.
 fn metadata(version: u64, owner: &str) -> Reply {
     let custom = if owner.is_empty() { value!(null) } else { value!({"owner": owner, "kept": "x"}) };
     let about = value!({"created_time": EPOCH, "deletion_time": "", "destroyed": false});
@@ -42,7 +41,7 @@ fn metadata(version: u64, owner: &str) -> Reply {
     json(200, document.to_string())
 }
 
-/// What was sent that changes a secret, as method, path and body.
+/// Returns the method, path and body of each request that modified a secret.
 fn sent(world: &World) -> Vec<String> {
     let is_change = |seen: &Seen| seen.method != Method::Get && seen.target.starts_with("/v1/secret/");
     let text = |seen: Seen| {
@@ -58,7 +57,7 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Result<T, Code> {
     })
 }
 
-/// Loses the answer to the first request that this is true of.
+/// Drops the response to the first request that matches `is_lost`.
 fn losing(is_lost: fn(&Seen) -> bool, mut server: impl FnMut(&Seen) -> Reply + 'static) -> World {
     let mut first = true;
     World::wrapping(move |seen| {
@@ -70,7 +69,7 @@ fn losing(is_lost: fn(&Seen) -> bool, mut server: impl FnMut(&Seen) -> Reply + '
 }
 
 #[test]
-fn a_lost_answer_to_a_destruction_is_made_good_by_another_and_to_an_undelete_by_a_look() {
+fn lost_response_resends_destroy_but_only_verifies_undelete() {
     let is_post = |seen: &Seen| seen.method == Method::Post && seen.target.starts_with("/v1/secret/");
     let world = losing(is_post, |seen| match seen.method {
         Method::Post => json(204, ""),
@@ -78,7 +77,7 @@ fn a_lost_answer_to_a_destruction_is_made_good_by_another_and_to_an_undelete_by_
     });
     let client = world.client(World::settings(1));
     world.run(client.kv2_destroy("secret", "app", &[1, 2])).unwrap_err();
-    // Deleted is not destroyed: it is told so only when it is.
+    // The versions are only deleted, so the destroy isn't reported as successful.
     assert_eq!(sent(&world)[..2], vec![r#"POST destroy/app {"versions":[1,2]}"#; 2]);
 
     let undelete = |seen_before: bool, held: fn() -> Reply| {
@@ -102,12 +101,12 @@ fn a_lost_answer_to_a_destruction_is_made_good_by_another_and_to_an_undelete_by_
     assert_eq!(undelete(true, || secret(2)), Ok(()));
     assert_eq!(undelete(true, || gone(2)), Err(Code::Indeterminate));
     assert_eq!(undelete(true, no_right), Err(Code::Indeterminate));
-    // It may never have been deleted, and ours still be on its way.
+    // The version may never have been deleted, and our request may still be in flight.
     assert_eq!(undelete(false, || secret(2)), Err(Code::Indeterminate));
 }
 
 #[test]
-fn a_change_of_versions_that_a_node_behind_took_for_nothing_is_sent_again() {
+fn version_change_ignored_by_lagging_node_is_resent() {
     let run = |endpoint: &'static str, before: fn() -> Reply, after: fn() -> Reply| {
         let mut count = 0;
         let world = World::wrapping(move |seen| match seen.method {
@@ -136,12 +135,12 @@ fn destroyed() -> Reply {
     let body = format!(
         r#"{{"data":{{"data":null,"metadata":{{"created_time":"{EPOCH}","custom_metadata":null,"deletion_time":"","destroyed":true,"version":2}}}}}}"#
     );
-    let Reply::Answer(response) = json(404, body) else { panic!("an answer") };
+    let Reply::Answer(response) = json(404, body) else { panic!("expected a response") };
     Reply::Gone(response)
 }
 
 #[test]
-fn where_the_servers_say_how_far_they_are_a_change_takes_one_request() {
+fn change_takes_one_request_if_servers_report_index() {
     let world =
         World::wrapping(|seen| at_index(if seen.method == Method::Get { secret(2) } else { json(204, "") }, "c", 7));
     let client = world.client(World::settings(3));
@@ -153,8 +152,8 @@ fn where_the_servers_say_how_far_they_are_a_change_takes_one_request() {
 }
 
 #[test]
-fn a_node_that_is_behind_is_not_believed_about_versions_that_were_destroyed_or_brought_back() {
-    // Everyday reads show what was before.
+fn lagging_node_cannot_hide_destroy_or_undelete() {
+    // Ordinary reads return the state before the change.
     let run = |change: &str, before: fn() -> Reply, after: fn() -> Reply| {
         let (world, client) = served(1, move |seen| match (seen.method, seen.is_wrapped()) {
             (Method::Post, _) => json(204, ""),
@@ -173,7 +172,7 @@ fn a_node_that_is_behind_is_not_believed_about_versions_that_were_destroyed_or_b
 }
 
 #[test]
-fn a_key_that_was_deleted_whole_is_not_shown_again_after_a_leader_read() {
+fn deleted_key_reads_as_not_found_without_warning() {
     let mut deletions = 0;
     let (world, client) = served(1, move |seen| match (seen.method, seen.is_wrapped()) {
         (Method::Delete, _) => {
@@ -181,7 +180,7 @@ fn a_key_that_was_deleted_whole_is_not_shown_again_after_a_leader_read() {
             at_index(json(204, ""), "c", 9)
         }
         _ if seen.target == "/v1/sys/wrapping/wrap" => json(200, "{}"),
-        // The node that answers everyday reads is behind, and says that it is not.
+        // Ordinary reads reach a lagging node that reports a current index.
         (_, false) if deletions == 0 => at_index(secret(3), "c", 9),
         (_, false) if seen.at < 20 * SECOND => at_index(nothing(), "c", 9),
         (_, true) if deletions == 0 => secret(3),
@@ -196,7 +195,7 @@ fn a_key_that_was_deleted_whole_is_not_shown_again_after_a_leader_read() {
 }
 
 #[test]
-fn a_deletion_of_a_whole_key_is_sent_once_and_again_only_for_what_was_seen_before() {
+fn delete_key_is_resent_only_if_original_secret_remains() {
     let (world, client) = losing(|seen| seen.method == Method::Delete, |_| secret(3)).and_client(2);
     assert_eq!(code(world.run(client.kv2_delete_key("secret", "app"))), Err(Code::Indeterminate));
     assert_eq!(sent(&world).len(), 1);
@@ -216,11 +215,11 @@ fn a_deletion_of_a_whole_key_is_sent_once_and_again_only_for_what_was_seen_befor
         (code(world.run(client.kv2_delete_key("secret", "app"))), sent(&world).len())
     };
     assert_eq!(behind(EPOCH), (Ok(()), 2));
-    assert_eq!(behind(LATER), (Err(Code::Indeterminate), 1), "a key made anew stays");
+    assert_eq!(behind(LATER), (Err(Code::Indeterminate), 1), "a recreated key is not deleted");
 }
 
 #[test]
-fn a_patch_names_the_version_that_was_read_and_is_sent_again_under_it() {
+fn patch_uses_cas_and_retries_with_same_version() {
     let is_patch = |seen: &Seen| seen.method == Method::Patch;
     let patched = r#"PATCH data/app {"data":{"token":"new"},"options":{"cas":3}}"#;
     let (world, client) =
@@ -228,7 +227,7 @@ fn a_patch_names_the_version_that_was_read_and_is_sent_again_under_it() {
     let change = world.run(client.kv2_patch("secret", "app", &changes(), None)).unwrap();
     assert_eq!((change.old_version, change.new_version, sent(&world)), (3, 4, vec![patched.to_owned(); 2]));
 
-    // Another writer came in between: it starts over, unless the caller named the version.
+    // After a concurrent write, the patch restarts unless the caller specified the version.
     let run = |cas: Option<u64>| {
         let mut newest = 3;
         let (world, client) = served(1, move |seen| match (seen.method, newest) {
@@ -245,7 +244,7 @@ fn a_patch_names_the_version_that_was_read_and_is_sent_again_under_it() {
 }
 
 #[test]
-fn a_patch_that_is_not_to_be_had_is_merged_here_and_written_under_the_same_version() {
+fn unavailable_patch_falls_back_to_local_merge_with_cas() {
     let refusals: [fn() -> Reply; 5] = [
         no_right,
         || errors(405, "1 error occurred:\n\t* unsupported operation\n\n"),
@@ -265,7 +264,7 @@ fn a_patch_that_is_not_to_be_had_is_merged_here_and_written_under_the_same_versi
         assert_eq!(sent(&world)[1..], [body]);
     }
 
-    // After a try in doubt, a refusal is no reason to write.
+    // After an indeterminate attempt, a denial doesn't trigger the fallback.
     let world = losing(
         |seen| seen.method == Method::Patch,
         |seen| if seen.method == Method::Patch { no_right() } else { secret(3) },
@@ -276,7 +275,7 @@ fn a_patch_that_is_not_to_be_had_is_merged_here_and_written_under_the_same_versi
 }
 
 #[test]
-fn who_may_patch_and_not_read_patches_without_a_version_and_once() {
+fn patch_without_read_permission_is_sent_once_without_cas() {
     let (world, client) = served(1, |seen| if seen.method == Method::Patch { written(8) } else { no_right() });
     let change = world.run(client.kv2_patch("secret", "app", &changes(), None)).unwrap();
     assert_eq!((change.new_version, sent(&world)), (8, vec![r#"PATCH data/app {"data":{"token":"new"}}"#.to_owned()]));
@@ -287,7 +286,7 @@ fn who_may_patch_and_not_read_patches_without_a_version_and_once() {
 }
 
 #[test]
-fn a_patch_of_what_a_node_does_not_have_needs_a_leader_read() {
+fn not_found_on_patch_is_confirmed_by_leader_read() {
     let run = |strong: fn() -> Reply| {
         let world = World::wrapping(move |seen| match (seen.method, seen.place(), seen.is_wrapped()) {
             (Method::Patch, 1, _) => json(404, ""),
@@ -302,7 +301,7 @@ fn a_patch_of_what_a_node_does_not_have_needs_a_leader_read() {
     assert_eq!(run(|| secret(3)), Ok(4));
 }
 
-/// A client changes metadata on such a server.
+/// Patches (if `merges`) or writes metadata with a new client.
 fn change(world: &World, cas: Option<u64>, merges: bool) -> Result<(), Code> {
     let client = world.client(World::settings(2).deadline(5 * SECOND));
     code(match merges {
@@ -312,7 +311,7 @@ fn change(world: &World, cas: Option<u64>, merges: bool) -> Result<(), Code> {
 }
 
 #[test]
-fn metadata_is_changed_under_the_version_that_was_read_and_sent_again_under_it() {
+fn metadata_change_uses_cas_and_retries_with_same_version() {
     let is_change = |seen: &Seen| seen.method != Method::Get;
     for (merges, method) in [(true, "PATCH"), (false, "POST")] {
         let world = losing(is_change, |seen| if seen.method == Method::Get { metadata(5, "") } else { json(204, "") });
@@ -322,8 +321,8 @@ fn metadata_is_changed_under_the_version_that_was_read_and_sent_again_under_it()
     }
 }
 
-/// Reads show metadata at a version, before and after the first change was sent; that is lost or not, and all others
-/// are a mismatch.
+/// Changes metadata on a server that rejects every change as a CAS mismatch, or drops the first response if `is_lost`.
+/// Reads return `after` once a change was sent. Returns the result and the number of changes sent.
 fn mismatches(is_lost: bool, merges: bool, cas: Option<u64>, after: fn() -> Reply) -> (Result<(), Code>, usize) {
     let mut tries = 0;
     let world = World::wrapping(move |seen| match (seen.method, tries) {
@@ -339,26 +338,26 @@ fn mismatches(is_lost: bool, merges: bool, cas: Option<u64>, after: fn() -> Repl
 }
 
 #[test]
-fn a_mismatch_of_metadata_is_believed_after_a_leader_read_only() {
+fn metadata_mismatch_is_confirmed_by_leader_read() {
     for merges in [true, false] {
-        // Our own try.
+        // The mismatch was caused by our own first attempt.
         assert_eq!(mismatches(true, true, None, || metadata(6, "canary")), (Ok(()), 2));
-        // Another writer's, or perhaps ours with another's behind it.
+        // Another writer's change, or possibly ours followed by another.
         assert_eq!(mismatches(true, merges, None, || metadata(6, "theirs")), (Err(Code::Indeterminate), 2));
         assert_eq!(mismatches(true, merges, None, || metadata(7, "canary")), (Err(Code::Indeterminate), 2));
         assert_eq!(mismatches(true, merges, None, || metadata(1, "canary")), (Err(Code::Indeterminate), 2));
-        // Nothing was lost: a conflict, where the caller named the version.
+        // No response was lost and the caller specified the version, so this is a conflict.
         assert_eq!(mismatches(false, merges, Some(5), || metadata(6, "theirs")), (Err(Code::CasConflict), 1));
-        // A node that is behind is not believed.
+        // A mismatch from a lagging node is retried.
         let (result, count) = mismatches(false, merges, Some(5), || metadata(5, ""));
         assert!(result == Err(Code::StaleRead) && count > 2, "{result:?} {count}");
     }
-    // A write replaces all: another's key beside ours is another's write.
+    // A write replaces all keys, so an extra key means that another writer made this version.
     assert_eq!(mismatches(true, false, None, || metadata(6, "canary")), (Err(Code::Indeterminate), 2));
 }
 
 #[test]
-fn where_another_writer_comes_in_between_a_change_of_metadata_starts_over() {
+fn metadata_change_restarts_after_concurrent_write() {
     let mut version = 5;
     let world = World::wrapping(move |seen| match seen.method {
         Method::Get => metadata(version, "theirs"),
@@ -373,7 +372,7 @@ fn where_another_writer_comes_in_between_a_change_of_metadata_starts_over() {
 }
 
 #[test]
-fn without_the_right_to_patch_metadata_is_merged_here_and_written_under_the_same_version() {
+fn denied_metadata_patch_falls_back_to_local_merge_with_cas() {
     let world = World::wrapping(|seen| match seen.method {
         Method::Get => metadata(5, "theirs"),
         Method::Patch => no_right(),
@@ -386,7 +385,7 @@ fn without_the_right_to_patch_metadata_is_merged_here_and_written_under_the_same
 }
 
 #[test]
-fn who_may_change_metadata_and_not_read_it_sends_the_change_once_and_without_a_version() {
+fn metadata_change_without_read_permission_is_sent_once() {
     let world = World::wrapping(|seen| if seen.method == Method::Get { no_right() } else { json(204, "") });
     assert_eq!(change(&world, None, false), Ok(()));
     assert_eq!(sent(&world), [r#"POST metadata/app {"custom_metadata":{"owner":"canary"}}"#]);
@@ -399,7 +398,7 @@ fn who_may_change_metadata_and_not_read_it_sends_the_change_once_and_without_a_v
 }
 
 #[test]
-fn the_settings_of_a_mount_are_written_once_and_looked_for_after_a_lost_answer() {
+fn mount_config_is_written_once_and_verified_after_lost_response() {
     let run = |held: u64| {
         let world = losing(
             |seen| seen.method == Method::Post,
@@ -423,8 +422,8 @@ fn the_settings_of_a_mount_are_written_once_and_looked_for_after_a_lost_answer()
 }
 
 #[test]
-fn of_several_versions_each_is_looked_at_before_it_counts_as_done() {
-    // A node that is behind answers and does nothing.
+fn multi_version_change_verifies_every_version() {
+    // A lagging node acknowledges the request without applying it.
     let world = World::wrapping(|seen| match seen.method {
         Method::Post if seen.target.starts_with("/v1/secret/") => json(204, ""),
         _ if seen.target.contains("version=100") => nothing(),
@@ -434,7 +433,7 @@ fn of_several_versions_each_is_looked_at_before_it_counts_as_done() {
     let error = world.run(client.kv2_destroy("secret", "app", &[3, 100])).unwrap_err();
     assert_eq!(error.code(), Code::Indeterminate);
 
-    // The answer to an undeletion is lost, and another client brought one of the two back.
+    // The undelete response is lost, and another client has restored one of the two versions.
     let mut is_lost = false;
     let (world, client) = served(2, move |seen| match seen.method {
         Method::Post if seen.target.starts_with("/v1/secret/") => {

@@ -1,5 +1,5 @@
-//! Lists, scans and searches on virtual time: how pages follow each other, and what is done where a right or an end
-//! point is missing. The same on real servers is in tests/openbao/tests/real/kv2.rs.
+//! Lists, scans and searches, on virtual time: pagination, and fallbacks for missing permissions or endpoints. Tests
+//! against real servers are in tests/openbao/tests/real/kv2.rs.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -16,7 +16,7 @@ use baokit_devserver::model::Model;
 use scenario::{CANARY_TOKEN, Reply, SECOND, Seen, World, errors, json, modelled, no_right, nothing};
 use serde_json::json as value;
 
-/// The pages of a list that such a server gives, two names each.
+/// Lists with a page size of two. Returns the pages and the request targets.
 fn pages(server: impl FnMut(&Seen) -> Reply + 'static) -> (Vec<Vec<String>>, Vec<String>) {
     let (world, client) = served(1, server);
     let mut pages = client.kv2_list("secret", "app/").unwrap().limit(2);
@@ -32,7 +32,7 @@ fn keys(keys: &[&str]) -> Reply {
 }
 
 #[test]
-fn a_list_goes_on_behind_the_last_name_of_each_page() {
+fn list_continues_after_last_name_of_each_page() {
     let (all, targets) = pages(|seen| match seen.target.split_once("after=") {
         None => keys(&["a%b", "e/"]),
         Some((_, "e%2F")) => keys(&["e0", "ü"]),
@@ -41,17 +41,17 @@ fn a_list_goes_on_behind_the_last_name_of_each_page() {
     assert_eq!(all, [["a%b", "e/"], ["e0", "ü"]]);
     let base = "/v1/secret/metadata/app?list=true&limit=2";
     let rest = "/v1/secret/metadata/app?list=true&limit=2147483647";
-    // A page that is not full may have names that a policy hides, so that one more request looks for the rest.
+    // A policy may have hidden names in a short page, so one more request fetches the rest.
     let all =
         [base.to_owned(), format!("{base}&after=e%2F"), format!("{base}&after=%C3%BC"), format!("{rest}&after=%C3%BC")];
     assert_eq!(targets, all);
     assert_eq!(pages(|_| nothing()), (Vec::new(), vec![base.to_owned(), rest.to_owned()]));
-    // A server that knows no pages.
+    // A server without pagination.
     assert_eq!(pages(|_| keys(&["a", "b", "c"])).0, [vec!["a", "b"], vec!["c"]]);
     assert_eq!(pages(|_| keys(&["a", "b"])).0, [["a", "b"]]);
 }
 
-/// A server with 1,100 keys and such a policy: how many names a page may have, and which are seen.
+/// A server with 1,100 keys whose policy caps pages at `most` names and hides those for which `is_seen` is false.
 fn policy(most: usize, is_seen: fn(usize) -> bool) -> impl FnMut(&Seen) -> Reply {
     move |seen| {
         let query: HashMap<_, _> = seen.target.split(['?', '&']).filter_map(|pair| pair.split_once('=')).collect();
@@ -72,7 +72,7 @@ fn policy(most: usize, is_seen: fn(usize) -> bool) -> impl FnMut(&Seen) -> Reply
     }
 }
 
-/// The names that a list finds with pages of 100 or as they are, whether it says that these are all, and its requests.
+/// Lists with the page size `limit`. Returns the names, whether the list is complete, and the number of requests.
 fn found(server: impl FnMut(&Seen) -> Reply + 'static, limit: Option<usize>) -> (Vec<String>, bool, usize) {
     let (world, client) = served(1, server);
     let mut pages = client.kv2_list("secret", "app/").unwrap();
@@ -86,19 +86,19 @@ fn found(server: impl FnMut(&Seen) -> Reply + 'static, limit: Option<usize>) -> 
         all.extend(page);
     }
     let scan = world.run(client.kv2_scan("secret", "app/")).unwrap();
-    assert_eq!((&scan.keys, scan.is_complete), (&all, pages.is_complete()), "a scan by lists finds the same");
+    assert_eq!((&scan.keys, scan.is_complete), (&all, pages.is_complete()), "a list-based scan finds the same");
     (all, pages.is_complete(), world.targets().iter().position(|target| target.contains("scan")).unwrap())
 }
 
 #[test]
-fn a_list_is_complete_or_says_that_it_may_not_be() {
+fn list_is_complete_or_reported_as_incomplete() {
     const ANY: usize = usize::MAX;
     let few: fn(usize) -> bool = |i| i == 3 || i == 1042;
     let without_scan = |mut server: Box<dyn FnMut(&Seen) -> Reply>| {
         move |seen: &Seen| if seen.target.contains("scan=") { no_right() } else { server(seen) }
     };
     let found = |most, is_seen, limit| found(without_scan(Box::new(policy(most, is_seen))), limit);
-    // Without a limit one request is all that it takes.
+    // Without a limit, one request is enough.
     let (all, is_complete, requests) = found(ANY, |_| true, None);
     assert_eq!((all.len(), is_complete, requests), (1100, true, 1));
     let (all, is_complete, requests) = found(ANY, |_| true, Some(100));
@@ -109,18 +109,18 @@ fn a_list_is_complete_or_says_that_it_may_not_be() {
         assert_eq!((all, is_complete), (vec!["k0003".to_owned(), "k1042".to_owned()], true));
         assert!(requests <= 2);
     }
-    // One that caps the size of pages.
+    // A policy that caps the page size.
     for limit in [None, Some(70), Some(1000)] {
         let (all, is_complete, _) = found(100, |_| true, limit);
         assert_eq!((all.len(), is_complete), (1100, true), "{limit:?}");
     }
-    // Both: behind a page without a name that may be seen nothing can be asked for.
+    // Both: a page whose names are all hidden gives no cursor to continue from.
     let (all, is_complete, _) = found(100, few, None);
     assert_eq!((all, is_complete), (vec!["k0003".to_owned()], false));
 }
 
 #[test]
-fn a_page_that_failed_may_be_asked_for_again() {
+fn failed_page_can_be_retried() {
     let fails = Rc::new(Cell::new(true));
     let failing = fails.clone();
     let (world, client) = served(1, move |_| if failing.get() { no_right() } else { keys(&["a"]) });
@@ -132,12 +132,12 @@ fn a_page_that_failed_may_be_asked_for_again() {
 }
 
 #[test]
-fn without_scan_it_is_done_by_lists_breadth_first_and_within_bounds() {
+fn scan_falls_back_to_bounded_breadth_first_listing() {
     let scans: [fn() -> Reply; 4] = [
         no_right,
         nothing,
         || errors(405, "1 error occurred:\n\t* unsupported operation\n\n"),
-        // What an older server says of a key of that name.
+        // An older server ignores the parameter and returns the metadata of a key with that name.
         || json(200, r#"{"data":{"current_version":3,"versions":{}}}"#),
     ];
     for scan in scans {
@@ -156,19 +156,19 @@ fn without_scan_it_is_done_by_lists_breadth_first_and_within_bounds() {
         assert_eq!(folders.last().unwrap(), "/v1/secret/metadata/app/d/f", "the deepest comes last");
     }
 
-    // Folders without end.
+    // Infinitely nested folders.
     let (world, client) =
         served(1, |seen| if seen.target.contains("scan") { no_right() } else { keys(&["k", "sub/"]) });
     let scan = world.run(client.kv2_scan("secret", "app/")).unwrap();
     assert!(!scan.is_complete && (60..70).contains(&scan.keys.len()), "{}", scan.keys.len());
-    // A folder that no request can name.
+    // A folder that can't be addressed in a request.
     let (world, client) = served(1, |seen| if seen.target.contains("scan") { no_right() } else { keys(&["../", "k"]) });
     let scan = world.run(client.kv2_scan("secret", "app/")).unwrap();
     assert_eq!((scan.keys, scan.is_complete), (vec!["k".to_owned()], false));
     assert!(world.targets().iter().all(|target| !target.contains("..")));
 }
 
-/// A search for `text` on a server without scans, whose folder has keys so many, all of this owner.
+/// Searches for `text` on a server without scan support that has `keys_below` secrets, all owned by `owner`.
 fn search(keys_below: usize, owner: &'static str, text: &str) -> (usize, bool, usize) {
     let (world, client) = served(1, move |seen| match seen.target.split_once('?') {
         Some((path, query)) if query == "scan=true" || path.contains("detailed") => no_right(),
@@ -190,11 +190,11 @@ fn search(keys_below: usize, owner: &'static str, text: &str) -> (usize, bool, u
 }
 
 #[test]
-fn a_search_reads_the_metadata_of_so_many_secrets_only_and_says_where_it_did_not_look() {
+fn search_caps_metadata_reads_and_reports_incomplete_results() {
     assert_eq!(search(20, "Team", "tea"), (20, true, 20));
-    assert_eq!(search(20, "Team", "K000"), (10, true, 10), "what the path tells is not read");
+    assert_eq!(search(20, "Team", "K000"), (10, true, 10), "a path match needs no metadata read");
     assert_eq!(search(1003, "Team", "tea"), (1000, false, 1000));
-    assert_eq!(search(20, "", "tea"), (0, false, 20), "metadata that may not be read");
+    assert_eq!(search(20, "", "tea"), (0, false, 20), "reading metadata is denied");
     assert_eq!(search(20, "", ""), (20, true, 0));
 }
 
@@ -216,7 +216,7 @@ fn search_scans_if_detailed_lists_are_denied() {
 }
 
 #[test]
-fn a_prefix_passes_the_guard_as_a_uri_does() {
+fn tenant_guard_checks_prefixes() {
     let (world, client) = served(1, |_| nothing());
     for (prefix, code) in [
         ("openbao+kv2://other/", Code::TenantMountMismatch),
@@ -233,7 +233,7 @@ fn a_prefix_passes_the_guard_as_a_uri_does() {
 }
 
 #[test]
-fn searches_wait_for_each_other_and_leave_places_for_reads() {
+fn concurrent_searches_leave_permits_for_reads() {
     let world = World::new(|seen| match seen.method.as_str() {
         "SCAN" => Reply::Never,
         _ => scenario::secret(1),
@@ -246,7 +246,7 @@ fn searches_wait_for_each_other_and_leave_places_for_reads() {
     searches.truncate(1);
     searches.push(Box::pin(client.search("openbao+kv2://secret/", "a")));
     world.poll_once(&mut searches[1]);
-    assert_eq!(world.seen().len(), 4, "the place of one that is dropped is another's");
+    assert_eq!(world.seen().len(), 4, "a dropped search releases its permit");
 }
 
 #[test]
@@ -262,7 +262,7 @@ fn scan_that_times_out_is_not_sent_again() {
 }
 
 #[test]
-fn scan_fails_over_after_a_quick_failure() {
+fn scan_fails_over_after_quick_failure() {
     let world = World::new(|seen| if seen.place() == 1 { errors(502, "bad gateway") } else { keys(&["a"]) });
     let (world, client) = world.and_client(3);
     assert_eq!(world.run(client.kv2_scan("secret", "")).unwrap().keys, ["a"]);

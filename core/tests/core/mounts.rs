@@ -1,5 +1,5 @@
-//! Changes of a mount that is not KVv2's, against the dev server's model: an error, and nothing left behind. What is
-//! sent for it is in tests/vectors/flows/kv2.json.
+//! Changes to a mount that isn't KVv2 fail without side effects. Runs against the dev server's model; the requests are
+//! specified in tests/vectors/flows/kv2.json.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -16,8 +16,8 @@ fn data() -> SecretValue {
 }
 
 #[track_caller]
-fn refused<T>(what: &str, result: Result<T, Error>) {
-    let Err(error) = result else { panic!("{what} was not refused") };
+fn assert_unsupported<T>(what: &str, result: Result<T, Error>) {
+    let Err(error) = result else { panic!("{what} was not rejected") };
     let text = error.to_string();
     assert_eq!(error.code(), Code::UnsupportedEngine, "{what}: {text}");
     assert!(text.contains("KVv1") && !text.contains("canary"), "{what}: {text}");
@@ -36,7 +36,7 @@ async fn names<H: Host>(client: &Client<H>, mount: &str) -> Value {
     }
 }
 
-/// A client that has asked about nothing yet, of a server whose `secret` is a mount of KVv1.
+/// Returns a client with no cached mount information, for a server whose `secret` mount is KVv1.
 async fn kv1() -> Result<Client<World>, Error> {
     let client = server();
     client.sys().disable_mount("secret").await?;
@@ -45,46 +45,46 @@ async fn kv1() -> Result<Client<World>, Error> {
 }
 
 #[test]
-fn every_change_of_a_kv1_mount_is_an_error_and_leaves_nothing_behind() {
+fn changes_to_kv1_mount_fail_without_side_effects() {
     run(async {
         let client = kv1().await?;
         let change = MetadataChange::new().custom("owner", "canary");
-        refused("write", client.write(URI, data()).await);
-        refused("write one key", client.write(KEY, "canary").await);
-        refused("rotate", client.rotate(KEY, "canary").await);
-        refused("rotate_with", client.rotate_with(KEY, &client.rotation()).await);
-        refused("delete", client.delete(URI).await);
-        refused("delete a version", client.delete(&format!("{URI}?version=1")).await);
-        refused("undelete", client.undelete(URI, &[1]).await);
-        refused("destroy", client.destroy(URI, &[1]).await);
-        refused("set_owner", client.set_owner(URI, "canary").await);
-        refused("kv2_write", client.kv2_write("secret", "app", &data(), None).await);
-        refused("kv2_write of a new one", client.kv2_write("secret", "app", &data(), Some(0)).await);
-        refused("kv2_write of a version", client.kv2_write("secret", "app", &data(), Some(3)).await);
-        refused("kv2_write_metadata", client.kv2_write_metadata("secret", "app", &change, None).await);
-        refused("kv2_write_metadata of none", client.kv2_write_metadata("secret", "app", &change, Some(0)).await);
-        refused("kv2_patch_metadata", client.kv2_patch_metadata("secret", "app", &change, None).await);
-        refused("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
-        refused("kv2_delete_newest", client.kv2_delete_newest("secret", "app").await);
-        refused("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
-        refused("kv2_write_config", client.kv2_write_config("secret", &baokit_core::Kv2Config::default()).await);
+        assert_unsupported("write", client.write(URI, data()).await);
+        assert_unsupported("write one key", client.write(KEY, "canary").await);
+        assert_unsupported("rotate", client.rotate(KEY, "canary").await);
+        assert_unsupported("rotate_with", client.rotate_with(KEY, &client.rotation()).await);
+        assert_unsupported("delete", client.delete(URI).await);
+        assert_unsupported("delete a version", client.delete(&format!("{URI}?version=1")).await);
+        assert_unsupported("undelete", client.undelete(URI, &[1]).await);
+        assert_unsupported("destroy", client.destroy(URI, &[1]).await);
+        assert_unsupported("set_owner", client.set_owner(URI, "canary").await);
+        assert_unsupported("kv2_write", client.kv2_write("secret", "app", &data(), None).await);
+        assert_unsupported("kv2_write of a new one", client.kv2_write("secret", "kv2_write, cas 0", &data(), Some(0)).await);
+        assert_unsupported("kv2_write of a version", client.kv2_write("secret", "kv2_write, cas 3", &data(), Some(3)).await);
+        assert_unsupported("kv2_write_metadata", client.kv2_write_metadata("secret", "app", &change, None).await);
+        assert_unsupported("kv2_write_metadata of none", client.kv2_write_metadata("secret", "kv2_write_metadata, cas 0", &change, Some(0)).await);
+        assert_unsupported("kv2_patch_metadata", client.kv2_patch_metadata("secret", "app", &change, None).await);
+        assert_unsupported("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
+        assert_unsupported("kv2_delete_newest", client.kv2_delete_newest("secret", "app").await);
+        assert_unsupported("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
+        assert_unsupported("kv2_write_config", client.kv2_write_config("secret", &baokit_core::Kv2Config::default()).await);
         assert_eq!(names(&client, "secret").await, json!([]));
-        // A patch reads first, and what is not there can't be patched.
+        // A patch reads first, and fails because the secret is missing.
         assert!(client.patch(URI, data()).await.is_err());
 
-        // A secret of KVv1's own stays as it is, wherever it lies.
+        // KVv1 secrets stay unchanged, even at paths that look like KVv2 endpoints.
         for part in ["data", "metadata", "delete", "destroy"] {
             client.request("POST", &format!("secret/{part}/app"), Some(&data())).await?;
         }
-        refused("read", client.read(URI).await);
-        refused("read at the leader", client.read_with(KEY, ReadOptions::new().strong()).await);
-        refused("versions", client.versions(URI).await);
-        refused("rotate_with", client.rotate_with(KEY, &client.rotation()).await);
-        refused("write", client.write(URI, data()).await);
-        refused("patch", client.patch(URI, data()).await);
-        refused("delete", client.delete(URI).await);
-        refused("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
-        refused("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
+        assert_unsupported("read", client.read(URI).await);
+        assert_unsupported("read at the leader", client.read_with(KEY, ReadOptions::new().strong()).await);
+        assert_unsupported("versions", client.versions(URI).await);
+        assert_unsupported("rotate_with", client.rotate_with(KEY, &client.rotation()).await);
+        assert_unsupported("write", client.write(URI, data()).await);
+        assert_unsupported("patch", client.patch(URI, data()).await);
+        assert_unsupported("delete", client.delete(URI).await);
+        assert_unsupported("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
+        assert_unsupported("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
         for part in ["data", "metadata", "delete", "destroy"] {
             let held = client.request("GET", &format!("secret/{part}/app"), None).await?;
             assert_eq!(held.expose()["data"], *data().expose(), "{part}");
@@ -94,16 +94,16 @@ fn every_change_of_a_kv1_mount_is_an_error_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn what_kv1_holds_is_never_overwritten_though_it_looks_like_a_version_of_kv2() {
+fn kv1_secret_that_resembles_kv2_is_never_overwritten() {
     run(async {
         let client = server();
         let metadata = json!({"version": 3, "created_time": "2026-01-01T00:00:00Z"});
         let alike: SecretValue = json!({"data": {"token": "canary"}, "metadata": &metadata}).into();
         client.sys().enable_mount("kv1", &MountConfig::new("kv")).await?;
         client.sys().enable_mount("team/data", &MountConfig::new("kv")).await?;
-        // The value says itself how long it is good.
+        // A KVv1 value can set its own lease duration.
         let without_lease: SecretValue = json!({"data": {}, "metadata": metadata, "ttl": "0"}).into();
-        // What a client of KVv2 would write there.
+        // What a KVv2 client would write there.
         let written: SecretValue = json!({"data": {"token": "canary"}, "options": {"cas": 0}}).into();
         let held = |path: &str| match path.rsplit('/').next() {
             Some("x") => data(),
@@ -137,20 +137,20 @@ fn what_kv1_holds_is_never_overwritten_though_it_looks_like_a_version_of_kv2() {
 }
 
 #[test]
-fn a_mount_that_was_changed_is_asked_about_again() {
+fn mount_engine_is_checked_again_after_remount() {
     run(async {
         let client = server();
         client.kv2_write("secret", "app", &data(), None).await?;
         client.sys().disable_mount("secret").await?;
         client.sys().enable_mount("secret", &MountConfig::new("kv")).await?;
-        refused("another secret", client.kv2_write("secret", "other", &data(), None).await);
+        assert_unsupported("another secret", client.kv2_write("secret", "other", &data(), None).await);
         assert_eq!(names(&client, "secret").await, json!([]));
         Ok(())
     });
 }
 
 #[test]
-fn a_path_that_lies_in_another_mount_is_not_changed_there() {
+fn path_in_other_mount_is_not_modified() {
     run(async {
         let client = server();
         client.sys().enable_mount("team/data", &MountConfig::new("kv")).await?;
@@ -183,14 +183,14 @@ fn a_path_that_lies_in_another_mount_is_not_changed_there() {
 }
 
 #[test]
-fn a_list_of_another_engine_or_another_mount_is_an_error() {
+fn list_of_other_engine_or_mount_fails() {
     run(async {
         let client = kv1().await?;
         client.request("POST", "secret/app", Some(&data())).await?;
-        refused("list", client.list("openbao+kv2://secret/")?.next(&client).await);
-        refused("kv2_list", client.kv2_list("secret", "folder")?.next(&client).await);
-        refused("kv2_scan", client.kv2_scan("secret", "").await);
-        refused("search", client.search("openbao+kv2://secret/", "a").await);
+        assert_unsupported("list", client.list("openbao+kv2://secret/")?.next(&client).await);
+        assert_unsupported("kv2_list", client.kv2_list("secret", "folder")?.next(&client).await);
+        assert_unsupported("kv2_scan", client.kv2_scan("secret", "").await);
+        assert_unsupported("search", client.search("openbao+kv2://secret/", "a").await);
         client.sys().enable_mount("group/metadata", &MountConfig::new("kv")).await?;
         client.request("POST", "group/metadata/folder/canary", Some(&data())).await?;
         for folder in ["", "folder"] {
@@ -203,7 +203,7 @@ fn a_list_of_another_engine_or_another_mount_is_an_error() {
 }
 
 #[test]
-fn a_path_copied_from_the_api_gets_a_hint_where_nothing_is_found() {
+fn not_found_error_hints_at_api_prefix_in_path() {
     run(async {
         let client = server();
         for path in ["data/app", "metadata/app"] {

@@ -1,4 +1,4 @@
-//! Names from end to end, on the dev server's model: whatever a name is, what baokit returns of it leads back to it.
+//! Names round-trip: any name that baokit returns addresses the same secret. Runs against the dev server's model.
 
 #![allow(clippy::unwrap_used)]
 
@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use serde_json::json;
 
 async fn write(client: &Client<World>, mount: &str, path: &str) -> Result<(), Error> {
-    // The value is the plain name, to see which secret is read.
+    // Store the unescaped name as the value, to identify the secret when it is read.
     client.kv2_write(mount, &escape(path), &json!({"name": path}).into(), None).await.map(drop)
 }
 
@@ -21,7 +21,7 @@ async fn read(client: &Client<World>, mount: &str, path: &str) -> Result<String,
 }
 
 #[test]
-fn a_mount_may_have_several_names() {
+fn mount_may_have_multiple_segments() {
     run(async {
         let client = server();
         client.sys().enable_mount("team/kv", &MountConfig::kv2()).await?;
@@ -31,7 +31,7 @@ fn a_mount_may_have_several_names() {
             assert_eq!(client.kv2_scan(mount, "app/").await?.keys, ["api"]);
             assert_eq!(read(&client, mount, "app/api").await?, "app/api");
         }
-        // What OpenBao calls a mount is one.
+        // Mount names returned by OpenBao are accepted as they are.
         for mount in client.sys().mounts().await?.into_iter().filter(|(_, mount)| mount.is_kv2()) {
             client.kv2_config(&mount.0).await?;
         }
@@ -40,7 +40,7 @@ fn a_mount_may_have_several_names() {
 }
 
 #[test]
-fn a_list_that_another_mount_could_answer_needs_the_mount_to_be_there() {
+fn list_that_other_mount_could_serve_requires_mount_to_exist() {
     run(async {
         let client = server();
         client.sys().enable_mount("team/metadata", &MountConfig::kv2()).await?;
@@ -57,7 +57,7 @@ fn a_list_that_another_mount_could_answer_needs_the_mount_to_be_there() {
     });
 }
 
-/// Names of all characters that OpenBao takes, with those often that mean something to somebody.
+/// Names with any character that OpenBao accepts, weighted towards those with a special meaning.
 fn name() -> impl Strategy<Value = String> {
     let printed = any::<char>().prop_filter("refused", |c| SecretPath::parse(&format!("a{c}a")).is_ok() && *c != '/');
     let special = proptest::sample::select("%*\\?#. +&=;:@\"'()<>|^`{}[]~4aF…／％".chars().collect::<Vec<_>>());
@@ -73,7 +73,7 @@ proptest! {
     })]
 
     #[test]
-    fn whatever_is_returned_leads_back(
+    fn returned_names_round_trip(
         paths in proptest::collection::btree_set(proptest::collection::vec(name(), 1..3), 1..6),
     ) {
         let paths: Vec<_> = paths.iter().map(|names| names.join("/")).collect();
@@ -82,7 +82,7 @@ proptest! {
             for path in &paths {
                 write(&client, "secret", path).await?;
             }
-            // From folder to folder.
+            // Walk the folders.
             let mut found = Vec::new();
             let mut folders = vec![String::new()];
             while let Some(folder) = folders.pop() {
@@ -100,12 +100,12 @@ proptest! {
             all.sort_unstable();
             assert_eq!(found, all);
 
-            // A page begins behind a name as it was listed.
+            // A listed name works as a page cursor.
             let names = client.kv2_list("secret", "")?.next(&client).await?.unwrap();
             let rest = client.kv2_list("secret", "")?.after(&*names[0]).next(&client).await?.unwrap_or_default();
             assert_eq!(rest, names[1..]);
 
-            // By a scan and a search, and by the URIs that are made of them.
+            // The same for scans and searches, and for URIs built from their results.
             let scan = client.kv2_scan("secret", "").await?;
             assert_eq!(scan.keys.len(), all.len());
             for (key, plain) in scan.keys.iter().zip(&all) {

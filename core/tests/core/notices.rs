@@ -23,7 +23,7 @@ fn with_versions(versions: u64) -> (World, Client<World>) {
 }
 
 #[test]
-fn own_delete_key_is_not_a_regression() {
+fn own_delete_key_is_not_regression() {
     let (world, client) = with_versions(3);
     world.run(client.kv2_delete_key("secret", "from")).unwrap();
     world.run(client.read(FROM)).unwrap_err();
@@ -47,7 +47,7 @@ fn copy_that_keeps_all_numbers_is_silent() {
 }
 
 #[test]
-fn move_reports_versions_that_the_destination_dropped() {
+fn move_reports_versions_dropped_by_destination() {
     let (world, client) = with_versions(13);
     world.run(client.move_with(FROM, TO, CopyOptions::new().all_versions(true))).unwrap();
     let notices = world.notices();

@@ -1,5 +1,4 @@
-//! What holds for every input: parsing never panics, canonical text is a fixed point, and one
-//! resource has one text.
+//! Property tests: parsing never panics, the canonical form is a fixed point, and each resource has exactly one.
 
 #![allow(clippy::indexing_slicing, clippy::unwrap_used)]
 
@@ -11,7 +10,7 @@ use percent_encoding::percent_decode_str;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-/// A resource as a person thinks of it.
+/// The decoded parts of a URI.
 #[derive(Clone, Debug, PartialEq)]
 struct Resource {
     provider: Provider,
@@ -28,11 +27,11 @@ fn name() -> impl Strategy<Value = String> {
         1 => select(vec!['*', '\\', '%', '4', '…', '／', '．', '⠀']),
     ];
     let name = proptest::collection::vec(legal, 1..5).prop_map(String::from_iter);
-    // A dot must stand raw, and would make a dot segment alone; some proxies read a backslash as a slash.
+    // Dots can't be escaped, so exclude dot segments. Some proxies treat a backslash as a slash.
     name.prop_filter("dot segments", |name| !name.split('\\').any(|name| name == "." || name == ".."))
 }
 
-/// What is written below the level of URIs, as OpenBao knows it.
+/// Decodes a path of the low-level API into the name that OpenBao stores.
 fn plain(text: &str) -> String {
     percent_decode_str(text).decode_utf8().unwrap().into_owned()
 }
@@ -45,7 +44,7 @@ fn resource() -> impl Strategy<Value = Resource> {
         .prop_map(|(provider, mount, path, fragment, version)| Resource { provider, mount, path, fragment, version })
 }
 
-/// Resources out of so few names that two of them are often equal, and nearly always nearly so.
+/// Resources built from so few names that any two are often equal and almost always similar.
 fn small_resource() -> impl Strategy<Value = Resource> {
     let name = || {
         select(vec!["a", "A", "b", "%", "%61", "a:b", "a?version=1", "a#b", "é", "e\u{301}"]).prop_map(str::to_owned)
@@ -56,7 +55,7 @@ fn small_resource() -> impl Strategy<Value = Resource> {
         .prop_map(|(provider, mount, path, fragment, version)| Resource { provider, mount, path, fragment, version })
 }
 
-/// How one spelling differs from another: a choice for each character, in turn.
+/// One way to spell a URI. `choices` determines the case or escaping of each character in turn.
 #[derive(Clone, Debug)]
 struct Style {
     choices: Vec<u8>,
@@ -111,8 +110,8 @@ fn spell_name(name: &str, choices: &mut impl Iterator<Item = u8>) -> String {
     text
 }
 
-/// Text that is nearly a URI: the pieces that matter, in any order.
-fn nearly() -> impl Strategy<Value = String> {
+/// Strings that resemble a URI: significant tokens in random order.
+fn almost_uri() -> impl Strategy<Value = String> {
     let pieces = select(vec![
         "openbao+kv2",
         "hashicorp+kv2",
@@ -165,7 +164,7 @@ fn nearly() -> impl Strategy<Value = String> {
 
 fn any_text() -> impl Strategy<Value = String> {
     prop_oneof![
-        nearly(),
+        almost_uri(),
         any::<String>(),
         proptest::collection::vec(any::<u8>(), 0..200).prop_map(|bytes| String::from_utf8_lossy(&bytes).into_owned()),
         (resource(), style(), any::<proptest::sample::Index>(), any::<char>()).prop_map(|(resource, style, at, c)| {
@@ -177,7 +176,7 @@ fn any_text() -> impl Strategy<Value = String> {
     ]
 }
 
-/// The URL parser of the web finds nothing to change in a wire path.
+/// Asserts that a WHATWG URL parser leaves the wire path unchanged.
 fn assert_unchanged_by_a_url_parser(wire: &str) -> Result<(), TestCaseError> {
     let url = url::Url::parse(&format!("http://host/v1/{wire}")).unwrap();
     prop_assert_eq!(url.path(), format!("/v1/{wire}"));
@@ -195,7 +194,7 @@ proptest! {
     #![proptest_config(config())]
 
     #[test]
-    fn one_resource_has_one_canonical_text(resource in resource(), first in style(), second in style()) {
+    fn all_spellings_share_one_canonical_form(resource in resource(), first in style(), second in style()) {
         let first = SecretUri::parse(&spell(&resource, &first)).unwrap();
         let second = SecretUri::parse(&spell(&resource, &second)).unwrap();
         prop_assert_eq!(first.as_str(), second.as_str());
@@ -207,7 +206,7 @@ proptest! {
     }
 
     #[test]
-    fn two_resources_have_two_canonical_texts(
+    fn distinct_resources_have_distinct_canonical_forms(
         resources in proptest::collection::vec(small_resource(), 12),
         more in proptest::collection::vec(resource(), 4),
         style in style(),
@@ -222,7 +221,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_parses_is_canonical_after_once(text in any_text(), legacy: bool) {
+    fn canonicalization_is_idempotent(text in any_text(), legacy: bool) {
         let options = ParseOptions::new().accept_legacy(legacy).wildcard(true);
         if let Ok(uri) = options.parse(&text) {
             prop_assert!(uri.as_str().is_ascii());
@@ -244,7 +243,7 @@ proptest! {
     }
 
     #[test]
-    fn wire_paths_survive_a_url_parser(text in any_text(), names in proptest::collection::vec(name(), 1..5), style in style()) {
+    fn wire_paths_survive_url_parser(text in any_text(), names in proptest::collection::vec(name(), 1..5), style in style()) {
         let mut choices = style.choices.iter().copied().cycle();
         let spelt: Vec<_> = names.iter().map(|name| spell_name(name, &mut choices)).collect();
         let path = ApiPath::parse(&spelt.join("/")).unwrap();
@@ -258,7 +257,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_returned_can_be_passed_on(resource in resource(), style in style()) {
+    fn returned_parts_parse_back_to_same_resource(resource in resource(), style in style()) {
         let path = resource.path.join("/");
         let written = SecretPath::parse(&escape(&path)).unwrap();
         prop_assert_eq!(written.decoded(), escape(&path));
@@ -290,7 +289,7 @@ proptest! {
     }
 
     #[test]
-    fn origins_are_canonical_after_once(text in "(?i)https?://[a-z0-9.:\\[\\]@/_-]{0,20}") {
+    fn origin_canonicalization_is_idempotent(text in "(?i)https?://[a-z0-9.:\\[\\]@/_-]{0,20}") {
         if let Ok(origin) = Origin::parse(&text) {
             prop_assert_eq!(&Origin::parse(origin.as_str()).unwrap(), &origin);
             let url = url::Url::parse(&text).unwrap();
@@ -301,7 +300,7 @@ proptest! {
     }
 
     #[test]
-    fn no_credential_shows_in_an_error_or_debug(
+    fn credentials_never_appear_in_errors_or_debug_output(
         key in select(vec!["TOKEN", "ROLE_ID", "SECRET_ID", "URL", "NAMESPACE", "TIMEOUT", "VERIFY_SSL", "CACERT"]),
         noise in any_text(),
         before: bool,

@@ -1,14 +1,13 @@
-//! Races for what the operations of one client share: the one log-in, the token's generations, the places. Those for
-//! the cache are in races_cache.rs.
+//! Races on state that a client's operations share: the login, token generations and concurrency permits. Cache races
+//! are in races_cache.rs.
 //!
-//! Shuttle runs tasks one at a time and chooses which of them goes on, by a seed, so that a run is the same
-//! every time. A task gives way wherever core asks its host for something: before each step of the machine,
-//! around each request, when it has begun to wait. So what is explored is the order of whole steps. Core's
-//! `std::sync::Mutex` and event_listener are not shuttle's, and between two such points a task is alone: a
-//! wake-up lost within a step, or a wrong memory order, is not found here. For those the last test starts a
-//! thousand threads of the operating system, which can only meet them by chance.
+//! Shuttle runs one task at a time and schedules them from a seed, so runs are deterministic. A task yields whenever
+//! the core calls its host: before each state machine step, around each request, and when it starts waiting. The tests
+//! therefore explore the order of whole steps. Shuttle doesn't instrument the core's `std::sync::Mutex` and
+//! event_listener, so it can't find a wakeup lost within a step or a wrong memory ordering. For those, the last test
+//! starts a thousand OS threads, which can only hit them by chance.
 //!
-//! Time stands still: no lease and no deadline saves anybody, and where all wait for ever, shuttle says so.
+//! Time is frozen, so no lease or deadline can hide a deadlock from shuttle.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -26,32 +25,32 @@ use baokit_core::http::{Request, Response};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, Code};
 use event_listener::Event;
-use orders::{Racing, SCHEDULES, TASKS, code, explore, impatient, json, pause};
+use orders::{RacingHost, SCHEDULES, TASKS, code, explore, cancel_after_polls, json, pause};
 use shuttle::rand::Rng;
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
-/// After how long a thread of the operating system is taken to wait for ever.
-const HANGS: Duration = Duration::from_secs(15);
+/// How long an OS thread may wait before it is considered hung.
+const HANG_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A server that knows one token at a time, the one of the last log-in.
+/// A server that issues a new token for each login and can revoke all of them.
 #[derive(Default)]
 struct Server {
     tally: Mutex<Tally>,
-    /// Log-ins are not answered before it is released.
+    /// While set, logins get no response.
     is_held: AtomicBool,
     released: Event,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Tally {
-    /// Log-ins that were sent, of them at one time at most, and those that were answered.
+    /// Logins sent. The next fields count those in flight now, in flight at the peak, and completed.
     sent: usize,
-    under_way: usize,
-    at_once: usize,
-    answered: usize,
-    /// The tokens before this one are dead.
-    first_good: usize,
+    in_flight: usize,
+    max_in_flight: usize,
+    completed: usize,
+    /// Tokens with a lower number are revoked.
+    first_valid: usize,
 }
 
 impl Server {
@@ -61,7 +60,7 @@ impl Server {
 
     fn revoke_all(&self) {
         let mut tally = self.tally.lock().unwrap();
-        tally.first_good = tally.answered + 1;
+        tally.first_valid = tally.completed + 1;
     }
 
     fn release(&self) {
@@ -80,48 +79,48 @@ impl Server {
     }
 }
 
-/// A log-in under way. One that is dropped is not answered.
-struct LogIn<'a>(&'a Server);
+/// An in-flight login. Dropping it cancels the login.
+struct Login<'a>(&'a Server);
 
-impl<'a> LogIn<'a> {
+impl<'a> Login<'a> {
     fn begin(server: &'a Server) -> Self {
         let mut tally = server.tally.lock().unwrap();
         tally.sent += 1;
-        tally.under_way += 1;
-        tally.at_once = tally.at_once.max(tally.under_way);
+        tally.in_flight += 1;
+        tally.max_in_flight = tally.max_in_flight.max(tally.in_flight);
         Self(server)
     }
 
-    fn answer(self) -> Response {
+    fn complete(self) -> Response {
         let mut tally = self.0.tally.lock().unwrap();
-        tally.answered += 1;
-        let number = tally.answered;
+        tally.completed += 1;
+        let number = tally.completed;
         json(200, format!(r#"{{"auth":{{"client_token":"t{number}","lease_duration":3600,"renewable":true}}}}"#))
     }
 }
 
-impl Drop for LogIn<'_> {
+impl Drop for Login<'_> {
     fn drop(&mut self) {
-        self.0.tally.lock().unwrap().under_way -= 1;
+        self.0.tally.lock().unwrap().in_flight -= 1;
     }
 }
 
-async fn serve(server: Arc<Server>, request: Request, give_way: fn()) -> Response {
+async fn serve(server: Arc<Server>, request: Request, yield_fn: fn()) -> Response {
     let is_login = request.target() == "/v1/auth/approle/login";
-    let login = is_login.then(|| LogIn::begin(&server));
-    give_way();
+    let login = is_login.then(|| Login::begin(&server));
+    yield_fn();
     pause().await;
     if let Some(login) = login {
         server.until_released().await;
         pause().await;
-        return login.answer();
+        return login.complete();
     }
     let token = request.headers().iter().find(|header| header.name() == "x-vault-token").unwrap();
     let tally = server.tally();
-    let is_good = (tally.first_good.max(1)..=tally.answered).any(|number| token.expose() == format!("t{number}"));
-    // The answer is made, and on its way.
+    let is_good = (tally.first_valid.max(1)..=tally.completed).any(|number| token.expose() == format!("t{number}"));
+    // The response is now in transit.
     pause().await;
-    give_way();
+    yield_fn();
     match is_good {
         true => json(
             200,
@@ -131,29 +130,29 @@ async fn serve(server: Arc<Server>, request: Request, give_way: fn()) -> Respons
     }
 }
 
-/// Leaves a rule out, or none.
-type Change = fn(Client<Racing>) -> Client<Racing>;
+/// Optionally disables one of the client's rules.
+type Configure = fn(Client<RacingHost>) -> Client<RacingHost>;
 
-fn with_all_rules(client: Client<Racing>) -> Client<Racing> {
+fn with_all_rules(client: Client<RacingHost>) -> Client<RacingHost> {
     client
 }
 
-fn client(give_way: fn(), places: usize) -> (Arc<Server>, Client<Racing>) {
+fn client(yield_fn: fn(), permits: usize) -> (Arc<Server>, Client<RacingHost>) {
     let server = Arc::new(Server::default());
     let settings = Settings::builder(Provider::OpenBao)
         .urls(["http://127.0.0.1:1"])
         .credential(Credential::app_role("role", "secret-id").unwrap())
         .allowed_mounts(["secret"])
-        .max_concurrent(places)
+        .max_concurrent(permits)
         .build()
         .unwrap();
     let served = server.clone();
-    let host = Racing::new(give_way, move |request| serve(served.clone(), request, give_way));
+    let host = RacingHost::new(yield_fn, move |request| serve(served.clone(), request, yield_fn));
     (server, Client::new(host, settings))
 }
 
-/// So many reads at once, each in a task of shuttle's. Returns their codes.
-fn reads(client: &Arc<Client<Racing>>, count: usize) -> Vec<Option<Code>> {
+/// Runs `count` concurrent reads, each in a shuttle task. Returns their error codes.
+fn reads(client: &Arc<Client<RacingHost>>, count: usize) -> Vec<Option<Code>> {
     let tasks: Vec<_> = (0..count)
         .map(|_| {
             let client = client.clone();
@@ -163,22 +162,22 @@ fn reads(client: &Arc<Client<Racing>>, count: usize) -> Vec<Option<Code>> {
     tasks.into_iter().map(|task| task.join().unwrap()).collect()
 }
 
-/// The most log-ins that simultaneous first operations made.
-fn first_operations(tasks: usize, schedules: usize, change: Change) -> usize {
+/// Returns the most logins that concurrent first operations caused in any schedule.
+fn first_operations(tasks: usize, schedules: usize, configure: Configure) -> usize {
     let sent = explore(schedules, move || {
         let (server, client) = client(shuttle::thread::yield_now, tasks);
-        assert!(reads(&Arc::new(change(client)), tasks).iter().all(Option::is_none));
+        assert!(reads(&Arc::new(configure(client)), tasks).iter().all(Option::is_none));
         server.tally().sent
     });
     assert_eq!(sent.len(), schedules);
     sent.into_iter().max().unwrap()
 }
 
-/// The most log-ins that a token took which died while many used it, the first one not counted.
-fn dead_token(tasks: usize, schedules: usize, change: Change) -> usize {
+/// Returns the most logins needed to replace a revoked token under concurrent use.
+fn dead_token(tasks: usize, schedules: usize, configure: Configure) -> usize {
     let sent = explore(schedules, move || {
         let (server, client) = client(shuttle::thread::yield_now, tasks);
-        let client = Arc::new(change(client));
+        let client = Arc::new(configure(client));
         shuttle::future::block_on(client.read(URI)).unwrap();
         server.revoke_all();
         assert!(reads(&client, tasks).iter().all(Option::is_none));
@@ -188,31 +187,31 @@ fn dead_token(tasks: usize, schedules: usize, change: Change) -> usize {
 }
 
 #[test]
-fn simultaneous_first_operations_make_one_log_in_in_whatever_order_they_go_on() {
+fn concurrent_first_operations_log_in_once_in_any_schedule() {
     assert_eq!(first_operations(TASKS, SCHEDULES, with_all_rules), 1);
 }
 
 #[test]
-fn a_thousand_simultaneous_first_operations_make_one_log_in() {
+fn thousand_concurrent_first_operations_log_in_once() {
     assert_eq!(first_operations(1000, 2, with_all_rules), 1);
 }
 
 #[test]
-fn a_token_that_dies_while_many_use_it_is_replaced_once() {
+fn revoked_token_is_replaced_once_under_concurrent_use() {
     assert_eq!(dead_token(TASKS, SCHEDULES, with_all_rules), 1);
 }
 
 #[test]
-fn a_log_in_whose_leader_is_dropped_passes_to_one_who_waits_and_nobody_hangs() {
+fn cancelled_login_is_taken_over_by_waiter() {
     let tallies = explore(SCHEDULES, || {
         let (server, client) = client(shuttle::thread::yield_now, TASKS);
         let client = Arc::new(client);
-        // Half of them are dropped somewhere on their way, where they are not through by then.
+        // Half of the tasks are cancelled at a random point, unless they finish first.
         let tasks: Vec<_> = (0..TASKS)
             .map(|i| {
                 let client = client.clone();
                 let polls = if i % 2 == 0 { usize::MAX } else { shuttle::rand::thread_rng().gen_range(0..4) };
-                shuttle::thread::spawn(move || shuttle::future::block_on(impatient(client.read(URI), polls)))
+                shuttle::thread::spawn(move || shuttle::future::block_on(cancel_after_polls(client.read(URI), polls)))
             })
             .collect();
         for (i, task) in tasks.into_iter().enumerate() {
@@ -223,16 +222,16 @@ fn a_log_in_whose_leader_is_dropped_passes_to_one_who_waits_and_nobody_hangs() {
         }
         server.tally()
     });
-    assert!(tallies.iter().all(|tally| (tally.at_once, tally.answered) == (1, 1)), "{tallies:?}");
+    assert!(tallies.iter().all(|tally| (tally.max_in_flight, tally.completed) == (1, 1)), "{tallies:?}");
     let passed_on = tallies.iter().filter(|tally| tally.sent > 1).count();
     assert!(passed_on > SCHEDULES / 10, "the leader was dropped in {passed_on} of {SCHEDULES} runs");
 }
 
 #[test]
-fn closing_ends_all_who_wait_for_a_log_in_or_for_a_place() {
+fn close_wakes_tasks_waiting_for_login_or_permit() {
     let waiting = explore(SCHEDULES, || {
-        let places = shuttle::rand::thread_rng().gen_range(1..=TASKS);
-        let (server, client) = client(shuttle::thread::yield_now, places);
+        let permits = shuttle::rand::thread_rng().gen_range(1..=TASKS);
+        let (server, client) = client(shuttle::thread::yield_now, permits);
         server.is_held.store(true, Ordering::SeqCst);
         let client = Arc::new(client);
         let (ended, ends) = shuttle::sync::mpsc::channel();
@@ -247,24 +246,24 @@ fn closing_ends_all_who_wait_for_a_log_in_or_for_a_place() {
         for _ in 0..shuttle::rand::thread_rng().gen_range(0..40) {
             shuttle::thread::yield_now();
         }
-        let is_waited_for = server.tally().under_way == 1;
+        let is_waited_for = server.tally().in_flight == 1;
         client.close();
-        // All but the one whose log-in is on its way end before that is answered.
+        // All tasks but the one that is logging in finish before the login completes.
         for _ in 1..TASKS {
             assert_eq!(ends.recv().unwrap(), Some(Code::ClientClosed));
         }
         server.release();
         assert_eq!(ends.recv().unwrap(), Some(Code::ClientClosed));
         tasks.into_iter().for_each(|task| task.join().unwrap());
-        assert!(server.tally().sent <= 1, "nothing is sent after it");
+        assert!(server.tally().sent <= 1, "nothing is sent after close");
         is_waited_for
     });
     let during = waiting.into_iter().filter(|is_waited_for| *is_waited_for).count();
-    assert!(during > SCHEDULES / 10, "it was closed during the log-in in {during} of {SCHEDULES} runs");
+    assert!(during > SCHEDULES / 10, "closed during the login in only {during} of {SCHEDULES} runs");
 }
 
-/// Runs a future in this thread of the operating system, and says when it waits; fails where it hangs.
-fn block_on<T>(work: impl Future<Output = T>, waits: impl Fn()) -> T {
+/// Runs a future on the current OS thread, calling `on_pending` before each wait. Panics if it hangs.
+fn block_on<T>(work: impl Future<Output = T>, on_pending: impl Fn()) -> T {
     struct Unpark(std::thread::Thread);
     impl Wake for Unpark {
         fn wake(self: Arc<Self>) {
@@ -273,19 +272,19 @@ fn block_on<T>(work: impl Future<Output = T>, waits: impl Fn()) -> T {
     }
     let waker = Arc::new(Unpark(std::thread::current())).into();
     let mut work = pin!(work);
-    let end = Instant::now() + HANGS;
+    let end = Instant::now() + HANG_TIMEOUT;
     loop {
         if let Poll::Ready(result) = work.as_mut().poll(&mut Context::from_waker(&waker)) {
             return result;
         }
         assert!(Instant::now() < end, "a wake-up was lost");
-        waits();
+        on_pending();
         std::thread::park_timeout(end.saturating_duration_since(Instant::now()));
     }
 }
 
 #[test]
-fn a_thousand_threads_of_the_operating_system_make_one_log_in_and_one_more_for_a_dead_token() {
+fn thousand_os_threads_log_in_once_per_token() {
     let (server, client) = client(std::thread::yield_now, 1000);
     for round in 1..=2 {
         server.is_held.store(true, Ordering::SeqCst);
@@ -295,9 +294,9 @@ fn a_thousand_threads_of_the_operating_system_make_one_log_in_and_one_more_for_a
                 let (client, server, waited, start, results) = (&client, &server, &waited, &start, results.clone());
                 let work = move || {
                     start.wait();
-                    // The log-in is answered when half of them wait for it and the others are about to.
+                    // Complete the login when half of the threads are waiting for it and the rest are about to.
                     let release = || {
-                        if server.tally().under_way == 1 && waited.fetch_add(1, Ordering::SeqCst) + 1 == 500 {
+                        if server.tally().in_flight == 1 && waited.fetch_add(1, Ordering::SeqCst) + 1 == 500 {
                             server.release();
                         }
                     };
@@ -307,7 +306,7 @@ fn a_thousand_threads_of_the_operating_system_make_one_log_in_and_one_more_for_a
             }
         });
         assert_eq!(all.try_iter().collect::<Vec<_>>(), [None; 1000]);
-        assert_eq!((server.tally().sent, server.tally().at_once), (round, 1));
+        assert_eq!((server.tally().sent, server.tally().max_in_flight), (round, 1));
         server.revoke_all();
     }
 }
@@ -318,7 +317,7 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn each_rule_here_is_needed() {
+    fn disabling_each_rule_causes_its_failure() {
         assert!(first_operations(TASKS, 10, |client| client.without(Rule::OneLogIn)) > 1);
         assert_eq!(first_operations(TASKS, 10, |client| client.without(Rule::OnlyItsGeneration)), 1);
         assert!(dead_token(TASKS, SCHEDULES, |client| client.without(Rule::OnlyItsGeneration)) > 1);

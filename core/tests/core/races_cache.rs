@@ -1,5 +1,5 @@
-//! Races for the cache's flights: one request brings what many want, whoever of them goes away, and what a change of
-//! this client has ended is served to nobody who comes after it. How the orders are made is told in races.rs.
+//! Races on the cache's shared requests (flights): readers share one request even if some are cancelled, and no read
+//! that starts after this client's write gets the old value. See races.rs for how schedules are explored.
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
@@ -13,25 +13,25 @@ use baokit_core::config::{CacheConfig, Credential, Settings};
 use baokit_core::http::{Method, Request, Response};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, SecretValue};
-use orders::{Racing, SCHEDULES, TASKS, code, explore, impatient, json, pause};
+use orders::{RacingHost, SCHEDULES, TASKS, code, explore, cancel_after_polls, json, pause};
 use shuttle::rand::Rng;
 
 const URI: &str = "openbao+kv2://secret/app#token";
 
-/// A server of one secret.
+/// A server with one secret.
 #[derive(Default)]
 struct Server {
     reads: Mutex<Reads>,
-    /// The version that was written last, after the first.
+    /// The number of writes since version 1.
     written: AtomicU64,
 }
 
-/// Reads that were sent, and of them at one time at most.
+/// Read counters: total, currently in flight, and the peak in flight.
 #[derive(Clone, Copy, Debug, Default)]
 struct Reads {
     sent: u64,
-    under_way: u64,
-    at_once: u64,
+    in_flight: u64,
+    max_in_flight: u64,
 }
 
 impl Server {
@@ -40,38 +40,38 @@ impl Server {
     }
 }
 
-/// A read under way, answered or dropped.
-struct UnderWay<'a>(&'a Server);
+/// Counts a read as in flight until it completes or is cancelled.
+struct InFlightRead<'a>(&'a Server);
 
-impl<'a> UnderWay<'a> {
+impl<'a> InFlightRead<'a> {
     fn begin(server: &'a Server) -> Self {
         let mut reads = server.reads.lock().unwrap();
         reads.sent += 1;
-        reads.under_way += 1;
-        reads.at_once = reads.at_once.max(reads.under_way);
+        reads.in_flight += 1;
+        reads.max_in_flight = reads.max_in_flight.max(reads.in_flight);
         Self(server)
     }
 }
 
-impl Drop for UnderWay<'_> {
+impl Drop for InFlightRead<'_> {
     fn drop(&mut self) {
-        self.0.reads.lock().unwrap().under_way -= 1;
+        self.0.reads.lock().unwrap().in_flight -= 1;
     }
 }
 
 async fn serve(server: Arc<Server>, request: Request) -> Response {
     if request.target().starts_with("/v1/sys/") {
-        // The first write asks which engine the mount is.
+        // The first write looks up the mount's engine.
         return json(200, r#"{"data":{"path":"secret/","type":"kv","options":{"version":"2"}}}"#);
     }
     let is_read = request.method() == Method::Get;
-    let _under_way = is_read.then(|| UnderWay::begin(&server));
+    let _in_flight = is_read.then(|| InFlightRead::begin(&server));
     pause().await;
     if !is_read {
         server.written.fetch_add(1, Ordering::SeqCst);
     }
     let version = server.version();
-    // The answer is made, and on its way.
+    // The response is now in transit.
     pause().await;
     shuttle::thread::yield_now();
     let about = format!(r#""created_time":"2026-01-01T00:00:0{version}Z","deletion_time":"","version":{version}"#);
@@ -84,23 +84,23 @@ async fn serve(server: Arc<Server>, request: Request) -> Response {
     )
 }
 
-/// Leaves a rule out, or none.
-type Change = fn(Client<Racing>) -> Client<Racing>;
+/// Optionally disables one of the client's rules.
+type Configure = fn(Client<RacingHost>) -> Client<RacingHost>;
 
-/// What came of one race.
+/// The result of one race.
 #[derive(Clone, Copy, Debug)]
 struct Outcome {
     reads: Reads,
-    /// Flights that were begun.
+    /// The number of flights started.
     flights: u64,
-    /// Whether the one reader that may be dropped was not through by then.
+    /// Whether the cancellable reader was dropped before it finished.
     is_dropped: bool,
-    /// Readers that were served a version which a change had ended before they began.
+    /// The number of readers that got a version invalidated before they started.
     old: usize,
 }
 
-/// Many read a cold key, one of them is dropped on its way, and this client writes meanwhile, or does not.
-fn race(writes: bool, change: Change) -> Outcome {
+/// Runs concurrent reads of a cold key and cancels one. If `writes`, the same client writes concurrently.
+fn race(writes: bool, configure: Configure) -> Outcome {
     let server = Arc::new(Server::default());
     let settings = Settings::builder(Provider::OpenBao)
         .urls(["http://127.0.0.1:1"])
@@ -110,9 +110,9 @@ fn race(writes: bool, change: Change) -> Outcome {
         .build()
         .unwrap();
     let served = server.clone();
-    let host = Racing::new(shuttle::thread::yield_now, move |request| serve(served.clone(), request));
-    let client = Arc::new(change(Client::new(host, settings)));
-    // The version below which no reader is served who begins from now on.
+    let host = RacingHost::new(shuttle::thread::yield_now, move |request| serve(served.clone(), request));
+    let client = Arc::new(configure(Client::new(host, settings)));
+    // The lowest version that a reader starting now may get.
     let ended = Arc::new(AtomicU64::new(0));
     let readers: Vec<_> = (0..TASKS)
         .map(|i| {
@@ -120,7 +120,7 @@ fn race(writes: bool, change: Change) -> Outcome {
             let polls = if i == 0 { shuttle::rand::thread_rng().gen_range(0..6) } else { usize::MAX };
             shuttle::thread::spawn(move || {
                 let least = ended.load(Ordering::SeqCst);
-                let read = shuttle::future::block_on(impatient(client.read(URI), polls));
+                let read = shuttle::future::block_on(cancel_after_polls(client.read(URI), polls));
                 read.map(|secret| secret.unwrap().version() < least)
             })
         })
@@ -131,7 +131,7 @@ fn race(writes: bool, change: Change) -> Outcome {
         ended.store(written.unwrap().version(), Ordering::SeqCst);
     }
     let served: Vec<_> = readers.into_iter().map(|reader| reader.join().unwrap()).collect();
-    // Whoever comes last is served from the cache, what there is.
+    // A final read sees whatever the race left in the cache.
     let before = server.reads.lock().unwrap().sent;
     let least = ended.load(Ordering::SeqCst);
     let last = shuttle::future::block_on(client.read(URI));
@@ -142,39 +142,39 @@ fn race(writes: bool, change: Change) -> Outcome {
     Outcome { reads, flights: client.cache_metrics().misses, is_dropped: served.iter().any(Option::is_none), old }
 }
 
-fn outcomes(writes: bool, change: Change) -> Vec<Outcome> {
-    let outcomes = explore(SCHEDULES, move || race(writes, change));
+fn outcomes(writes: bool, configure: Configure) -> Vec<Outcome> {
+    let outcomes = explore(SCHEDULES, move || race(writes, configure));
     assert_eq!(outcomes.len(), SCHEDULES);
     outcomes
 }
 
-/// How many of the races this is true of.
-fn count(outcomes: &[Outcome], is_so: fn(&Outcome) -> bool) -> usize {
-    outcomes.iter().filter(|outcome| is_so(outcome)).count()
+/// Counts the outcomes that match `predicate`.
+fn count(outcomes: &[Outcome], predicate: fn(&Outcome) -> bool) -> usize {
+    outcomes.iter().filter(|outcome| predicate(outcome)).count()
 }
 
 #[test]
-fn many_readers_of_a_cold_key_make_one_request_and_one_more_where_its_leader_is_dropped() {
+fn cold_key_takes_one_request_plus_one_if_leader_is_cancelled() {
     let outcomes = outcomes(false, |client| client);
     for outcome in &outcomes {
         let Outcome { reads, flights, is_dropped, .. } = *outcome;
-        assert!(reads.at_once == 1 && reads.sent <= flights && flights <= 1 + u64::from(is_dropped), "{outcome:?}");
+        assert!(reads.max_in_flight == 1 && reads.sent <= flights && flights <= 1 + u64::from(is_dropped), "{outcome:?}");
     }
     let passed_on = count(&outcomes, |outcome| outcome.flights == 2);
     assert!(passed_on > SCHEDULES / 50, "the leader was dropped in {passed_on} of {SCHEDULES} races");
 }
 
 #[test]
-fn nobody_is_served_what_a_write_ended_before_they_began_and_each_flight_is_one_request() {
+fn read_started_after_write_never_gets_old_version() {
     let outcomes = outcomes(true, |client| client);
     for outcome in &outcomes {
         let Outcome { reads, flights, is_dropped, old } = *outcome;
         assert_eq!(old, 0, "{outcome:?}");
-        // One from before the write and one after it, and one for who was dropped.
-        assert!(reads.at_once <= 2 && reads.sent <= flights && flights <= 2 + u64::from(is_dropped), "{outcome:?}");
+        // One flight before the write, one after it, and one to replace a cancelled reader.
+        assert!(reads.max_in_flight <= 2 && reads.sent <= flights && flights <= 2 + u64::from(is_dropped), "{outcome:?}");
     }
-    let ended = count(&outcomes, |outcome| outcome.reads.at_once == 2);
-    assert!(ended > SCHEDULES / 50, "the write ended a flight under way in {ended} of {SCHEDULES} races");
+    let ended = count(&outcomes, |outcome| outcome.reads.max_in_flight == 2);
+    assert!(ended > SCHEDULES / 50, "the write invalidated a flight in only {ended} of {SCHEDULES} races");
 }
 
 #[cfg(feature = "broken-rules")]
@@ -183,7 +183,7 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn without_purging_some_are_served_what_was_there_before() {
+    fn without_purging_some_readers_get_old_version() {
         let outcomes = outcomes(true, |client| client.without(Rule::CacheIsPurged));
         assert!(count(&outcomes, |outcome| outcome.old > 0) > 0);
     }

@@ -1,4 +1,4 @@
-//! A system without randomness: what nobody may guess is an error, and everything else goes on.
+//! A host without randomness: operations that need unpredictable values fail, and all others work.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,7 +16,7 @@ fn world() -> World {
 }
 
 #[test]
-fn no_value_is_generated_and_the_old_one_stays() {
+fn rotation_fails_and_keeps_old_value() {
     let world = world();
     let client = world.client(World::settings(1));
     world.run(client.write(URI, "old")).unwrap();
@@ -28,7 +28,7 @@ fn no_value_is_generated_and_the_old_one_stays() {
 }
 
 #[test]
-fn a_cache_whose_hashes_could_be_guessed_is_not_used() {
+fn cached_read_fails_instead_of_using_predictable_hashes() {
     let world = world();
     let cache = baokit_core::config::CacheConfig::new(60 * scenario::SECOND);
     let client = world.client(World::settings(1).cache(cache));

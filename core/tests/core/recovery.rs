@@ -1,4 +1,4 @@
-//! What the client does while no node serves it, on virtual time: the circuit breaker, the retry budget, failover.
+//! Behaviour during an outage, on virtual time: the circuit breaker, the retry budget and failover.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -32,12 +32,12 @@ fn connect() -> Reply {
     Reply::Fail(FailureKind::Connect)
 }
 
-/// A cluster that answers so until this moment, and serves after it.
+/// A cluster that returns `reply` until `end`, and then recovers.
 fn down_until(end: Duration, reply: fn() -> Reply) -> impl FnMut(&Seen) -> Reply {
     move |seen| if seen.at < end { reply() } else { serve(seen) }
 }
 
-/// Another secret each time: of one, there are only so many requests at once.
+/// Returns a new path on each call, to avoid the per-secret concurrency limit.
 fn next_path() -> String {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     format!("app/{}", NEXT.fetch_add(1, Ordering::Relaxed))
@@ -51,7 +51,7 @@ async fn write(client: &Client<World>) -> Result<()> {
     client.kv2_write("secret", &next_path(), &data(), None).await.map(drop)
 }
 
-/// `count` operations that begin one after the other over so long; every third a write where `mixed`.
+/// Starts `count` operations evenly spread across `over`. If `mixed`, every third one is a write.
 fn run_over(world: &World, client: &Client<World>, count: u32, over: Duration, mixed: bool) -> Vec<Result<()>> {
     world.run_all((0..count).map(|i| async move {
         world.sleep(over * i / count).await;
@@ -60,7 +60,7 @@ fn run_over(world: &World, client: &Client<World>, count: u32, over: Duration, m
 }
 
 #[test]
-fn a_thousand_waiting_operations_ask_three_times_a_second_at_most_and_all_succeed_once_a_node_serves() {
+fn outage_limits_probes_to_three_per_second_and_all_waiters_recover() {
     let of_a_proxy = || raw(502, "text/html", b"<html>no node is up</html>".to_vec());
     for reply in [connect, || errors(503, "Vault is sealed"), || errors(500, NO_LEADER), of_a_proxy] {
         let world = World::new(down_until(20 * SECOND, reply));
@@ -70,13 +70,13 @@ fn a_thousand_waiting_operations_ask_three_times_a_second_at_most_and_all_succee
         assert!(world.most_in_a_second(SECOND, 20 * SECOND) <= 3, "{:?}", world.most_in_a_second(SECOND, 20 * SECOND));
         let first = world.seen().iter().map(|seen| seen.at).find(|at| *at >= 20 * SECOND).unwrap();
         assert!(first <= 20 * SECOND + SECOND / 2, "{first:?}");
-        assert!(world.elapsed() <= first + SECOND / 100, "it is noticed by all at once: {:?}", world.elapsed());
+        assert!(world.elapsed() <= first + SECOND / 100, "all waiters resume together: {:?}", world.elapsed());
     }
 }
 
 #[test]
-fn a_thousand_operations_that_were_all_under_way_when_it_began_succeed_as_well() {
-    // Each has made its first try: what follows the outage is no retry that adds to a load.
+fn operations_in_flight_when_outage_starts_all_recover() {
+    // Each has made its first attempt. Resending after the outage must not count against the retry budget.
     let world = World::new(down_until(20 * SECOND, connect));
     let client = world.client(World::settings(3).max_concurrent(1000));
     let results = world.run_all((0..1000).map(|_| read(&client)));
@@ -86,7 +86,7 @@ fn a_thousand_operations_that_were_all_under_way_when_it_began_succeed_as_well()
 }
 
 #[test]
-fn reads_writes_and_log_ins_together_ask_three_times_a_second_at_most() {
+fn reads_writes_and_logins_share_probe_rate_limit() {
     let world = World::new(down_until(20 * SECOND, connect));
     let client = world.client(World::settings(3).max_concurrent(10_000));
     let results = run_over(&world, &client, 2000, 19 * SECOND, true);
@@ -100,11 +100,11 @@ fn reads_writes_and_log_ins_together_ask_three_times_a_second_at_most() {
     assert!(results.iter().all(Result::is_ok));
     assert!(world.most_in_a_second(SECOND, 20 * SECOND) <= 3);
     let logins = world.seen().iter().filter(|seen| seen.at >= 20 * SECOND && seen.target.ends_with("login")).count();
-    assert_eq!(logins, 1, "one for all");
+    assert_eq!(logins, 1, "all operations share one login");
 }
 
 #[test]
-fn in_an_outage_that_outlives_them_operations_fail_at_their_deadlines_and_are_told_why() {
+fn long_outage_fails_operations_at_deadline_with_cause() {
     let world = World::new(|_| errors(503, "Vault is sealed"));
     let client = world.client(World::settings(2).max_concurrent(1000).deadline(5 * SECOND));
     let results = world.run_all((0..100).map(|i| {
@@ -124,7 +124,7 @@ fn in_an_outage_that_outlives_them_operations_fail_at_their_deadlines_and_are_to
 }
 
 #[test]
-fn nodes_that_never_answer_hold_nobody_beyond_the_deadline() {
+fn unresponsive_nodes_do_not_block_past_deadline() {
     let world = World::new(|_| Reply::Never);
     let client = world.client(World::settings(3).max_concurrent(1000).deadline(8 * SECOND));
     let results = world.run_all((0..100).map(|i| {
@@ -142,7 +142,7 @@ fn nodes_that_never_answer_hold_nobody_beyond_the_deadline() {
 }
 
 #[test]
-fn the_end_of_an_election_is_noticed_within_half_a_second_and_reads_go_on_meanwhile() {
+fn reads_continue_during_election_and_writes_resume_within_500_ms() {
     let end = 7 * SECOND + Duration::from_millis(123);
     let (world, client) = World::new(move |seen| match seen.method {
         Method::Get => secret(1),
@@ -172,7 +172,7 @@ fn the_end_of_an_election_is_noticed_within_half_a_second_and_reads_go_on_meanwh
 }
 
 #[test]
-fn in_isolated_tasks_nobody_is_woken_by_another_and_all_succeed() {
+fn isolated_tasks_recover_without_waking_each_other() {
     let world = World::of_isolated_tasks(down_until(5 * SECOND, connect));
     let client = world.client(World::settings(3).max_concurrent(200));
     let results = world.run_all((0..200).map(|_| read(&client)));
@@ -183,19 +183,19 @@ fn in_isolated_tasks_nobody_is_woken_by_another_and_all_succeed() {
 }
 
 #[test]
-fn who_asks_for_all_and_is_dropped_does_not_hold_up_the_others() {
+fn cancelled_probe_does_not_block_other_operations() {
     let (world, client) =
         World::new(|seen| if seen.at < SECOND / 2 { Reply::Never } else { serve(seen) }).and_client(1);
-    // It opens the circuit after its first try, asks again at once, and is dropped there.
-    let dropped = baokit_core_within(&world, 7 * SECOND, read(&client));
+    // This read opens the circuit after its first attempt, and is cancelled while it probes.
+    let dropped = with_timeout(&world, 7 * SECOND, read(&client));
     world.run(dropped);
     let begun = world.elapsed();
     world.run(read(&client)).unwrap();
     assert!(world.elapsed() - begun <= SECOND, "{:?}", world.elapsed() - begun);
 }
 
-/// The work, dropped after so long.
-async fn baokit_core_within(world: &World, limit: Duration, work: impl Future<Output = Result<()>>) {
+/// Runs `work` and drops it after `limit`.
+async fn with_timeout(world: &World, limit: Duration, work: impl Future<Output = Result<()>>) {
     let (mut work, mut limit) = (std::pin::pin!(work), std::pin::pin!(world.sleep(limit)));
     std::future::poll_fn(|context| match work.as_mut().poll(context) {
         std::task::Poll::Ready(_) => std::task::Poll::Ready(()),
@@ -205,8 +205,8 @@ async fn baokit_core_within(world: &World, limit: Duration, work: impl Future<Ou
 }
 
 #[test]
-fn a_suspect_node_that_is_the_first_to_serve_again_is_found() {
-    // Node 1 was a deposed leader; the others die, and it serves again.
+fn suspect_node_is_used_if_it_recovers_first() {
+    // Node 1 is a deposed leader. Then the other nodes go down, and node 1 recovers.
     let dead = Rc::new(Cell::new(false));
     let others = dead.clone();
     let (world, client) = World::new(move |seen| match (seen.place(), others.get()) {
@@ -223,7 +223,7 @@ fn a_suspect_node_that_is_the_first_to_serve_again_is_found() {
 }
 
 #[test]
-fn calls_to_a_named_node_and_of_the_moment_are_sent_in_an_outage_and_do_not_end_it() {
+fn health_and_pinned_calls_bypass_open_circuit_without_closing_it() {
     let health = r#"{"initialized":true,"sealed":true,"standby":true,"version":"2.7.2","server_time_utc":1}"#;
     let world = World::new(move |seen| match seen.target.contains("sys/health") {
         true => json(200, health),
@@ -247,14 +247,14 @@ fn calls_to_a_named_node_and_of_the_moment_are_sent_in_an_outage_and_do_not_end_
             world.elapsed() - begun
         }
     }));
-    assert!(results[0] >= 3 * SECOND, "the outage goes on: {results:?}");
+    assert!(results[0] >= 3 * SECOND, "the outage continues: {results:?}");
     assert!(results[1] < SECOND / 10 && results[2] < SECOND / 10, "{results:?}");
     let reads = world.seen().iter().filter(|seen| seen.target.contains("/data/")).count();
     assert!(reads <= 9, "{reads}");
 }
 
 #[test]
-fn closing_wakes_those_who_wait_for_the_end_of_an_outage() {
+fn close_wakes_operations_waiting_for_recovery() {
     let (world, client) = World::new(|_| connect()).and_client(1);
     let results = world.run_all((0..10).map(|i| {
         let (client, world) = (&client, &world);
@@ -272,7 +272,7 @@ fn closing_wakes_those_who_wait_for_the_end_of_an_outage() {
 }
 
 #[test]
-fn what_fails_for_all_is_sent_again_a_hundred_times_and_then_twenty_times_a_second() {
+fn retry_budget_allows_100_retries_then_20_per_second() {
     let world = World::new(|_| errors(500, "boom"));
     let client = world.client(World::settings(3).max_concurrent(1000).deadline(10 * SECOND));
     let results = world.run_all((0..1000).map(|_| read(&client)));
@@ -283,7 +283,7 @@ fn what_fails_for_all_is_sent_again_a_hundred_times_and_then_twenty_times_a_seco
 }
 
 #[test]
-fn a_redirect_to_the_leader_is_followed_however_many_there_were() {
+fn redirects_to_leader_do_not_use_retry_budget() {
     let world = World::new(|seen| match seen.place() {
         1 => redirect(&format!("http://127.0.0.1:2{}", seen.target)),
         _ => serve(seen),
@@ -295,11 +295,11 @@ fn a_redirect_to_the_leader_is_followed_however_many_there_were() {
 }
 
 #[test]
-fn a_refusal_is_confirmed_by_one_other_node_and_by_no_more() {
+fn denial_is_confirmed_by_exactly_one_other_node() {
     let refusals: [(fn() -> Reply, Code); 3] = [
         (no_right, Code::PermissionDenied),
         (|| errors(404, "no handler for route \"secret/data/app\". route entry not found."), Code::MountNotFound),
-        // Of a token that was given, which can't be replaced.
+        // A static token, which the client can't replace.
         (|| errors(403, "permission denied"), Code::AuthenticationFailed),
     ];
     for (refusal, code) in refusals {
@@ -311,9 +311,9 @@ fn a_refusal_is_confirmed_by_one_other_node_and_by_no_more() {
         let (world, client) =
             World::new(move |seen| if seen.place() == 1 { refusal() } else { serve(seen) }).and_client(3);
         world.run(read(&client)).unwrap();
-        assert_eq!(world.places(), [1, 2], "the first was behind");
+        assert_eq!(world.places(), [1, 2], "the first node was lagging");
 
-        // The second can't be asked: the third is, and never the first again.
+        // If the second node is unreachable, the third confirms. The first is never tried again.
         let (world, client) =
             World::new(move |seen| if seen.place() == 2 { connect() } else { refusal() }).and_client(3);
         assert_eq!(world.run(read(&client)).unwrap_err().code(), code);
@@ -322,7 +322,7 @@ fn a_refusal_is_confirmed_by_one_other_node_and_by_no_more() {
 }
 
 #[test]
-fn a_refusal_that_waits_for_its_confirmation_is_the_answer_at_the_deadline() {
+fn unconfirmed_denial_is_returned_at_deadline() {
     let world = World::new(|_| no_right());
     let client = world.client(World::settings(2).max_concurrent(1000).deadline(2 * SECOND));
     let results = world.run_all((0..1000).map(|_| read(&client)));
@@ -330,11 +330,11 @@ fn a_refusal_that_waits_for_its_confirmation_is_the_answer_at_the_deadline() {
     assert!(codes.iter().all(|code| *code == Code::PermissionDenied), "{:?}", codes.last());
     let asked_twice = world.seen().len() - 1000;
     assert!((100..=140).contains(&asked_twice), "{asked_twice}");
-    assert!(world.places()[1000..].iter().all(|place| *place == 2), "nobody confirms himself");
+    assert!(world.places()[1000..].iter().all(|place| *place == 2), "a node never confirms its own denial");
 }
 
 #[test]
-fn a_refused_write_whose_confirmation_is_lost_is_in_doubt() {
+fn denied_write_with_lost_confirmation_is_indeterminate() {
     let (world, client) =
         World::new(|seen| if seen.place() == 1 { no_right() } else { Reply::Fail(FailureKind::AfterSend) })
             .and_client(2);
@@ -342,8 +342,8 @@ fn a_refused_write_whose_confirmation_is_lost_is_in_doubt() {
 }
 
 #[test]
-fn a_new_token_that_a_node_does_not_know_yet_is_asked_about_elsewhere() {
-    // Node 1 is behind: it knows no token but the first, which was revoked everywhere else.
+fn new_token_unknown_to_lagging_node_is_tried_on_another() {
+    // Node 1 lags and doesn't know the second token. The first token has been revoked.
     let mut logins = 0;
     let world = World::new(move |seen| {
         if seen.target.ends_with("login") {
@@ -359,7 +359,7 @@ fn a_new_token_that_a_node_does_not_know_yet_is_asked_about_elsewhere() {
 }
 
 #[test]
-fn a_node_that_the_client_has_seen_sealed_can_be_unsealed_by_it() {
+fn unseal_is_not_delayed_by_open_circuit() {
     let is_sealed = Rc::new(Cell::new(true));
     let sealed = is_sealed.clone();
     let world = World::new(move |seen| match seen.target.as_str() {
@@ -383,8 +383,8 @@ fn a_node_that_the_client_has_seen_sealed_can_be_unsealed_by_it() {
 }
 
 #[test]
-fn behind_one_address_a_repeated_try_gets_a_connection_of_its_own() {
-    // The balancer keeps a connection that leads to a sealed node.
+fn retry_behind_load_balancer_uses_new_connection() {
+    // The load balancer would keep routing the same connection to a sealed node.
     let world = World::new(|_| errors(503, "Vault is sealed"));
     let client = world.client(World::settings(1).deadline(3 * SECOND));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::ServerSealed);

@@ -1,4 +1,4 @@
-//! Redirects, on virtual time: which are followed, and what the others mean.
+//! Redirects, on virtual time: which are followed, and which errors the others cause.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -16,7 +16,7 @@ fn data() -> SecretValue {
 }
 
 #[test]
-fn a_redirect_to_a_stranger_is_never_followed_and_the_stranger_is_named() {
+fn redirect_to_unknown_host_is_refused_and_names_it() {
     let world = World::new(|seen| redirect(&format!("http://stranger.example:80{}", seen.target)));
     let client = world.client(World::settings(2).deadline(SECOND));
     let error = world.run(client.read(URI)).unwrap_err();
@@ -24,7 +24,7 @@ fn a_redirect_to_a_stranger_is_never_followed_and_the_stranger_is_named() {
     assert!(world.seen().iter().all(|seen| seen.node.starts_with("http://127.0.0.1:")));
 }
 
-/// What a standby says of its leader, if the cluster forwards requests.
+/// A standby's `sys/leader` response. `address` is empty if the cluster doesn't forward requests.
 fn leader(address: &str) -> String {
     format!(
         r#"{{"ha_enabled":true,"is_self":false,"leader_address":"http://10.0.0.3:8200","leader_cluster_address":"{address}"}}"#
@@ -32,7 +32,7 @@ fn leader(address: &str) -> String {
 }
 
 #[test]
-fn a_standby_that_redirects_to_a_dead_leader_is_asked_until_there_is_another() {
+fn redirect_to_dead_leader_is_retried_until_new_leader_is_elected() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/leader" => json(200, leader("https://10.0.0.3:8201")),
         _ if seen.at > 8 * SECOND => scenario::secret(1),
@@ -60,7 +60,7 @@ fn a_standby_that_redirects_to_a_dead_leader_is_asked_until_there_is_another() {
         assert_eq!((error.code(), error.is_retryable()), (Code::NoLeader, true), "{error}");
         assert!(error.to_string().contains("check that a quorum of nodes is running"), "{error}");
     }
-    assert!(world.now().monotonic - begun > 14 * SECOND, "each tries until its deadline");
+    assert!(world.now().monotonic - begun > 14 * SECOND, "each call retries until its deadline");
     let error = world.run(client.kv2_write("secret", "app", &data(), Some(1))).unwrap_err();
     assert!(
         error.code() == Code::Indeterminate && error.to_string().contains("leader, which can't be reached"),
@@ -69,7 +69,7 @@ fn a_standby_that_redirects_to_a_dead_leader_is_asked_until_there_is_another() {
 }
 
 #[test]
-fn a_dead_node_says_less_than_one_that_misses_its_leader() {
+fn no_leader_error_takes_precedence_over_unreachable_node() {
     let world = World::new(|seen| match seen.place() {
         2 => redirect(&format!("http://127.0.0.1:3{}", seen.target)),
         _ => Reply::Fail(FailureKind::Connect),
@@ -79,8 +79,8 @@ fn a_dead_node_says_less_than_one_that_misses_its_leader() {
 }
 
 #[test]
-fn a_redirect_to_a_leader_that_is_well_is_refused() {
-    // A cluster without forwarding: the leader has no address for other nodes.
+fn redirect_to_healthy_unlisted_leader_is_refused() {
+    // A cluster without request forwarding: the leader has no cluster address.
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/leader" => json(200, leader("")),
         target => redirect(&format!("http://10.0.0.3:8200{target}")),
@@ -89,7 +89,7 @@ fn a_redirect_to_a_leader_that_is_well_is_refused() {
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!((error.code(), error.subject()), (Code::RedirectRefused, Some("http://10.0.0.3:8200")));
 
-    // Standbys redirect snapshots always.
+    // Standbys always redirect snapshot requests.
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/leader" => json(200, leader("https://10.0.0.3:8201")),
         target => redirect(&format!("http://10.0.0.3:8200{target}")),
@@ -99,7 +99,7 @@ fn a_redirect_to_a_leader_that_is_well_is_refused() {
 }
 
 #[test]
-fn a_redirect_to_another_path_ends_the_call_at_once() {
+fn redirect_to_other_path_fails_immediately() {
     for location in [
         "/v1/secret/data/other",
         "../x",
@@ -113,7 +113,7 @@ fn a_redirect_to_another_path_ends_the_call_at_once() {
 }
 
 #[test]
-fn a_redirect_to_what_is_no_node_s_address_is_refused_and_leaves_a_write_in_doubt() {
+fn redirect_to_malformed_address_is_refused_and_write_is_indeterminate() {
     for location in [
         "//127.0.0.1:2/v1/secret/data/app",
         "http://127.0.0.1.:2/v1/secret/data/app",
@@ -130,14 +130,14 @@ fn a_redirect_to_what_is_no_node_s_address_is_refused_and_leaves_a_write_in_doub
 }
 
 #[test]
-fn a_server_that_puts_the_token_into_a_redirect_s_host_does_not_get_it_shown() {
+fn token_in_redirect_host_is_not_leaked() {
     let world = World::new(|seen| redirect(&format!("http://{CANARY_TOKEN}.example{}", seen.target)));
     let error = world.run(world.client(World::settings(1).deadline(SECOND)).read(URI)).unwrap_err();
     assert_eq!((error.code(), error.subject()), (Code::RedirectRefused, Some("secret/data/app/api")));
 }
 
 #[test]
-fn a_server_that_puts_a_secret_of_the_request_into_a_redirect_s_host_does_not_get_it_shown() {
+fn request_secret_in_redirect_host_is_not_leaked() {
     let errs = |secret: &'static str, credential: Credential, cas: Option<u64>| {
         let world = World::new(move |seen| redirect(&format!("http://a.{secret}.example{}", seen.target)));
         let client = world.client(World::settings(1).credential(credential).deadline(SECOND));
@@ -161,7 +161,7 @@ fn a_server_that_puts_a_secret_of_the_request_into_a_redirect_s_host_does_not_ge
         (CANARY_SECRET_ID, inline(role()), None, "secret/data/app/api"),
         ("canary-password", inline(user), None, "secret/data/app/api"),
         ("canary.jwt.token", inline(jwt), None, "secret/data/app/api"),
-        // A number, a short text and a part of a text.
+        // A number, a short string and a substring.
         ("123456789", Credential::token(CANARY_TOKEN), Some(0), "secret/data/app"),
         ("pin", Credential::token(CANARY_TOKEN), Some(0), "secret/data/app"),
         ("anary-va", Credential::token(CANARY_TOKEN), Some(0), "secret/data/app"),
@@ -170,13 +170,13 @@ fn a_server_that_puts_a_secret_of_the_request_into_a_redirect_s_host_does_not_ge
         assert_eq!(about, subject, "{secret}");
         assert!(!text.contains(&*secret.to_ascii_lowercase()), "{text}");
     }
-    // A request without a secret in it names the address: whoever runs the cluster has to know.
+    // If the request has no secret in it, the error names the address, which the operator needs.
     let (about, _) = errs("stranger", Credential::token(CANARY_TOKEN), None);
     assert_eq!(about, "http://a.stranger.example:80");
 }
 
 #[test]
-fn a_redirect_finds_the_node_below_its_path_at_a_reverse_proxy() {
+fn redirect_matches_node_with_reverse_proxy_path_prefix() {
     for (path, is_followed) in [("", true), ("/b", true), ("/c", false)] {
         let world = World::new(move |seen| match seen.node.ends_with("/a") {
             true => redirect(&format!("http://127.0.0.1:2{path}{}", seen.target)),

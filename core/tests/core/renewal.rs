@@ -1,4 +1,4 @@
-//! Renewal on the way, and the end of a session, on virtual time.
+//! Token renewal during operations, and logout, on virtual time.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -17,8 +17,8 @@ const LOOKUP: &str = "/v1/auth/token/lookup-self";
 const RENEW: &str = "/v1/auth/token/renew-self";
 const REVOKE: &str = "/v1/auth/token/revoke-self";
 
-/// A server of leases of 300 s, with the answers to renewals that the test wants. The threshold of a
-/// client here is 60 s, so a token is renewed from 240 s on and not used from 270 s on.
+/// A server that issues 300 s leases and responds to renewals with `renewal`. With the clients' threshold of 60 s, a
+/// token is renewed after 240 s and no longer used after 270 s.
 fn server(mut renewal: impl FnMut(&Seen) -> Reply + 'static) -> World {
     let mut logins = 0;
     World::new(move |seen| match seen.target.as_str() {
@@ -51,7 +51,7 @@ fn count(world: &World, target: &str) -> usize {
     world.seen().iter().filter(|seen| seen.target == target).count()
 }
 
-/// The token of the last read.
+/// Returns the suffix of the token used by the last read.
 fn last_token(world: &World) -> String {
     let seen = world.seen();
     let token = seen.iter().rev().find(|seen| seen.target.contains("/data/")).unwrap().token.clone();
@@ -59,7 +59,7 @@ fn last_token(world: &World) -> String {
 }
 
 #[test]
-fn a_token_is_renewed_from_the_threshold_on_and_not_before() {
+fn token_is_renewed_at_threshold_and_not_before() {
     let world = server(|seen| renewed(seen, 300, true));
     let client = client(&world);
     read_at(&world, &client, 0).unwrap();
@@ -67,7 +67,7 @@ fn a_token_is_renewed_from_the_threshold_on_and_not_before() {
     assert_eq!(count(&world, RENEW), 0);
     read_at(&world, &client, 241).unwrap();
     assert_eq!(count(&world, RENEW), 1);
-    // The new lease counts from the renewal on, and is renewed in its turn.
+    // The new lease starts at the renewal, and is renewed at the same threshold.
     read_at(&world, &client, 241 + 239).unwrap();
     assert_eq!(count(&world, RENEW), 1);
     read_at(&world, &client, 241 + 241).unwrap();
@@ -75,7 +75,7 @@ fn a_token_is_renewed_from_the_threshold_on_and_not_before() {
 }
 
 #[test]
-fn many_operations_make_one_renewal_and_only_one_of_them_waits_for_it() {
+fn concurrent_operations_renew_once_and_only_one_waits() {
     let world = World::slow(|seen| match seen.target.as_str() {
         LOGIN => (Duration::ZERO, logged_in(1, 300)),
         RENEW => (SECOND, renewed(seen, 300, true)),
@@ -94,7 +94,7 @@ fn many_operations_make_one_renewal_and_only_one_of_them_waits_for_it() {
 }
 
 #[test]
-fn a_lease_shorter_than_the_threshold_is_not_renewed_at_each_call() {
+fn lease_shorter_than_threshold_is_not_renewed_on_every_call() {
     let world = World::new(|seen| match seen.target.as_str() {
         LOGIN => logged_in(1, 30),
         RENEW => renewed(seen, 30, true),
@@ -108,7 +108,7 @@ fn a_lease_shorter_than_the_threshold_is_not_renewed_at_each_call() {
 }
 
 #[test]
-fn a_refused_renewal_is_followed_by_a_log_in_while_the_old_token_is_still_used() {
+fn rejected_renewal_triggers_login_while_old_token_stays_in_use() {
     for refusal in [no_right as fn() -> Reply, || errors(400, "lease is not renewable")] {
         let world = server(move |_| refusal());
         let client = client(&world);
@@ -116,28 +116,28 @@ fn a_refused_renewal_is_followed_by_a_log_in_while_the_old_token_is_still_used()
         read_at(&world, &client, 245).unwrap();
         assert_eq!((count(&world, LOGIN), last_token(&world).as_str()), (1, "-1"));
         read_at(&world, &client, 246).unwrap();
-        assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (1, 2), "a log-in instead of another renewal");
-        assert_eq!(last_token(&world), "-1", "who brings the new token goes on with the good one");
+        assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (1, 2), "a login instead of another renewal");
+        assert_eq!(last_token(&world), "-1", "the operation that logs in still uses the old token");
         read_at(&world, &client, 247).unwrap();
         assert_eq!((last_token(&world).as_str(), count(&world, LOGIN)), ("-2", 2));
     }
 }
 
 #[test]
-fn a_renewal_that_gives_less_than_there_was_is_the_last() {
+fn renewal_with_shorter_lease_is_not_repeated() {
     let world = server(|seen| renewed(seen, 100, true));
     let client = client(&world);
     read_at(&world, &client, 0).unwrap();
     read_at(&world, &client, 245).unwrap();
     read_at(&world, &client, 300).unwrap();
-    assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (1, 1), "it is good until 335");
+    assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (1, 1), "the token is valid until 335 s");
     read_at(&world, &client, 325).unwrap();
     read_at(&world, &client, 326).unwrap();
     assert_eq!((count(&world, RENEW), count(&world, LOGIN), last_token(&world).as_str()), (1, 2, "-2"));
 }
 
 #[test]
-fn a_renewal_without_an_answer_delays_one_operation_by_two_seconds_and_fails_none() {
+fn hanging_renewal_delays_one_operation_by_two_seconds() {
     let world = server(|_| Reply::Never);
     let client = client(&world);
     read_at(&world, &client, 0).unwrap();
@@ -149,7 +149,7 @@ fn a_renewal_without_an_answer_delays_one_operation_by_two_seconds_and_fails_non
     }));
     assert!(took.iter().all(|took| *took <= 2 * SECOND + Duration::from_millis(2)), "{took:?}");
     assert_eq!(took.iter().filter(|took| **took > SECOND).count(), 1);
-    // The token is left alone for a while, and replaced when its end comes.
+    // Renewal backs off, and the token is replaced when it is about to expire.
     read_at(&world, &client, 243).unwrap();
     assert_eq!((count(&world, RENEW), count(&world, LOGIN)), (1, 1));
     read_at(&world, &client, 271).unwrap();
@@ -157,7 +157,7 @@ fn a_renewal_without_an_answer_delays_one_operation_by_two_seconds_and_fails_non
 }
 
 #[test]
-fn a_renewal_that_fails_fails_no_operation() {
+fn failed_renewal_does_not_fail_operations() {
     let failures: [fn() -> Reply; 6] = [
         || errors(500, "boom"),
         || errors(503, "Vault is sealed"),
@@ -181,7 +181,7 @@ fn a_renewal_that_fails_fails_no_operation() {
 }
 
 #[test]
-fn an_operation_with_little_time_keeps_half_of_it_for_itself() {
+fn renewal_uses_at_most_half_of_short_deadline() {
     let world = server(|_| Reply::Never);
     let settings = World::app_role(1).renewal_threshold(60 * SECOND).deadline(SECOND);
     let client = world.client(settings);
@@ -191,7 +191,7 @@ fn an_operation_with_little_time_keeps_half_of_it_for_itself() {
 }
 
 #[test]
-fn a_renewal_that_is_dropped_is_taken_up_by_the_next_operation() {
+fn cancelled_renewal_is_taken_over_by_next_operation() {
     let mut first = true;
     let world = server(move |seen| match std::mem::take(&mut first) {
         true => Reply::Never,
@@ -209,8 +209,8 @@ fn a_renewal_that_is_dropped_is_taken_up_by_the_next_operation() {
     assert!(world.elapsed() - begun < SECOND);
 }
 
-/// A server with one token that somebody else made, of this period; it dies when nobody renews it in time. What it
-/// says of the token in `lookup` is the test's.
+/// A server with one externally issued periodic token, which expires unless it is renewed within `period` seconds.
+/// `lookup` builds the `lookup-self` response from the remaining TTL.
 fn periodic(period: u32, lookup: impl Fn(u64) -> Reply + 'static) -> World {
     let mut end = period * SECOND;
     World::new(move |seen| match seen.target.as_str() {
@@ -224,8 +224,8 @@ fn periodic(period: u32, lookup: impl Fn(u64) -> Reply + 'static) -> World {
     })
 }
 
-/// A client that renews the token which it was given.
-fn given() -> SettingsBuilder {
+/// Settings for a client that renews its static token.
+fn static_token() -> SettingsBuilder {
     World::settings(1).renewal_threshold(600 * SECOND)
 }
 
@@ -236,23 +236,23 @@ fn looked_up(ttl: u64, period: u64, renewable: bool, uses: i64) -> Reply {
 }
 
 #[test]
-fn a_periodic_token_that_was_given_lives_as_long_as_it_is_in_use() {
+fn periodic_static_token_stays_valid_while_in_use() {
     for period in [30, 60, 3600] {
         let world = periodic(period, move |ttl| looked_up(ttl, period.into(), true, 0));
-        let client = world.client(given());
+        let client = world.client(static_token());
         for at in 0..200 {
             read_at(&world, &client, at * period / 5).unwrap();
         }
         assert_eq!(count(&world, LOOKUP), 1);
-        // With every third read, when half of a period is over.
+        // Every third read renews, once half of the period has passed.
         assert_eq!(count(&world, RENEW), 66);
     }
 }
 
 #[test]
-fn a_token_whose_lease_is_half_over_when_it_is_looked_up_is_renewed_before_the_same_request() {
+fn token_past_half_its_lease_is_renewed_right_after_lookup() {
     let world = periodic(100, |ttl| looked_up(ttl, 100, true, 0));
-    let client = world.client(given());
+    let client = world.client(static_token());
     for at in [0, 65, 110, 164] {
         read_at(&world, &client, at).unwrap();
     }
@@ -261,55 +261,55 @@ fn a_token_whose_lease_is_half_over_when_it_is_looked_up_is_renewed_before_the_s
 }
 
 #[test]
-fn a_token_that_may_be_used_five_times_serves_five_requests() {
-    let world = periodic(3600, |_| panic!("a look"));
-    let client = world.client(given());
+fn five_use_token_serves_five_requests() {
+    let world = periodic(3600, |_| panic!("unexpected token lookup"));
+    let client = world.client(static_token());
     for at in 0..5 {
         read_at(&world, &client, at).unwrap();
     }
 }
 
 #[test]
-fn what_runs_for_a_moment_does_not_look_its_token_up() {
-    let world = periodic(3600, |_| panic!("a look"));
-    let client = world.client(given());
+fn short_lived_client_does_not_look_up_token() {
+    let world = periodic(3600, |_| panic!("unexpected token lookup"));
+    let client = world.client(static_token());
     world.run_all((0..100).map(|_| client.read(URI))).into_iter().for_each(|read| drop(read.unwrap()));
     read_at(&world, &client, 1).unwrap();
-    let client = world.client(given());
+    let client = world.client(static_token());
     for at in [1, 10, 20] {
         read_at(&world, &client, at).unwrap();
     }
 }
 
 #[test]
-fn a_token_that_was_given_and_can_not_be_renewed_is_looked_up_once_and_used_on() {
+fn non_renewable_static_token_is_looked_up_once_and_kept() {
     type Lookup = fn(u64) -> Reply;
     let cases: [(&str, Lookup, usize); 6] = [
         ("a root token", |_| looked_up(0, 0, false, 0), 1),
-        ("one that is not renewable", |ttl| looked_up(ttl, 1_000_000, false, 0), 1),
-        ("one that counts its uses", |ttl| looked_up(ttl, 1_000_000, true, 500), 1),
-        ("one in its last use", |ttl| looked_up(ttl, 1_000_000, true, -1), 1),
-        ("one without the default policy", |_| no_right(), 1),
-        // After 1 h, 3 h, 7 h and so on.
-        ("no answer that OpenBao gives", |_| secret(1), 6),
+        ("a non-renewable token", |ttl| looked_up(ttl, 1_000_000, false, 0), 1),
+        ("a token with limited uses", |ttl| looked_up(ttl, 1_000_000, true, 500), 1),
+        ("a token on its last use", |ttl| looked_up(ttl, 1_000_000, true, -1), 1),
+        ("a token without the default policy", |_| no_right(), 1),
+        // The lookup is retried after 1 h, 3 h, 7 h and so on.
+        ("a malformed response", |_| secret(1), 6),
     ];
-    for (what, lookup, looks) in cases {
+    for (what, lookup, lookups) in cases {
         let world = periodic(1_000_000, lookup);
-        let client = world.client(given());
+        let client = world.client(static_token());
         for hour in 0..100 {
             read_at(&world, &client, hour * 3600).unwrap();
         }
         assert_eq!(
             (count(&world, LOOKUP), count(&world, RENEW), world.seen().len()),
-            (looks, 0, 100 + looks),
+            (lookups, 0, 100 + lookups),
             "{what}"
         );
     }
 }
 
 #[test]
-fn a_threshold_of_zero_leaves_a_token_that_was_given_alone() {
-    let world = periodic(1_000_000, |_| panic!("a look"));
+fn zero_threshold_disables_static_token_renewal() {
+    let world = periodic(1_000_000, |_| panic!("unexpected token lookup"));
     let client = world.client(World::settings(1).renewal_threshold(Duration::ZERO));
     for hour in 0..100 {
         read_at(&world, &client, hour * 3600).unwrap();
@@ -318,7 +318,7 @@ fn a_threshold_of_zero_leaves_a_token_that_was_given_alone() {
 }
 
 #[test]
-fn revoke_self_revokes_the_token_and_closes() {
+fn revoke_self_revokes_token_and_closes_client() {
     let world = World::new(|seen| match seen.target.as_str() {
         LOGIN => logged_in(1, 300),
         REVOKE => json(204, ""),
@@ -335,10 +335,10 @@ fn revoke_self_revokes_the_token_and_closes() {
 }
 
 #[test]
-fn log_out_revokes_a_token_that_the_client_obtained_and_none_that_it_was_given() {
+fn log_out_revokes_only_tokens_obtained_by_login() {
     let file = "/run/openbao/token";
-    let given = World::settings(1).credential(Credential::token_file(file));
-    for (settings, revoked) in [(World::app_role(1), 1), (World::settings(1), 0), (given, 0)] {
+    let from_file = World::settings(1).credential(Credential::token_file(file));
+    for (settings, revoked) in [(World::app_role(1), 1), (World::settings(1), 0), (from_file, 0)] {
         let world = World::new(|seen| match seen.target.as_str() {
             LOGIN => logged_in(1, 300),
             REVOKE => json(204, ""),
@@ -354,7 +354,7 @@ fn log_out_revokes_a_token_that_the_client_obtained_and_none_that_it_was_given()
 }
 
 #[test]
-fn revoke_self_does_not_log_in_for_it() {
+fn revoke_self_without_token_does_not_log_in() {
     let world = server(|_| Reply::Never);
     let client = client(&world);
     world.run(client.revoke_self()).unwrap();
@@ -363,7 +363,7 @@ fn revoke_self_does_not_log_in_for_it() {
 }
 
 #[test]
-fn revoke_self_closes_though_no_node_answers() {
+fn revoke_self_closes_client_even_if_unreachable() {
     let world = World::new(|seen| match seen.target.as_str() {
         LOGIN => logged_in(1, 300),
         REVOKE => Reply::Fail(FailureKind::Connect),
@@ -379,8 +379,8 @@ fn revoke_self_closes_though_no_node_answers() {
 }
 
 #[test]
-fn revoke_self_of_a_token_that_is_dead_already_has_nothing_to_do() {
-    // The answer to the first is lost; the second finds no token.
+fn revoke_self_succeeds_if_token_is_already_revoked() {
+    // The first response is lost, and the retry finds the token already revoked.
     let mut first = true;
     let world = World::new(move |seen| match seen.target.as_str() {
         LOGIN => logged_in(1, 300),

@@ -1,4 +1,4 @@
-//! Nodes, retries and deadlines of one call, on virtual time.
+//! Node selection, retries and deadlines of a single call, on virtual time.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -17,7 +17,7 @@ fn data() -> SecretValue {
 }
 
 #[test]
-fn a_server_that_never_answers_fails_at_the_deadline_and_not_later() {
+fn unresponsive_server_fails_call_at_deadline() {
     for seconds in [1, 4, 12, 30] {
         let world = World::new(|_| Reply::Never);
         let client = world.client(World::settings(1).deadline(seconds * SECOND));
@@ -31,13 +31,13 @@ fn a_server_that_never_answers_fails_at_the_deadline_and_not_later() {
 }
 
 #[test]
-fn a_node_that_hangs_costs_a_read_or_a_guarded_write_one_second_and_the_next_goes_to_another_node() {
+fn read_or_cas_write_leaves_hanging_node_after_one_second() {
     let hangs = |seen: &Seen, answer: fn() -> Reply| if seen.place() == 1 { Reply::Never } else { answer() };
     let (world, client) = World::new(move |seen| hangs(seen, || secret(1))).and_client(2);
     world.run(client.read(URI)).unwrap();
     assert_eq!(world.elapsed(), SECOND + Duration::from_millis(1));
     world.run(client.read(URI)).unwrap();
-    assert_eq!(world.places(), [1, 2, 2], "the node that answered is asked first");
+    assert_eq!(world.places(), [1, 2, 2], "the node that responded is tried first");
 
     let world = World::new(move |seen| hangs(seen, || written(2)));
     world.run(world.client(World::settings(2)).kv2_write("secret", "app", &data(), Some(1))).unwrap();
@@ -45,15 +45,15 @@ fn a_node_that_hangs_costs_a_read_or_a_guarded_write_one_second_and_the_next_goe
 }
 
 #[test]
-fn what_is_sent_once_only_is_given_five_seconds() {
+fn non_idempotent_request_times_out_after_five_seconds() {
     let world = World::new(|_| Reply::Never);
     let error = world.run(world.client(World::settings(3)).kv2_write("secret", "app", &data(), None)).unwrap_err();
     assert_eq!((error.code(), world.writes()), (Code::Indeterminate, 1));
-    assert_eq!(world.seen()[1].at, 5 * SECOND, "then it is looked what is there");
+    assert_eq!(world.seen()[1].at, 5 * SECOND, "a read then checks the outcome");
 }
 
 #[test]
-fn where_all_nodes_hang_each_is_given_more_time_in_every_pass() {
+fn attempt_timeout_grows_each_round_if_all_nodes_hang() {
     let world = World::new(|_| Reply::Never);
     let client = world.client(World::settings(3).deadline(20 * SECOND));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::DeadlineExceeded);
@@ -63,20 +63,20 @@ fn where_all_nodes_hang_each_is_given_more_time_in_every_pass() {
 }
 
 #[test]
-fn nodes_that_are_slow_and_not_down_serve_all_the_same() {
+fn attempt_timeout_adapts_to_slow_nodes() {
     let world = World::slow(|_| (SECOND * 3 / 2, secret(1)));
-    // Without a look at how long its token lives.
+    // Disable renewal, so that there is no token lookup.
     let client = world.client(World::settings(3).renewal_threshold(Duration::ZERO));
     for _ in 0..20 {
         world.run(client.read(URI)).unwrap();
     }
-    // At first all three are left after a second each; then it is known how long they take.
+    // The first attempt on each node times out after a second. After that, the client knows their latency.
     assert_eq!(world.seen().len(), 20 + 3);
     assert!(world.elapsed() <= SECOND * 35, "{:?}", world.elapsed());
 }
 
 #[test]
-fn every_node_is_asked_once_before_the_first_wait() {
+fn every_node_is_tried_before_first_backoff() {
     let world = World::new(|_| Reply::Fail(FailureKind::Connect));
     let client = world.client(World::settings(3).deadline(2 * SECOND));
     let error = world.run(client.read(URI)).unwrap_err();
@@ -87,11 +87,11 @@ fn every_node_is_asked_once_before_the_first_wait() {
     assert_eq!(first, ["http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"]);
     assert!(seen[2].at <= Duration::from_millis(2));
     assert_eq!(error.tries() as usize, seen.len());
-    assert!(seen.len() < 60, "an outage is not hammered: {} requests in 2 s", seen.len());
+    assert!(seen.len() < 60, "too many retries: {} requests in 2 s", seen.len());
 }
 
 #[test]
-fn a_write_without_cas_is_never_sent_again_once_bytes_may_have_left() {
+fn write_without_cas_is_not_retried_after_ambiguous_failure() {
     let ambiguous: [fn() -> Reply; 8] = [
         || Reply::Fail(FailureKind::AfterSend),
         || Reply::Fail(FailureKind::Body),
@@ -110,7 +110,7 @@ fn a_write_without_cas_is_never_sent_again_once_bytes_may_have_left() {
 }
 
 #[test]
-fn a_phrase_inside_another_text_proves_nothing_about_a_write() {
+fn known_phrase_inside_other_message_does_not_make_write_retryable() {
     let texts = [
         "1 error occurred:\n\t* failed to persist entry: Vault is sealed\n\n",
         "1 error occurred:\n\t* local node not active but active cluster node not found\n\n",
@@ -126,7 +126,7 @@ fn a_phrase_inside_another_text_proves_nothing_about_a_write() {
 }
 
 #[test]
-fn a_write_in_doubt_is_not_said_to_have_failed_whatever_comes_after() {
+fn indeterminate_write_stays_indeterminate_after_later_failures() {
     let after: [fn() -> Reply; 5] = [
         || errors(403, "permission denied"),
         || errors(403, "1 error occurred:\n\t* permission denied\n\n"),
@@ -147,7 +147,7 @@ fn a_write_in_doubt_is_not_said_to_have_failed_whatever_comes_after() {
 }
 
 #[test]
-fn closing_during_a_write_takes_its_answer_and_else_leaves_it_in_doubt() {
+fn close_during_write_waits_for_its_outcome() {
     let closing = |reply: fn() -> Reply| {
         let (world, client) = World::slow(move |_| (SECOND, reply())).and_client(1);
         let value = data();
@@ -164,7 +164,7 @@ fn closing_during_a_write_takes_its_answer_and_else_leaves_it_in_doubt() {
 }
 
 #[test]
-fn a_page_of_a_proxy_is_not_taken_for_a_deletion() {
+fn proxy_html_page_is_not_treated_as_successful_delete() {
     let page = |status| World::new(move |_| raw(status, "text/html", b"<html>log in</html>".to_vec()));
     let world = page(200);
     let client = world.client(World::settings(1));
@@ -173,11 +173,11 @@ fn a_page_of_a_proxy_is_not_taken_for_a_deletion() {
     assert_eq!(error.code(), Code::Indeterminate);
     let world = World::wrapping(|seen| if seen.method == Method::Get { errors(404, "") } else { json(204, "") });
     let gone = world.run(world.client(World::settings(1)).delete("openbao+kv2://secret/app"));
-    assert_eq!(gone.map_err(|error| error.code()), Err(Code::Indeterminate), "no answer of OpenBao's to the look");
+    assert_eq!(gone.map_err(|error| error.code()), Err(Code::Indeterminate), "the verifying read got an invalid response");
 }
 
 #[test]
-fn answers_that_speak_of_another_version_are_not_believed() {
+fn responses_for_other_version_are_rejected() {
     let (world, client) = World::new(|seen| if seen.body.is_empty() { secret(5) } else { written(2) }).and_client(1);
     assert_eq!(world.run(client.rotate(URI, "new")).unwrap_err().code(), Code::Indeterminate);
     let error = world.run(client.read("openbao+kv2://secret/app?version=3")).unwrap_err();
@@ -188,13 +188,13 @@ fn answers_that_speak_of_another_version_are_not_believed() {
     assert_eq!(error.code(), Code::InvalidVersion);
 }
 
-/// So many arrays in each other.
+/// Returns arrays nested `levels` deep.
 fn nested(levels: usize) -> serde_json::Value {
     (1..levels).fold(serde_json::json!([]), |inner, _| serde_json::json!([inner]))
 }
 
 #[test]
-fn what_is_nested_as_deep_as_allowed_is_read_back() {
+fn value_at_nesting_limit_can_be_read() {
     let deep =
         serde_json::json!({"data": {"data": {"token": nested(99)}, "metadata": {"version": 1, "created_time": ""}}});
     let (world, client) = World::new(move |_| json(200, deep.to_string())).and_client(1);
@@ -206,8 +206,8 @@ fn what_is_nested_as_deep_as_allowed_is_read_back() {
 }
 
 #[test]
-fn closing_ends_the_waits_of_those_under_way() {
-    // One waits for the server's wish, one for a place.
+fn close_wakes_waiting_operations() {
+    // One read waits for `Retry-After`, the other for a permit.
     let world = World::new(|_| retry_after(json(429, r#"{"errors":[]}"#), "20"));
     let client = world.client(World::settings(1).max_concurrent(1));
     let results = world.run_all((0..3).map(|i| {
@@ -227,7 +227,7 @@ fn closing_ends_the_waits_of_those_under_way() {
 }
 
 #[test]
-fn retry_after_is_honoured_and_one_beyond_the_deadline_ends_the_call() {
+fn retry_after_is_honoured_or_fails_call_if_beyond_deadline() {
     let throttled =
         |seconds: &'static str| retry_after(json(429, r#"{"errors":["rate limit quota exceeded"]}"#), seconds);
     let mut first = true;
@@ -246,7 +246,7 @@ fn retry_after_is_honoured_and_one_beyond_the_deadline_ends_the_call() {
 }
 
 #[test]
-fn a_node_that_wants_to_be_left_alone_does_not_hold_up_a_call_that_another_can_serve() {
+fn retry_after_on_one_node_does_not_delay_failover() {
     for status in [429, 503] {
         let world = World::new(move |seen| match seen.node.ends_with(":1") {
             true => retry_after(json(status, r#"{"errors":[]}"#), "3600"),
@@ -258,7 +258,7 @@ fn a_node_that_wants_to_be_left_alone_does_not_hold_up_a_call_that_another_can_s
 }
 
 #[test]
-fn a_cause_that_is_known_is_not_hidden_by_a_last_try_that_the_deadline_cut_short() {
+fn known_cause_is_reported_if_last_attempt_hits_deadline() {
     let mut count = 0;
     let world = World::new(move |_| {
         count += 1;
@@ -269,7 +269,7 @@ fn a_cause_that_is_known_is_not_hidden_by_a_last_try_that_the_deadline_cut_short
 }
 
 #[test]
-fn a_handshake_that_fails_at_every_node_is_not_waited_for() {
+fn tls_failure_on_all_nodes_fails_immediately() {
     let world = World::new(|_| Reply::Fail(FailureKind::Tls));
     let error = world.run(world.client(World::settings(3)).read(URI)).unwrap_err();
     assert_eq!((error.code(), world.seen().len()), (Code::TlsFailed, 3));
@@ -277,7 +277,7 @@ fn a_handshake_that_fails_at_every_node_is_not_waited_for() {
 }
 
 #[test]
-fn a_client_that_is_made_before_its_server_runs_waits_for_it_and_says_why_once() {
+fn client_waits_for_server_to_start_and_warns_once() {
     for (kind, code) in [(FailureKind::Connect, "SERVER_UNREACHABLE: "), (FailureKind::AfterSend, "CONNECTION_LOST: ")]
     {
         let world = World::new(move |seen| if seen.at < 25 * SECOND { Reply::Fail(kind) } else { secret(1) });
@@ -290,11 +290,11 @@ fn a_client_that_is_made_before_its_server_runs_waits_for_it_and_says_why_once()
     }
     let (world, client) = World::new(|_| errors(503, "Vault is sealed")).and_client(3);
     world.run(client.read(URI)).unwrap_err();
-    assert!(world.notices().is_empty(), "a server that answers is the right one");
+    assert!(world.notices().is_empty(), "a server that responds causes no warning");
 }
 
 #[test]
-fn a_page_that_the_server_does_not_allow_learns_so_at_once_and_one_that_it_has_served_waits() {
+fn cors_failure_is_final_unless_server_responded_before() {
     let (world, client) = World::new(|_| Reply::Fail(FailureKind::Cors)).and_client(2);
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!((error.code(), world.seen().len()), (Code::CorsRefused, 2));
@@ -309,7 +309,7 @@ fn a_page_that_the_server_does_not_allow_learns_so_at_once_and_one_that_it_has_s
 }
 
 #[test]
-fn a_page_sends_only_the_headers_that_openbao_allows_by_default() {
+fn browser_sends_only_headers_allowed_by_default_cors() {
     let allowed = ["content-type", "authorization", "x-vault-token", "x-vault-wrap-ttl"];
     let world = World::new(|seen| if seen.method == Method::Get { secret(1) } else { written(2) }).from_a_page();
     let client = world.client(World::settings(1).namespace("team/a"));
@@ -325,7 +325,7 @@ fn a_page_sends_only_the_headers_that_openbao_allows_by_default() {
 }
 
 #[test]
-fn what_another_try_would_not_mend_is_told_at_once() {
+fn non_retryable_errors_fail_immediately() {
     for (reply, code) in [
         (Reply::Fail(FailureKind::BeforeSend), Code::Internal),
         (errors(403, "something else"), Code::PermissionDenied),
@@ -338,7 +338,7 @@ fn what_another_try_would_not_mend_is_told_at_once() {
 }
 
 #[test]
-fn answers_that_openbao_does_not_give_are_named_as_such() {
+fn invalid_responses_are_reported_as_malformed() {
     let bodies: [(&str, Vec<u8>); 9] = [
         ("application/json", br#"{"data":{"data":{"token":"canary-value""#.to_vec()),
         ("application/json", br#"{"data":{"data":{"token":"x"},"metadata":{"version":"canary-value"}}}"#.to_vec()),
@@ -363,7 +363,7 @@ fn answers_that_openbao_does_not_give_are_named_as_such() {
 }
 
 #[test]
-fn no_more_operations_than_allowed_are_in_flight_and_waiting_counts_against_the_deadline() {
+fn concurrency_is_limited_and_queueing_counts_against_deadline() {
     let world = World::slow(|_| (2 * SECOND, secret(1)));
     let settings = World::settings(1).renewal_threshold(Duration::ZERO);
     let client = world.client(settings.max_concurrent(2).deadline(5 * SECOND));
@@ -371,12 +371,12 @@ fn no_more_operations_than_allowed_are_in_flight_and_waiting_counts_against_the_
     assert_eq!(world.most_in_flight(), 2);
     let codes: Vec<_> =
         results.iter().filter_map(|result| result.as_ref().err()).map(baokit_core::Error::code).collect();
-    assert_eq!(codes, [Code::DeadlineExceeded; 2], "the third pair has one second left of the two that it needs");
+    assert_eq!(codes, [Code::DeadlineExceeded; 2], "the third pair needs 2 s but has only 1 s left");
     assert!(world.elapsed() <= 5 * SECOND);
 }
 
 #[test]
-fn an_operation_that_waits_for_a_place_is_not_overtaken_by_those_who_come_later() {
+fn queued_operation_is_not_starved_by_later_ones() {
     let world = World::new(|_| secret(1));
     let client = world.client(World::settings(1).max_concurrent(1).deadline(SECOND));
     let results = world.run_all((0..2).map(|i| {

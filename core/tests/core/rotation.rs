@@ -1,5 +1,4 @@
-//! The recorded rotation on virtual time, against a server that keeps what it is told: cut off at every step,
-//! in company, with answers that are lost or wrong.
+//! Recorded rotations against a stateful server, on virtual time: interrupted at every step, and with wrong responses.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -7,14 +6,14 @@ pub mod bao;
 use crate::scenario;
 
 use bao::{
-    Action, Bao, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_intent, is_stage, is_write, rotate, to,
+    Action, Bao, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_intent, is_stage, is_write, rotate, with_value,
 };
 use baokit_core::Code;
 use scenario::{SECOND, World};
 use serde_json::json;
 
 #[test]
-fn a_rotation_makes_one_version_with_a_generated_value_and_is_recorded_before_and_after() {
+fn rotation_writes_one_generated_version_between_two_records() {
     let bao = Bao::new();
     let client = bao.client();
     let rotation = client.rotation();
@@ -22,7 +21,7 @@ fn a_rotation_makes_one_version_with_a_generated_value_and_is_recorded_before_an
     assert_eq!((done.old_version, done.new_version, done.is_recorded), (1, 2, true));
     assert_eq!(done.operation_id, rotation.operation_id());
     assert_eq!(bao.version(), 2);
-    assert_eq!(bao.data()["user"], "ada", "the other key stays");
+    assert_eq!(bao.data()["user"], "ada", "the other key is unchanged");
     assert_eq!(bao.password().len(), 32);
     let changes: Vec<_> = bao.world.seen().into_iter().filter(|seen| seen.target.ends_with("/app")).collect();
     let order: Vec<_> = [is_intent, is_write, is_end].iter().map(|is| changes.iter().position(is).unwrap()).collect();
@@ -32,15 +31,15 @@ fn a_rotation_makes_one_version_with_a_generated_value_and_is_recorded_before_an
 }
 
 #[test]
-fn cut_off_at_any_step_and_resumed_however_often_it_makes_exactly_one_version() {
+fn interrupted_rotation_creates_one_version_however_often_it_is_resumed() {
     for (given, is_applied) in [(None, false), (None, true), (Some("given"), false), (Some("given"), true)] {
         after_each_step(|step| {
             let (bao, database, first) = Bao::with_database();
             let applied = is_applied.then_some(&database);
-            let rotation = to(first.rotation(), given);
-            let is_over = bao.cut(step, rotate(&first, &rotation, applied)).is_some();
+            let rotation = with_value(first.rotation(), given);
+            let is_over = bao.kill_after(step, rotate(&first, &rotation, applied)).is_some();
             let client = bao.client();
-            let resumed = to(client.resume_rotation(rotation.operation_id()), given);
+            let resumed = with_value(client.resume_rotation(rotation.operation_id()), given);
             let [once, twice] = [(); 2].map(|()| bao.run(rotate(&client, &resumed, applied)));
             match once {
                 Ok(done) => {
@@ -48,7 +47,7 @@ fn cut_off_at_any_step_and_resumed_however_often_it_makes_exactly_one_version() 
                     assert_eq!((step, bao.phase().as_deref()), (step, Some("finished")));
                     assert_eq!((step, twice.unwrap()), (step, done));
                 }
-                // It was cut off before its intent was there: nothing has begun.
+                // It was interrupted before its intent was recorded, so there is nothing to resume.
                 Err(error) => assert_eq!((step, error.code(), bao.version()), (step, Code::RotationUnknown, 1)),
             }
             assert_eq!((step, bao.password() == "old"), (step, bao.version() == 1));
@@ -61,7 +60,7 @@ fn cut_off_at_any_step_and_resumed_however_often_it_makes_exactly_one_version() 
 }
 
 #[test]
-fn one_that_was_cut_off_is_finished_with_its_own_value_or_never_and_the_next_one_is_carried_out() {
+fn next_rotation_finishes_or_abandons_interrupted_one_first() {
     for (given, next, is_applied) in [
         (None, None, false),
         (None, None, true),
@@ -72,15 +71,15 @@ fn one_that_was_cut_off_is_finished_with_its_own_value_or_never_and_the_next_one
         after_each_step(|step| {
             let (bao, database, first) = Bao::with_database();
             let applied = is_applied.then_some(&database);
-            let left = to(first.rotation(), given);
-            let is_over = bao.cut(step, rotate(&first, &left, applied)).is_some();
+            let left = with_value(first.rotation(), given);
+            let is_over = bao.kill_after(step, rotate(&first, &left, applied)).is_some();
             let client = bao.client();
             if bao.phase().as_deref() == Some("begun") {
                 let early = bao.run(rotate(&client, &client.rotation(), applied));
                 assert_eq!((step, code(early)), (step, Code::RotationInProgress));
             }
             bao.wait(LEASE);
-            let rotation = to(client.rotation(), next);
+            let rotation = with_value(client.rotation(), next);
             let done = bao.run(rotate(&client, &rotation, applied)).unwrap();
             assert_eq!((step, done.operation_id.as_str()), (step, rotation.operation_id()));
             assert_eq!((step, bao.version(), bao.phase().as_deref()), (step, done.new_version, Some("finished")));
@@ -91,7 +90,7 @@ fn one_that_was_cut_off_is_finished_with_its_own_value_or_never_and_the_next_one
             assert!(next.is_none_or(|next| (second == next) != is_finished && bao.password() == next), "{step}");
             assert!(!is_applied || database.password() == bao.password());
             assert!(!bao.has_stage());
-            // Its owner comes back, and makes no version.
+            // Resuming the original rotation now creates no version.
             let back = bao.run(rotate(&client, &client.resume_rotation(left.operation_id()), applied));
             assert_eq!((step, code(back), bao.version()), (step, Code::RotationUnknown, done.new_version));
             is_over
@@ -100,7 +99,7 @@ fn one_that_was_cut_off_is_finished_with_its_own_value_or_never_and_the_next_one
 }
 
 #[test]
-fn a_false_mismatch_of_data_or_metadata_is_not_believed() {
+fn false_data_or_metadata_mismatch_is_retried() {
     for is in [is_intent, is_write, is_end, is_stage] {
         for times in [1, 3] {
             let (bao, database, client) = Bao::with_database();
@@ -110,7 +109,7 @@ fn a_false_mismatch_of_data_or_metadata_is_not_believed() {
                     left -= 1;
                     return Action::RejectAsMismatch;
                 }
-                Action::Answer
+                Action::Respond
             });
             let done = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap();
             assert_eq!((done.new_version, bao.version(), bao.phase().as_deref()), (2, 2, Some("finished")));
@@ -120,10 +119,10 @@ fn a_false_mismatch_of_data_or_metadata_is_not_believed() {
 }
 
 #[test]
-fn a_node_that_keeps_calling_true_intents_mismatches_is_left_for_another() {
+fn persistent_false_mismatch_fails_over_to_other_node() {
     let bao = Bao::new();
     bao.intercept(
-        |seen| if is_intent(seen) && seen.node.ends_with(":1") { Action::RejectAsMismatch } else { Action::Answer },
+        |seen| if is_intent(seen) && seen.node.ends_with(":1") { Action::RejectAsMismatch } else { Action::Respond },
     );
     let client = bao.world.client(World::settings(2));
     bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
@@ -131,13 +130,13 @@ fn a_node_that_keeps_calling_true_intents_mismatches_is_left_for_another() {
 }
 
 #[test]
-fn a_node_that_is_behind_for_seconds_is_waited_for_and_is_no_other_process() {
+fn lagging_node_is_not_mistaken_for_concurrent_rotation() {
     for (seconds, expected) in [(5, None), (60, Some(Code::StaleRead))] {
         let bao = Bao::new();
         let world = bao.world.clone();
         bao.intercept(move |seen| {
             let is_behind = is_intent(seen) && world.elapsed() < SECOND * seconds;
-            if is_behind { Action::RejectAsMismatch } else { Action::Answer }
+            if is_behind { Action::RejectAsMismatch } else { Action::Respond }
         });
         let client = bao.client();
         let result = bao.run(client.rotate_with(PASSWORD, &client.rotation()));
@@ -147,7 +146,7 @@ fn a_node_that_is_behind_for_seconds_is_waited_for_and_is_no_other_process() {
 }
 
 #[test]
-fn a_rotation_that_replaces_nothing_says_what_it_created_and_warns() {
+fn rotation_that_creates_key_or_secret_reports_it_and_warns() {
     let uri = |end: &str| format!("{SECRET}{end}");
     for (end, created, named) in [
         ("#password", None, None),
@@ -175,11 +174,11 @@ fn a_rotation_that_replaces_nothing_says_what_it_created_and_warns() {
     }
     let bao = Bao::new();
     bao.run(bao.client().write(&uri("#new"), "value")).unwrap();
-    assert!(bao.world.notices().is_empty(), "who writes may create");
+    assert!(bao.world.notices().is_empty(), "a plain write may create keys without a warning");
 }
 
 #[test]
-fn a_rotation_of_what_must_exist_creates_nothing_and_names_the_nearest_key() {
+fn must_exist_creates_nothing_and_suggests_nearest_key() {
     for (end, wanted, named) in [
         ("#pasword", Code::FragmentNotFound, "the nearest is \"password\""),
         ("2#password", Code::SecretNotFound, "secret/app2"),

@@ -1,28 +1,28 @@
-//! Recorded rotations beside other writers, other rotators, late requests and without rights. On virtual time.
+//! Recorded rotations with concurrent writers and rotations, late requests and missing permissions, on virtual time.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 use crate::rotation::bao;
 use crate::scenario;
 
-use bao::{Action, Bao, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_write, rotate, to};
+use bao::{Action, Bao, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_write, rotate, with_value};
 use baokit_core::http::Method;
 use baokit_core::{Code, MetadataChange};
 use scenario::SECOND;
 use serde_json::json;
 
 #[test]
-fn a_writer_who_comes_in_between_is_a_conflict_and_the_rotation_is_given_up() {
+fn concurrent_write_causes_conflict_and_abandons_rotation() {
     for is_applied in [false, true] {
         let (bao, database, client) = Bao::with_database();
         let applied = is_applied.then_some(&database);
         let other = bao.clone();
         bao.intercept(move |seen| {
             if is_write(seen) && other.version() == 1 {
-                // Outside the model's own call.
+                // The interceptor runs before the model is borrowed, so it can write.
                 other.write(&json!({"user": "ada", "password": "old", "more": 1}));
             }
-            Action::Answer
+            Action::Respond
         });
         let rotation = client.rotation();
         assert_eq!(code(bao.run(rotate(&client, &rotation, applied))), Code::CasConflict);
@@ -34,13 +34,13 @@ fn a_writer_who_comes_in_between_is_a_conflict_and_the_rotation_is_given_up() {
 }
 
 #[test]
-fn another_writer_s_version_is_not_taken_for_that_of_a_rotation_that_was_cut_off() {
+fn other_writers_version_is_not_attributed_to_interrupted_rotation() {
     for is_applied in [false, true] {
         after_each_step(|step| {
             let (bao, database, first) = Bao::with_database();
             let applied = is_applied.then_some(&database);
             let rotation = first.rotation();
-            bao.cut(step, rotate(&first, &rotation, applied));
+            bao.kill_after(step, rotate(&first, &rotation, applied));
             if bao.version() == 2 {
                 assert!(step > 3);
                 return true;
@@ -58,7 +58,7 @@ fn another_writer_s_version_is_not_taken_for_that_of_a_rotation_that_was_cut_off
 }
 
 #[test]
-fn without_rights_on_metadata_it_works_unrecorded_and_says_so() {
+fn rotation_without_metadata_permissions_is_unrecorded() {
     let policies = [
         (r#"path "secret/data/*" { capabilities = ["create", "update", "read"] }"#, Code::PermissionDenied),
         (
@@ -72,7 +72,7 @@ fn without_rights_on_metadata_it_works_unrecorded_and_says_so() {
         let client = bao.client_with(policy);
         let applied = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database));
         assert_eq!(code(applied), Code::PermissionDenied);
-        assert!(database.log().is_empty(), "nothing outside is touched");
+        assert!(database.log().is_empty(), "the database is untouched");
         assert_eq!((bao.version(), bao.has_stage()), (1, false));
         let done = bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
         assert_eq!((done.new_version, done.is_recorded, bao.phase()), (2, false, None));
@@ -83,12 +83,12 @@ fn without_rights_on_metadata_it_works_unrecorded_and_says_so() {
 }
 
 #[test]
-fn without_versions_of_metadata_it_works_unrecorded_and_guarded_changes_of_metadata_say_so() {
+fn without_metadata_versions_rotation_is_unrecorded_and_metadata_cas_fails() {
     let (bao, database, client) = Bao::with_database();
     bao.drop_metadata_versions();
     for (uri, old_version) in [(PASSWORD, 1), ("openbao+kv2://secret/new#password", 0)] {
         let applied = bao.run(client.rotate_applied(uri, &client.rotation(), &database));
-        assert_eq!((code(applied), database.log().len()), (Code::NotSupported, 0), "nothing outside is touched");
+        assert_eq!((code(applied), database.log().len()), (Code::NotSupported, 0), "the database is untouched");
         let done = bao.run(client.rotate_with(uri, &client.rotation())).unwrap();
         assert_eq!((done.old_version, done.new_version, done.is_recorded), (old_version, old_version + 1, false));
         let resumed = bao.run(client.rotate_with(uri, &client.resume_rotation(done.operation_id)));
@@ -103,7 +103,7 @@ fn without_versions_of_metadata_it_works_unrecorded_and_guarded_changes_of_metad
         assert_eq!(patched.map_err(|error| error.code()), wanted);
         for cas in [0, 1] {
             let named = bao.run(client.kv2_write_metadata("secret", "app", &change, Some(cas)));
-            assert_eq!(code(named), Code::NotSupported, "a version that is named can't be compared");
+            assert_eq!(code(named), Code::NotSupported, "an explicit version can't be checked");
         }
     }
     assert_eq!(bao.custom()["owner"], "payments");
@@ -111,29 +111,29 @@ fn without_versions_of_metadata_it_works_unrecorded_and_guarded_changes_of_metad
 }
 
 #[test]
-fn a_write_of_a_process_that_is_gone_and_comes_late_is_known_as_the_rotation_s_own() {
+fn late_write_of_killed_process_is_recognised_on_resume() {
     for given in [None, Some("given")] {
         let bao = Bao::new();
         let first = bao.client();
-        let rotation = to(first.rotation(), given);
-        bao.cut_at(is_write, first.rotate_with(PASSWORD, &rotation));
+        let rotation = with_value(first.rotation(), given);
+        bao.kill_at(is_write, first.rotate_with(PASSWORD, &rotation));
         assert_eq!((bao.version(), bao.phase().as_deref()), (1, Some("begun")));
         let other = bao.clone();
         bao.intercept(move |seen| {
             if is_write(seen) {
-                other.carry_out_late();
+                other.execute_hung();
             }
-            Action::Answer
+            Action::Respond
         });
         let second = bao.client();
-        let resumed = to(second.resume_rotation(rotation.operation_id()), given);
+        let resumed = with_value(second.resume_rotation(rotation.operation_id()), given);
         let done = bao.run(second.rotate_with(PASSWORD, &resumed)).unwrap();
         assert_eq!((done.new_version, bao.version(), bao.phase().as_deref()), (2, 2, Some("finished")));
     }
 }
 
 #[test]
-fn a_value_that_was_given_to_another_process_is_known_by_the_keys_that_stayed() {
+fn explicit_value_is_recognised_on_resume_by_unchanged_keys() {
     for (version_two, expected) in [
         (json!({"user": "ada", "password": "given"}), None),
         (json!({"user": "eve", "password": "other"}), Some(Code::CasConflict)),
@@ -141,7 +141,7 @@ fn a_value_that_was_given_to_another_process_is_known_by_the_keys_that_stayed() 
         let bao = Bao::new();
         let client = bao.client();
         let rotation = client.rotation().value("given");
-        bao.cut_at(is_write, client.rotate_with(PASSWORD, &rotation));
+        bao.kill_at(is_write, client.rotate_with(PASSWORD, &rotation));
         assert_eq!(bao.phase().as_deref(), Some("begun"));
         bao.write(&version_two);
         let resumed = client.resume_rotation(rotation.operation_id());
@@ -151,10 +151,10 @@ fn a_value_that_was_given_to_another_process_is_known_by_the_keys_that_stayed() 
 }
 
 #[test]
-fn a_lease_ends_by_the_wall_clock() {
+fn lease_expires_by_wall_clock() {
     let bao = Bao::new();
     let first = bao.client();
-    bao.cut_at(is_write, first.rotate_with(PASSWORD, &first.rotation()));
+    bao.kill_at(is_write, first.rotate_with(PASSWORD, &first.rotation()));
     assert_eq!(bao.phase().as_deref(), Some("begun"));
     let client = bao.client();
     let error = bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap_err();
@@ -166,11 +166,11 @@ fn a_lease_ends_by_the_wall_clock() {
 }
 
 #[test]
-fn a_rotation_of_another_key_is_not_finished_in_the_name_of_one_that_was_left() {
+fn interrupted_rotation_cannot_be_resumed_for_other_key() {
     let bao = Bao::new();
     let first = bao.client();
     let left = first.rotation();
-    bao.cut_at(is_write, first.rotate_with(PASSWORD, &left));
+    bao.kill_at(is_write, first.rotate_with(PASSWORD, &left));
     let client = bao.client();
     let user = "openbao+kv2://secret/app#user";
     let resumed = client.resume_rotation(left.operation_id());
@@ -183,12 +183,12 @@ fn a_rotation_of_another_key_is_not_finished_in_the_name_of_one_that_was_left() 
 }
 
 #[test]
-fn a_secret_that_is_made_anew_meanwhile_is_a_conflict() {
+fn secret_recreated_during_rotation_is_conflict() {
     let bao = Bao::new();
     bao.write(&json!({"password": "second"}));
     let first = bao.client();
     let rotation = first.rotation();
-    bao.cut_at(is_write, first.rotate_with(PASSWORD, &rotation));
+    bao.kill_at(is_write, first.rotate_with(PASSWORD, &rotation));
     let custom = json!({"custom_metadata": bao.custom()}).to_string();
     bao.request("DELETE", "secret/metadata/app", "");
     bao.write(&json!({"password": "anew"}));
@@ -200,30 +200,30 @@ fn a_secret_that_is_made_anew_meanwhile_is_a_conflict() {
 }
 
 #[test]
-fn a_version_that_was_destroyed_before_it_could_be_known_is_no_obstacle_for_ever() {
+fn destroyed_unverified_version_does_not_block_later_rotations() {
     let bao = Bao::new();
     let first = bao.client();
     let rotation = first.rotation();
-    bao.cut_at(is_end, first.rotate_with(PASSWORD, &rotation));
+    bao.kill_at(is_end, first.rotate_with(PASSWORD, &rotation));
     assert_eq!((bao.version(), bao.phase().as_deref()), (2, Some("begun")));
     bao.request("PUT", "secret/destroy/app", r#"{"versions":[2]}"#);
     let client = bao.client();
     let resumed = client.resume_rotation(rotation.operation_id());
     for _ in 0..2 {
         let result = bao.run(client.rotate_with(PASSWORD, &resumed));
-        assert_eq!(code(result), Code::Indeterminate, "it is no conflict when it is asked for again either");
+        assert_eq!(code(result), Code::Indeterminate, "resuming again is not a conflict either");
     }
     bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
 }
 
-/// Lets a rotation hang at its first request of this kind, for 5 s. In the meantime others resume it, and begin and
-/// finish the next one. What the first one is told, and the version at the end.
+/// Makes a rotation hang for 5 s at its first request that matches `hangs`. Meanwhile, another client resumes it and
+/// completes the next rotation. Returns the first rotation's error code and the final version.
 fn overtaken(hangs: fn(&bao::Seen) -> bool) -> (Code, u64) {
     let bao = Bao::new();
     let (slow, quick) = (bao.client(), bao.client());
     let rotation = slow.rotation();
     let mut is_first = true;
-    bao.intercept(move |seen| if hangs(seen) && std::mem::take(&mut is_first) { Action::Hang } else { Action::Answer });
+    bao.intercept(move |seen| if hangs(seen) && std::mem::take(&mut is_first) { Action::Hang } else { Action::Respond });
     let results = bao.world.run_all([true, false].map(|is_slow| {
         let (bao, slow, quick, rotation) = (&bao, &slow, &quick, &rotation);
         async move {
@@ -232,7 +232,7 @@ fn overtaken(hangs: fn(&bao::Seen) -> bool) -> (Code, u64) {
             }
             baokit_core::Host::sleep(&bao.world, SECOND).await;
             if bao.phase().is_none() {
-                bao.carry_out_late();
+                bao.execute_hung();
             }
             let resumed = quick.rotate_with(PASSWORD, &quick.resume_rotation(rotation.operation_id())).await?;
             assert_eq!((resumed.operation_id.as_str(), resumed.new_version), (rotation.operation_id(), 2));
@@ -245,19 +245,19 @@ fn overtaken(hangs: fn(&bao::Seen) -> bool) -> (Code, u64) {
 }
 
 #[test]
-fn a_rotation_whose_intent_was_taken_up_and_finished_by_another_does_not_begin_again() {
-    // Nobody can tell whether its intent was ever recorded.
+fn rotation_finished_by_other_process_does_not_restart() {
+    // The first process can't determine whether its intent was ever recorded.
     assert_eq!(overtaken(bao::is_intent), (Code::Indeterminate, 3));
 }
 
 #[test]
-fn the_version_that_another_made_for_a_rotation_is_no_conflict_although_the_next_one_has_begun() {
+fn version_written_by_resumer_is_not_conflict_after_next_rotation() {
     assert_eq!(overtaken(is_write), (Code::RotationInProgress, 3));
 }
 
 #[test]
-fn a_standby_that_shows_what_was_there_before_leads_to_no_false_conflict_and_no_false_success() {
-    // Another writer came, or a snapshot was restored.
+fn stale_standby_causes_no_false_conflict_or_success() {
+    // Either another client wrote, or a snapshot was restored.
     for is_restored in [false, true] {
         let bao = Bao::new();
         if is_restored {
@@ -270,7 +270,7 @@ fn a_standby_that_shows_what_was_there_before_leads_to_no_false_conflict_and_no_
         bao.write(&json!({"user": "ada", "password": "newer"}));
         bao.intercept(|seen| {
             let is_plain = seen.method == Method::Get && !seen.is_wrapped();
-            if is_plain { Action::AnswerFromStandby } else { Action::Answer }
+            if is_plain { Action::RespondFromStandby } else { Action::Respond }
         });
         let newest = bao.version();
         let client = bao.client();

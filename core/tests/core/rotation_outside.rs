@@ -1,5 +1,5 @@
-//! Recorded rotations that change something outside OpenBao as well, when a step fails, is refused, takes too
-//! long, or another process goes on meanwhile. On virtual time.
+//! Recorded rotations that also change an external system, on virtual time: steps that fail, are denied or time out,
+//! and takeovers by another process.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -11,7 +11,7 @@ use baokit_core::Code;
 use scenario::SECOND;
 
 #[test]
-fn what_fails_outside_is_undone_and_the_secret_is_as_it_was() {
+fn failed_apply_or_test_is_undone_and_secret_is_unchanged() {
     for step in ["apply", "test"] {
         let (bao, database, client) = Bao::with_database();
         database.fails(&[step]);
@@ -27,7 +27,7 @@ fn what_fails_outside_is_undone_and_the_secret_is_as_it_was() {
 }
 
 #[test]
-fn an_undo_that_fails_leaves_the_rotation_and_its_value_to_be_resumed() {
+fn failed_undo_keeps_staged_value_for_resume() {
     let (bao, database, client) = Bao::with_database();
     database.fails(&["test", "undo"]);
     let rotation = client.rotation();
@@ -43,7 +43,7 @@ fn an_undo_that_fails_leaves_the_rotation_and_its_value_to_be_resumed() {
 }
 
 #[test]
-fn a_write_that_is_refused_for_good_is_undone_outside_and_given_up() {
+fn denied_write_undoes_external_change_and_abandons_rotation() {
     let (bao, database, _) = Bao::with_database();
     let policy = r#"path "secret/data/app" { capabilities = ["read"] }
         path "secret/data/app.baokit-stage" { capabilities = ["create", "update", "read"] }
@@ -53,11 +53,11 @@ fn a_write_that_is_refused_for_good_is_undone_outside_and_given_up() {
     assert_eq!((error.code(), database.log()), (Code::PermissionDenied, vec!["apply", "test", "undo"]));
     assert_eq!(code(bao.run(client.rotate_with(PASSWORD, &client.rotation()))), Code::PermissionDenied);
     assert_eq!((database.password().as_str(), bao.version(), bao.has_stage()), ("old", 1, false));
-    assert_eq!(bao.phase().as_deref(), Some("abandoned"), "nobody has to wait for a lease");
+    assert_eq!(bao.phase().as_deref(), Some("abandoned"), "no lease is left to wait for");
 }
 
 #[test]
-fn without_rights_on_the_stage_nothing_outside_is_touched_and_nobody_has_to_wait() {
+fn denied_staging_abandons_rotation_before_external_change() {
     let (bao, database, _) = Bao::with_database();
     let policy = r#"path "secret/data/app" { capabilities = ["create", "update", "read"] }
         path "secret/metadata/app" { capabilities = ["create", "update", "read"] }"#;
@@ -69,7 +69,7 @@ fn without_rights_on_the_stage_nothing_outside_is_touched_and_nobody_has_to_wait
 }
 
 #[test]
-fn what_takes_longer_than_the_deadline_outside_is_undone() {
+fn apply_that_exceeds_deadline_is_undone() {
     let (bao, database, client) = Bao::with_database();
     database.takes(31 * SECOND);
     let error = bao.run(client.rotate_applied(PASSWORD, &client.rotation(), &database)).unwrap_err();
@@ -78,7 +78,7 @@ fn what_takes_longer_than_the_deadline_outside_is_undone() {
 }
 
 #[test]
-fn who_was_overtaken_while_it_applied_touches_nothing_more() {
+fn rotation_overtaken_during_apply_makes_no_further_changes() {
     let (bao, database, slow) = Bao::with_database();
     let quick = bao.client();
     database.takes(LEASE + SECOND);
@@ -95,14 +95,14 @@ fn who_was_overtaken_while_it_applied_touches_nothing_more() {
         }
     }));
     assert_eq!(results[0].as_ref().unwrap_err().code(), Code::RotationInProgress);
-    // The one that was left, and then its own.
+    // The second process finishes the expired rotation, then runs its own.
     assert_eq!(results[1].as_ref().unwrap().new_version, 3);
     assert_eq!((bao.version(), database.password()), (3, bao.password()));
     assert!(!database.log().contains(&"undo"));
 }
 
 #[test]
-fn who_is_resumed_by_another_while_at_work_makes_no_second_version_and_undoes_nothing() {
+fn concurrent_resume_creates_one_version_and_undoes_nothing() {
     for wait in 0..40 {
         let (bao, database, one) = Bao::with_database();
         let two = bao.client();
@@ -132,24 +132,24 @@ fn who_is_resumed_by_another_while_at_work_makes_no_second_version_and_undoes_no
 }
 
 #[test]
-fn what_was_applied_and_left_is_not_lost_to_a_rotator_that_does_not_know_of_it() {
+fn applied_rotation_is_not_discarded_by_rotation_without_apply() {
     let (bao, database, first) = Bao::with_database();
     let left = first.rotation();
-    bao.cut_at(is_write, first.rotate_applied(PASSWORD, &left, &database));
+    bao.kill_at(is_write, first.rotate_applied(PASSWORD, &left, &database));
     assert!(bao.has_stage() && database.password() != "old");
     bao.wait(LEASE);
     let client = bao.client();
     let error = bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap_err();
     assert_eq!((error.code(), bao.version()), (Code::RotationInProgress, 1));
     assert!(error.to_string().contains(left.operation_id()), "{error}");
-    // With a value of one's own that one is finished first.
+    // Even with an explicit value, the interrupted rotation is finished first.
     let done = bao.run(client.rotate_applied(PASSWORD, &client.rotation().value("given"), &database)).unwrap();
     assert_eq!((done.old_version, done.new_version, bao.password().as_str()), (2, 3, "given"));
     assert_eq!((database.password().as_str(), bao.has_stage()), ("given", false));
 }
 
 #[test]
-fn what_was_applied_is_undone_where_the_version_that_it_lost_against_is_pruned() {
+fn apply_is_undone_if_conflicting_version_was_pruned() {
     let (bao, database, client) = Bao::with_database();
     bao.request("POST", "secret/metadata/app", r#"{"max_versions":1}"#);
     database.takes(2 * SECOND);
@@ -171,12 +171,12 @@ fn what_was_applied_is_undone_where_the_version_that_it_lost_against_is_pruned()
 }
 
 #[test]
-fn the_only_copy_of_what_may_be_in_use_is_kept_where_its_version_was_destroyed_or_may_be_undeleted() {
+fn staged_value_is_kept_if_its_version_was_deleted_or_destroyed() {
     for (request, base) in [("destroy", "destroy"), ("delete", "")] {
         let (bao, database, first) = Bao::with_database();
         let rotation = first.rotation();
-        bao.cut_at(is_write, first.rotate_applied(PASSWORD, &rotation, &database));
-        bao.carry_out_late();
+        bao.kill_at(is_write, first.rotate_applied(PASSWORD, &rotation, &database));
+        bao.execute_hung();
         bao.request("PUT", &format!("secret/{request}/app"), r#"{"versions":[2]}"#);
         if !base.is_empty() {
             bao.request("PUT", "secret/destroy/app", r#"{"versions":[1]}"#);

@@ -1,4 +1,4 @@
-//! What a recorded rotation starts from, and what it makes: of any secret, to any value. On virtual time.
+//! Initial states and new values of recorded rotations, on virtual time.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -11,7 +11,7 @@ use scenario::World;
 use serde_json::json;
 
 #[test]
-fn a_rotation_that_is_unknown_is_not_begun_by_resuming_it() {
+fn resuming_unknown_rotation_does_not_start_it() {
     let bao = Bao::new();
     let client = bao.client();
     assert_eq!(code(bao.run(client.rotate_with(PASSWORD, &client.resume_rotation("f")))), Code::RotationUnknown);
@@ -21,7 +21,7 @@ fn a_rotation_that_is_unknown_is_not_begun_by_resuming_it() {
 }
 
 #[test]
-fn a_record_that_cannot_be_read_is_left_alone() {
+fn unparsable_record_is_not_overwritten() {
     let bao = Bao::new();
     bao.request("POST", "secret/metadata/app", r#"{"custom_metadata":{"baokit_rotation":"canary","owner":"me"}}"#);
     let client = bao.client();
@@ -32,7 +32,7 @@ fn a_record_that_cannot_be_read_is_left_alone() {
 }
 
 #[test]
-fn what_others_keep_in_custom_metadata_stays() {
+fn other_custom_metadata_is_preserved() {
     let bao = Bao::new();
     bao.request("POST", "secret/metadata/app", r#"{"custom_metadata":{"owner":"me"},"max_versions":7}"#);
     let client = bao.client();
@@ -45,7 +45,7 @@ fn what_others_keep_in_custom_metadata_stays() {
             custom.insert("note".into(), "added meanwhile".into());
             other.request("POST", "secret/metadata/app", &json!({"custom_metadata": custom}).to_string());
         }
-        Action::Answer
+        Action::Respond
     });
     bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
     let custom = bao.custom();
@@ -55,7 +55,7 @@ fn what_others_keep_in_custom_metadata_stays() {
 }
 
 #[test]
-fn a_secret_without_data_is_followed_by_a_version_with_the_new_key_alone() {
+fn rotating_deleted_secret_writes_only_new_key() {
     for (method, target, body, old_version) in [
         ("DELETE", "secret/data/app", "", 1),
         ("PUT", "secret/destroy/app", r#"{"versions":[1]}"#, 1),
@@ -74,7 +74,7 @@ fn a_secret_without_data_is_followed_by_a_version_with_the_new_key_alone() {
 }
 
 #[test]
-fn generated_values_have_the_length_and_the_alphabet_and_differ() {
+fn generated_values_are_unique_and_match_length_and_alphabet() {
     let bao = Bao::new();
     let client = bao.client();
     let mut values = Vec::new();
@@ -93,14 +93,14 @@ fn generated_values_have_the_length_and_the_alphabet_and_differ() {
         let rotation = client.rotation().generate(weak);
         assert_eq!(code(bao.run(client.rotate_with(PASSWORD, &rotation))), Code::InvalidValue);
     }
-    assert_eq!((bao.version(), bao.phase().as_deref()), (21, Some("finished")), "refused before the intent");
+    assert_eq!((bao.version(), bao.phase().as_deref()), (21, Some("finished")), "rejected before recording an intent");
     for wrong in ["", "a", "aa", "aba"] {
         assert_eq!(code(Generator::new().alphabet(wrong)), Code::InvalidValue);
     }
 }
 
 #[test]
-fn a_whole_secret_is_rotated_to_the_value_that_is_given() {
+fn whole_secret_is_rotated_to_explicit_value() {
     let bao = Bao::new();
     let client = bao.client();
     assert_eq!(code(bao.run(client.rotate_with(SECRET, &client.rotation()))), Code::InvalidValue);
@@ -110,7 +110,7 @@ fn a_whole_secret_is_rotated_to_the_value_that_is_given() {
 }
 
 #[test]
-fn a_whole_secret_is_made_from_the_one_before_and_a_generated_value() {
+fn make_builds_secret_from_old_and_generated_values() {
     let rotation = |client: &baokit_core::Client<World>, op: Option<&str>| {
         let rotation = op.map_or_else(|| client.rotation(), |op| client.resume_rotation(op));
         rotation.generate(Generator::new().length(24)).make(|old, password| {
@@ -127,7 +127,7 @@ fn a_whole_secret_is_made_from_the_one_before_and_a_generated_value() {
     after_each_step(|step| {
         let first = rotation(&client, None);
         let before = bao.version();
-        let is_over = bao.cut(step, client.rotate_with(SECRET, &first)).is_some();
+        let is_over = bao.kill_after(step, client.rotate_with(SECRET, &first)).is_some();
         match bao.run(client.rotate_with(SECRET, &rotation(&client, Some(first.operation_id())))) {
             Ok(done) => assert_eq!((step, done.new_version, bao.version()), (step, before + 1, before + 1)),
             Err(error) => assert_eq!((step, error.code(), bao.version()), (step, Code::RotationUnknown, before)),

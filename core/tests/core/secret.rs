@@ -1,4 +1,4 @@
-//! Secrets as types of a program's own: what fits, what an error says of what does not, and what is written as JSON.
+//! Deserializing secrets into application types: accepted values, error messages and serialization.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -42,7 +42,7 @@ enum Mode {
     },
 }
 
-/// A type whose own error quotes the value.
+/// A type whose deserialization error quotes the value.
 #[derive(Debug, Default)]
 struct Limit(u64);
 
@@ -54,7 +54,7 @@ impl<'de> Deserialize<'de> for Limit {
 }
 
 #[test]
-fn a_secret_is_read_into_a_struct_as_serde_json_would() {
+fn secret_deserializes_like_serde_json() {
     let secret = Secret::new(
         1,
         json!({
@@ -71,7 +71,7 @@ fn a_secret_is_read_into_a_struct_as_serde_json_would() {
     assert_eq!(value.deserialize::<BTreeMap<&str, &str>>().unwrap()["a"], "b");
 }
 
-fn refusal<T: Debug + for<'a> Deserialize<'a>>(value: Value) -> String {
+fn type_error<T: Debug + for<'a> Deserialize<'a>>(value: Value) -> String {
     let error = Secret::new(1, value).deserialize::<T>().unwrap_err();
     assert_eq!(error.code(), Code::WrongType);
     let text = format!("{error} {error:?}");
@@ -80,11 +80,11 @@ fn refusal<T: Debug + for<'a> Deserialize<'a>>(value: Value) -> String {
 }
 
 #[test]
-fn what_does_not_fit_is_named_by_its_field_and_never_by_its_value() {
+fn type_error_names_field_but_never_value() {
     let with = |name: &str, value: Value| {
         let mut config = json!({"user": "app"});
         config[name] = value;
-        refusal::<Config>(config)
+        type_error::<Config>(config)
     };
     assert_eq!(with("user", json!(4242)), " at '/user' does not fit: a string is expected");
     assert_eq!(with("ports", json!([1, CANARY])), " at '/ports/1' does not fit: u16 is expected");
@@ -99,13 +99,13 @@ fn what_does_not_fit_is_named_by_its_field_and_never_by_its_value() {
     assert_eq!(with("addresses", json!({"a/b": CANARY})), " at '/addresses/a~1b' does not fit: its type refuses it");
     assert_eq!(with("shape", json!([1, 2, 4242])), " does not fit: its type refuses it");
     assert_eq!(with("pasword", json!(CANARY)), " does not fit: its type has no field 'pasword'");
-    assert_eq!(refusal::<Config>(json!({"password": CANARY})), " does not fit: the field 'user' is missing");
-    assert_eq!(refusal::<Config>(json!(CANARY)), " does not fit: struct Config is expected");
-    assert_eq!(refusal::<u16>(json!(CANARY)), " does not fit: u16 is expected");
+    assert_eq!(type_error::<Config>(json!({"password": CANARY})), " does not fit: the field 'user' is missing");
+    assert_eq!(type_error::<Config>(json!(CANARY)), " does not fit: struct Config is expected");
+    assert_eq!(type_error::<u16>(json!(CANARY)), " does not fit: u16 is expected");
 }
 
 #[test]
-fn a_redacted_value_is_read_and_not_written() {
+fn redacted_value_deserializes_but_serializes_as_placeholder() {
     #[derive(Serialize, Deserialize)]
     struct Database {
         user: String,
@@ -120,7 +120,7 @@ fn a_redacted_value_is_read_and_not_written() {
 }
 
 #[test]
-fn what_people_have_at_hand_becomes_a_value() {
+fn common_types_convert_into_secret_value() {
     let (text, secret) = (CANARY.to_owned(), Secret::new(1, CANARY));
     let (hidden, value) = (SecretString::from(CANARY), SecretValue::from(CANARY));
     let made: [SecretValue; 7] = [

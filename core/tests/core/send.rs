@@ -1,4 +1,4 @@
-//! Requests that baokit does not model: what `send` puts on the wire and gives back, and what `request` makes of it.
+//! Raw requests: what `send` transmits and returns, and how `request` decodes the response.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -23,7 +23,7 @@ fn answering(reply: fn() -> Reply) -> (World, Client<World>) {
 }
 
 #[test]
-fn everything_that_a_request_may_have_goes_onto_the_wire() {
+fn all_request_parts_are_sent() {
     let (world, client) = answering(|| json(200, "{}"));
     let request = ApiRequest::new("put", "/v1/transit/keys/ä")
         .query("after", "a/b&c")
@@ -41,7 +41,7 @@ fn everything_that_a_request_may_have_goes_onto_the_wire() {
 }
 
 #[test]
-fn lists_scans_and_head_are_methods_and_a_folder_may_end_in_a_slash() {
+fn list_scan_and_head_are_supported_and_lists_allow_trailing_slash() {
     let (world, client) = answering(|| json(200, "{}"));
     let send = |method: &str, path: &str| world.run(client.send(&ApiRequest::new(method, path).query("limit", "9")));
     send("LIST", "secret/metadata/app/").unwrap();
@@ -59,7 +59,7 @@ fn lists_scans_and_head_are_methods_and_a_folder_may_end_in_a_slash() {
 }
 
 #[test]
-fn a_header_takes_the_place_of_baokit_s_own_and_none_that_frames_the_request_is_taken() {
+fn custom_headers_override_defaults_but_framing_headers_are_rejected() {
     let world = World::new(|_| json(200, "{}"));
     let client = world.client(World::settings(1).namespace("client"));
     let send = |request: ApiRequest| world.run(client.send(&request));
@@ -80,7 +80,7 @@ fn a_header_takes_the_place_of_baokit_s_own_and_none_that_frames_the_request_is_
 }
 
 #[test]
-fn a_wrapped_answer_is_given_as_it_is() {
+fn wrapped_response_is_returned_unchanged() {
     let (world, client) = answering(|| json(200, scenario::wrap_info("hvs.wrap")));
     let request = ApiRequest::new("GET", "secret/data/app").header("X-Vault-Wrap-TTL", "5m");
     let answer = world.run(client.send(&request)).unwrap();
@@ -89,7 +89,7 @@ fn a_wrapped_answer_is_given_as_it_is() {
 }
 
 #[test]
-fn what_is_no_json_is_text_or_bytes_and_a_page_is_no_answer() {
+fn non_json_body_is_returned_but_html_is_rejected() {
     let (world, client) = answering(|| raw(200, "application/pem-certificate-chain", PEM.into()));
     assert_eq!(world.run(client.request("GET", "pki/ca/pem", None)).unwrap().expose(), PEM);
     assert_eq!(world.run(client.send(&ApiRequest::new("GET", "pki/ca/pem"))).unwrap().body(), PEM.as_bytes());
@@ -112,13 +112,13 @@ fn what_is_no_json_is_text_or_bytes_and_a_page_is_no_answer() {
 }
 
 #[test]
-fn an_answer_as_received_has_any_status_after_the_same_retries() {
+fn as_received_returns_any_status_after_usual_retries() {
     type Refusal = fn() -> Reply;
     let refusals: [(Refusal, u16, usize); 5] = [
         (nothing, 404, 1),
         (no_right, 403, 1),
         (|| errors(400, CANARY_VALUE), 400, 1),
-        // Asked until the deadline, as every request is.
+        // Retried until the deadline, like any other request.
         (|| errors(503, "Vault is sealed"), 503, 3),
         (|| errors(472, "a standby for disasters"), 472, 3),
     ];
@@ -129,10 +129,10 @@ fn an_answer_as_received_has_any_status_after_the_same_retries() {
         assert!(world.seen().len() >= tries && world.elapsed() <= 5 * SECOND);
         world.run(client.send(&request)).unwrap_err();
     }
-    // A deleted version is no error.
+    // A deleted version is not an error.
     let (world, client) = answering(|| gone(3));
     assert_eq!(world.run(client.send(&ApiRequest::new("GET", "secret/data/app"))).unwrap().status(), 404);
-    // Without any answer there is none to give.
+    // Without a response, even `as_received` fails.
     let (world, client) = answering(|| Reply::Never);
     let request = ApiRequest::new("POST", "secret/data/app").as_received();
     assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::Indeterminate);
@@ -140,7 +140,7 @@ fn an_answer_as_received_has_any_status_after_the_same_retries() {
 }
 
 #[test]
-fn credentials_and_certificates_that_take_long_are_made_once() {
+fn slow_credential_and_certificate_requests_are_sent_once() {
     for (method, path) in [("GET", "database/creds/app"), ("POST", "team/pki/issue/web")] {
         let world = World::slow(|_| (8 * SECOND, json(200, "{}")));
         let client = world.client(World::settings(3).deadline(20 * SECOND));
@@ -150,7 +150,7 @@ fn credentials_and_certificates_that_take_long_are_made_once() {
 }
 
 #[test]
-fn a_refusal_before_a_change_that_went_unanswered_is_not_given_as_its_answer() {
+fn as_received_does_not_return_earlier_error_if_retry_times_out() {
     let mut tries = 0;
     let world = World::new(move |_| {
         tries += 1;
@@ -162,18 +162,18 @@ fn a_refusal_before_a_change_that_went_unanswered_is_not_given_as_its_answer() {
 }
 
 #[test]
-fn a_refused_log_in_is_not_given_as_the_answer_to_the_request_that_it_was_for() {
+fn as_received_does_not_return_failed_login_response() {
     let world = World::new(|_| errors(400, "invalid role or secret ID"));
     let client = world.client(World::app_role(1));
     let error = world.run(client.send(&ApiRequest::new("POST", "sys/mounts/x").as_received())).unwrap_err();
     assert_eq!((error.code(), error.subject()), (Code::AuthenticationFailed, Some("auth/approle/login")));
-    // Who logs in by hand gets that answer.
-    let log_in = ApiRequest::new("POST", "auth/approle/login").without_token().as_received();
-    assert_eq!(world.run(client.send(&log_in)).unwrap().status(), 400);
+    // An explicit login request does return that response.
+    let login = ApiRequest::new("POST", "auth/approle/login").without_token().as_received();
+    assert_eq!(world.run(client.send(&login)).unwrap().status(), 400);
 }
 
 #[test]
-fn how_a_node_is_is_told_at_once_whatever_its_status() {
+fn health_returns_immediately_for_any_status() {
     let sealed = || json(503, r#"{"initialized":true,"sealed":true,"standby":true,"version":"2.7.2"}"#);
     let (world, client) = answering(sealed);
     assert_eq!(world.run(client.request("GET", "sys/health", None)).unwrap().expose()["sealed"], true);
@@ -181,7 +181,7 @@ fn how_a_node_is_is_told_at_once_whatever_its_status() {
     assert_eq!(world.run(client.send(&ApiRequest::new("HEAD", "sys/health"))).unwrap().status(), 503);
     assert!(world.seen().len() == 3 && world.elapsed() < SECOND);
     assert!(world.seen().iter().all(|seen| seen.header("x-vault-index").is_none()));
-    // Without a log-in, which a sealed node refuses.
+    // No login is attempted, since a sealed node would reject it.
     let world = World::new(move |_| sealed());
     let client = world.client(World::app_role(1));
     assert_eq!(world.run(client.request("GET", "sys/health", None)).unwrap().expose()["sealed"], true);
@@ -189,17 +189,17 @@ fn how_a_node_is_is_told_at_once_whatever_its_status() {
 }
 
 #[test]
-fn what_the_server_said_is_behind_an_accessor_and_in_no_text() {
+fn server_messages_are_available_only_through_accessor() {
     let (world, client) = answering(|| errors(400, "'token_ttl' cannot be greater than canary"));
     let error = world.run(client.request("POST", "auth/approle/role/app", None)).unwrap_err();
     assert_eq!(error.server_messages().expose(), &value!(["'token_ttl' cannot be greater than canary"]));
     assert!(!format!("{error} {error:?} {:?}", error.server_messages()).contains("canary"));
-    // Also of an operation that reads the answer by itself, and of one that was given up.
+    // The same for a typed operation, and after retries are exhausted.
     let (world, client) = answering(|| errors(500, "canary"));
     let read = world.run(client.read("openbao+kv2://secret/app")).unwrap_err();
     assert_eq!(read.server_messages().expose(), &value!(["canary"]));
     assert!(!format!("{read} {read:?}").contains("canary"));
-    // Nobody answered.
+    // No response was received.
     let (world, client) = answering(|| Reply::Never);
     let error = world.run(client.request("GET", "sys/mounts", None)).unwrap_err();
     assert_eq!(error.server_messages().expose(), &value!([]));
@@ -211,7 +211,7 @@ fn snapshot(bytes: &[u8]) -> Reply {
 }
 
 #[test]
-fn truncated_snapshot_is_an_error() {
+fn truncated_snapshot_is_rejected() {
     let (world, client) = answering(|| snapshot(&SNAPSHOT[..SNAPSHOT.len() / 2]));
     let request = ApiRequest::new("GET", "sys/storage/raft/snapshot").as_received();
     assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::MalformedAnswer);
@@ -238,7 +238,7 @@ fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<Worl
 }
 
 #[test]
-fn node_specific_requests_go_to_the_first_node() {
+fn node_specific_requests_go_to_first_node() {
     let reads = ["health", "init", "leader", "seal-status", "host-info", "pprof/heap"].map(|path| ("GET", path));
     let writes = ["init", "unseal", "seal", "storage/raft/join", "loggers/core"].map(|path| ("PUT", path));
     for (method, path) in reads.into_iter().chain(writes) {
@@ -264,7 +264,7 @@ fn node_specific_requests_do_not_fail_over() {
 }
 
 #[test]
-fn requests_for_a_sealed_node_need_no_login() {
+fn requests_for_sealed_node_need_no_login() {
     for (method, path) in [("GET", "health"), ("PUT", "init"), ("PUT", "unseal"), ("POST", "storage/raft/join")] {
         let (world, client) = after_failover(World::app_role);
         world.run(client.send(&ApiRequest::new(method, format!("sys/{path}")))).unwrap();
@@ -273,7 +273,7 @@ fn requests_for_a_sealed_node_need_no_login() {
 }
 
 #[test]
-fn snapshots_and_restores_go_to_the_leader() {
+fn snapshots_and_restores_go_to_leader() {
     for (method, path) in [("GET", "snapshot"), ("POST", "snapshot"), ("POST", "snapshot-force")] {
         let (world, client) = after_failover(World::settings);
         world.run(client.send(&ApiRequest::new(method, format!("sys/storage/raft/{path}")))).unwrap();
@@ -283,7 +283,7 @@ fn snapshots_and_restores_go_to_the_leader() {
 }
 
 #[test]
-fn without_a_leader_a_snapshot_is_taken_but_not_restored() {
+fn without_leader_snapshot_succeeds_but_restore_fails() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/leader" => json(200, r#"{"ha_enabled":true,"is_self":false,"leader_address":""}"#),
         _ => snapshot(SNAPSHOT),

@@ -1,6 +1,5 @@
-//! What servers of other kinds and versions answer, on virtual time: closed namespaces, quotas, ports that speak
-//! something else. Real servers behind a proxy that imitates
-//! others are in tests/openbao/tests/real/compatibility.rs.
+//! Responses from other kinds and versions of servers, on virtual time: sealed namespaces, quotas, and ports with the
+//! wrong protocol. Tests with real servers behind an emulating proxy are in tests/openbao/tests/real/compatibility.rs.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -19,12 +18,12 @@ fn data() -> SecretValue {
 }
 
 fn with_header(reply: Reply, name: &str, text: &str) -> Reply {
-    let Reply::Answer(response) = reply else { panic!("an answer") };
+    let Reply::Answer(response) = reply else { panic!("expected a response") };
     Reply::Answer(response.header(name, text.as_bytes()))
 }
 
 #[test]
-fn the_wish_to_be_left_alone_is_granted_one_second_longer_than_it_says() {
+fn retry_after_is_extended_by_one_second() {
     let mut first = true;
     let throttled = || retry_after(errors(429, "rate limit quota exceeded"), "1");
     let world = World::new(move |_| if std::mem::take(&mut first) { throttled() } else { secret(1) });
@@ -33,17 +32,17 @@ fn the_wish_to_be_left_alone_is_granted_one_second_longer_than_it_says() {
 }
 
 #[test]
-fn what_no_second_try_can_mend_is_told_at_once_with_what_to_do() {
+fn non_retryable_errors_fail_immediately_with_advice() {
     let by_nginx = || {
         let page =
             b"<html>\r\n<head><title>400 The plain HTTP request was sent to HTTPS port</title></head>\r\n</html>";
         raw(400, "text/html", page.to_vec())
     };
-    type Answer = fn() -> Reply;
+    type Responder = fn() -> Reply;
     let locked = || {
         errors(503, r#"API access to this namespace has been locked by an administrator - "canary/" must be unlocked"#)
     };
-    let cases: [(Answer, Code, &str); 6] = [
+    let cases: [(Responder, Code, &str); 6] = [
         (|| errors(503, "namespace is sealed"), Code::NamespaceSealed, "nothing was changed"),
         (locked, Code::NamespaceSealed, "nothing was changed"),
         (
@@ -67,14 +66,14 @@ fn what_no_second_try_can_mend_is_told_at_once_with_what_to_do() {
         }
         assert_eq!((world.seen().len(), world.elapsed() < SECOND), (2, true));
     }
-    // It may be a server that fails for a moment.
+    // A non-HTTP response is retried, since the failure may be transient.
     let world = World::new(|_| Reply::Fail(FailureKind::NotHttp));
     let error = world.run(world.client(World::settings(1).deadline(SECOND)).read(URI)).unwrap_err();
     assert!(error.code() == Code::ConnectionLost && error.to_string().contains("use https://"), "{error}");
 }
 
 #[test]
-fn a_token_that_is_refused_names_what_else_may_be_the_cause() {
+fn rejected_token_error_lists_possible_causes() {
     let world = World::new(|_| errors(403, "permission denied"));
     let error = world.run(world.client(World::settings(1)).read(URI)).unwrap_err();
     let shown = error.to_string();
@@ -83,7 +82,7 @@ fn a_token_that_is_refused_names_what_else_may_be_the_cause() {
 }
 
 #[test]
-fn a_log_in_that_goes_along_is_told_by_its_header_and_one_that_needs_a_second_factor_says_so() {
+fn inline_auth_failure_is_detected_by_header_or_mfa_message() {
     let refused = || with_header(errors(400, "canary: no such role"), "X-Vault-Inline-Auth-Failed", "true");
     let mfa = "failed to perform inline authentication: unable to perform inline authentication with login MFA; use";
     for named in ["inline", "MFA"] {
@@ -95,7 +94,7 @@ fn a_log_in_that_goes_along_is_told_by_its_header_and_one_that_needs_a_second_fa
         assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, 1), "{shown}");
         assert!(shown.contains(named) && !shown.contains("canary"), "{shown}");
     }
-    // The same text without the header is about the request.
+    // Without the header, the same message refers to the request itself.
     let world = World::new(|_| errors(400, "canary: no such role"));
     let inline = Credential::user_pass("ann", "canary").unwrap().inline();
     let client = world.client(World::settings(1).credential(inline));
@@ -103,7 +102,7 @@ fn a_log_in_that_goes_along_is_told_by_its_header_and_one_that_needs_a_second_fa
 }
 
 #[test]
-fn a_host_may_pass_every_header() {
+fn response_accepts_any_header_from_host() {
     let response = Response::new(200, Vec::new().into()).header("Set-Cookie", b"a=b").header("X-Binary", &[0xff]);
     assert_eq!(response.headers().collect::<Vec<_>>(), [("set-cookie", "a=b")]);
     let world = World::new(|_| with_header(json(200, "{}"), "X-Vault-Namespace", "team/"));

@@ -1,4 +1,4 @@
-//! What the session does with tokens: one log-in for all, generations, leases, dead tokens.
+//! Token management in the session: shared logins, generations, leases and rejected tokens.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -20,23 +20,23 @@ fn logins(world: &World) -> usize {
     world.seen().iter().filter(|seen| is_login(seen)).count()
 }
 
-/// A server that counts log-ins and knows the tokens from `first_good` on.
-fn server(lease: u64, first_good: usize) -> impl FnMut(&Seen) -> Reply {
+/// A server that numbers its tokens by login and accepts those from `first_valid` on.
+fn server(lease: u64, first_valid: usize) -> impl FnMut(&Seen) -> Reply {
     let mut count = 0;
     move |seen| {
         if is_login(seen) {
             count += 1;
             return logged_in(count, lease);
         }
-        let known = (first_good..=count).any(|i| seen.token.as_deref() == Some(&format!("{CANARY_TOKEN}-{i}")));
+        let known = (first_valid..=count).any(|i| seen.token.as_deref() == Some(&format!("{CANARY_TOKEN}-{i}")));
         if known { secret(1) } else { errors(403, "permission denied") }
     }
 }
 
 #[test]
-fn in_isolated_tasks_nobody_wakes_another_and_there_is_still_one_log_in() {
+fn isolated_tasks_share_one_login_without_waking_each_other() {
     let run = |world: World| {
-        // Fewer places than operations, so that they wait for places as well as for the log-in.
+        // Fewer permits than operations, so that they wait for permits as well as for the login.
         let client = world.client(World::app_role(1).max_concurrent(100));
         let results = world.run_all((0..1000).map(|_| client.read(URI)));
         assert!(results.iter().all(Result::is_ok));
@@ -45,11 +45,11 @@ fn in_isolated_tasks_nobody_wakes_another_and_there_is_still_one_log_in() {
         world.clock().wakes_between_tasks()
     };
     assert_eq!(run(World::of_isolated_tasks(server(3600, 1))), 0);
-    assert_ne!(run(World::new(server(3600, 1))), 0, "the count sees what it is to see");
+    assert_ne!(run(World::new(server(3600, 1))), 0, "control: ordinary tasks do wake each other");
 }
 
 #[test]
-fn in_isolated_tasks_waiting_for_a_place_ends_at_the_deadline() {
+fn isolated_task_waiting_for_permit_times_out_at_deadline() {
     let world = World::of_isolated_tasks(|_| Reply::Never);
     let client = world.client(World::settings(1).max_concurrent(1).deadline(SECOND));
     let codes: Vec<_> =
@@ -58,7 +58,7 @@ fn in_isolated_tasks_waiting_for_a_place_ends_at_the_deadline() {
 }
 
 #[test]
-fn a_refused_log_in_is_told_to_all_who_waited_and_not_repeated_by_them() {
+fn rejected_login_is_shared_with_all_waiters() {
     let world = World::new(|_| errors(400, "invalid role or secret ID"));
     let client = world.client(World::app_role(1).max_concurrent(100));
     let codes: Vec<_> =
@@ -67,13 +67,13 @@ fn a_refused_log_in_is_told_to_all_who_waited_and_not_repeated_by_them() {
 }
 
 #[test]
-fn a_log_in_that_can_not_succeed_is_not_tried_by_each_who_waited_for_it() {
+fn failed_login_is_not_repeated_by_each_waiter() {
     let throttled = || scenario::retry_after(scenario::json(429, r#"{"errors":["rate limit quota exceeded"]}"#), "25");
     let world = World::new(move |_| throttled());
     let client = world.client(World::app_role(1));
     let results = world.run_all((0..10).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| result.as_ref().unwrap_err().code() == Code::RateLimited));
-    assert_eq!(logins(&world), 2, "one now, one when the server wants it");
+    assert_eq!(logins(&world), 2, "one immediately, one after Retry-After");
 
     for kind in [baokit_core::http::FailureKind::Tls, baokit_core::http::FailureKind::TooLarge] {
         let world = World::new(move |_| Reply::Fail(kind));
@@ -85,7 +85,7 @@ fn a_log_in_that_can_not_succeed_is_not_tried_by_each_who_waited_for_it() {
 }
 
 #[test]
-fn a_follower_with_more_time_than_its_leader_tries_on_when_the_leader_was_throttled() {
+fn follower_with_later_deadline_retries_throttled_login() {
     let mut throttle = true;
     let world = World::slow(move |seen| match is_login(seen) {
         true if std::mem::take(&mut throttle) => {
@@ -98,7 +98,7 @@ fn a_follower_with_more_time_than_its_leader_tries_on_when_the_leader_was_thrott
     let results = world.run_all((0..2).map(|i| {
         let (client, world) = (&client, &world);
         async move {
-            // The leader is told to wait beyond its 5 s after three of them; the other began at two.
+            // At 3 s, the leader is told to wait past its 5 s deadline. The follower started at 2 s.
             baokit_core::Host::sleep(world, i * 2 * SECOND).await;
             client.read(URI).await.map(drop)
         }
@@ -108,16 +108,16 @@ fn a_follower_with_more_time_than_its_leader_tries_on_when_the_leader_was_thrott
 }
 
 #[test]
-fn an_outage_is_asked_by_one_log_in_at_a_time_up_to_the_deadline_of_all() {
+fn outage_is_probed_by_one_login_at_a_time() {
     let world = World::new(|_| Reply::Fail(baokit_core::http::FailureKind::Connect));
     let client = world.client(World::app_role(1).max_concurrent(1000));
     let results = world.run_all((0..1000).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| result.as_ref().unwrap_err().code() == Code::ServerUnreachable));
-    assert!(logins(&world) < 150, "{} log-ins in 30 s", logins(&world));
+    assert!(logins(&world) < 150, "{} logins in 30 s", logins(&world));
 }
 
 #[test]
-fn a_log_in_without_a_token_that_can_be_sent_is_no_openbao_s() {
+fn login_response_with_invalid_token_is_malformed() {
     for token in ["", "bad\\ntoken", "bl ank", "\u{e9}"] {
         let world = World::new(move |_| {
             scenario::json(
@@ -131,7 +131,7 @@ fn a_log_in_without_a_token_that_can_be_sent_is_no_openbao_s() {
 }
 
 #[test]
-fn a_slow_renewal_of_an_old_token_does_not_touch_its_successor() {
+fn slow_renewal_of_old_token_does_not_affect_new_token() {
     let mut count = 0;
     let world = World::slow(move |seen| match seen.target.as_str() {
         LOGIN => {
@@ -157,11 +157,11 @@ fn a_slow_renewal_of_an_old_token_does_not_touch_its_successor() {
     assert!(results.iter().all(Result::is_ok));
     world.pass(120);
     world.run(client.read(URI)).unwrap();
-    assert_eq!(logins(&world), 3, "the second token ended with its own lease");
+    assert_eq!(logins(&world), 3, "the second token expired with its own lease");
 }
 
 #[test]
-fn a_leader_that_nobody_polls_loses_its_log_in_after_the_lease() {
+fn unpolled_login_is_taken_over_when_its_lease_expires() {
     let world = World::new(server(3600, 1));
     let client = world.client(World::app_role(1));
     let mut leader = Box::pin(client.read(URI));
@@ -169,12 +169,12 @@ fn a_leader_that_nobody_polls_loses_its_log_in_after_the_lease() {
     world.run(client.read(URI)).unwrap();
     assert_eq!((logins(&world), world.elapsed()), (2, 6 * SECOND + Duration::from_millis(2)));
     world.run(leader).unwrap();
-    assert_eq!(logins(&world), 2, "the late leader uses the token that the other brought");
+    assert_eq!(logins(&world), 2, "the late leader uses the other task's token");
     assert_eq!(world.seen().last().unwrap().token.as_deref(), Some("hvs.canary-token-2"));
 }
 
 #[test]
-fn a_token_is_not_sent_any_more_shortly_before_its_end() {
+fn token_is_replaced_shortly_before_expiry() {
     let world = World::new(server(100, 1));
     let client = world.client(World::app_role(1));
     world.run(client.read(URI)).unwrap();
@@ -183,11 +183,11 @@ fn a_token_is_not_sent_any_more_shortly_before_its_end() {
     assert_eq!(logins(&world), 1);
     world.pass(5);
     world.run(client.read(URI)).unwrap();
-    assert_eq!(logins(&world), 2, "90 s of 100 s are over");
+    assert_eq!(logins(&world), 2, "90 s of the 100 s lease have passed");
 }
 
 #[test]
-fn a_renewal_lengthens_the_life_of_the_token() {
+fn renewal_extends_token_lifetime() {
     let mut inner = server(100, 1);
     let world = World::new(move |seen| match seen.target.as_str() {
         "/v1/auth/token/renew-self" => scenario::json(200, r#"{"auth":{"lease_duration":1000,"renewable":true}}"#),
@@ -202,7 +202,7 @@ fn a_renewal_lengthens_the_life_of_the_token() {
 }
 
 #[test]
-fn a_token_that_was_given_is_used_until_the_server_refuses_it() {
+fn static_token_is_used_until_server_rejects_it() {
     let (world, client) = World::new(|seen| match seen.target.as_str() {
         "/v1/auth/token/renew-self" => scenario::json(200, r#"{"auth":{"lease_duration":10,"renewable":true}}"#),
         _ => secret(1),
@@ -214,7 +214,7 @@ fn a_token_that_was_given_is_used_until_the_server_refuses_it() {
 }
 
 #[test]
-fn followers_keep_their_own_deadlines_when_the_leader_gets_no_answer() {
+fn followers_keep_own_deadlines_if_login_hangs() {
     let world = World::new(|_| Reply::Never);
     let client = world.client(World::app_role(1).deadline(8 * SECOND));
     let start = world.elapsed();

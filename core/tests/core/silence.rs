@@ -1,5 +1,5 @@
-//! Nodes that hang, nodes that are slow, and clusters without a leader, on virtual time: who hangs is left, who is
-//! slow is waited for, and nobody is hammered.
+//! Hanging nodes, slow nodes and leaderless clusters, on virtual time: the client fails over from a hanging node, waits
+//! for a slow one, and limits its request rate.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -16,9 +16,9 @@ use scenario::{Reply, SECOND, World, errors, json, nothing, redirect, retry_afte
 
 const URI: &str = "openbao+kv2://secret/app";
 const NO_LEADER: &str = "local node not active but active cluster node not found";
-const BACK: Duration = Duration::from_secs(20);
+const OUTAGE: Duration = Duration::from_secs(20);
 
-/// Another secret each time: of one, there are only so many requests at once.
+/// Returns a new path on each call, to avoid the per-secret concurrency limit.
 fn next_path() -> String {
     static NEXT: AtomicUsize = AtomicUsize::new(0);
     format!("app/{}", NEXT.fetch_add(1, Ordering::Relaxed))
@@ -38,9 +38,9 @@ fn failures(results: &[Result<()>]) -> Vec<Code> {
 }
 
 #[test]
-fn when_all_nodes_hang_hundreds_of_operations_ask_three_times_a_second_after_the_first_and_none_is_lost() {
+fn hanging_cluster_is_probed_at_limited_rate_and_no_operation_fails() {
     for writes in [false, true] {
-        let world = World::new(|seen| match (seen.at < BACK, seen.method) {
+        let world = World::new(|seen| match (seen.at < OUTAGE, seen.method) {
             (true, _) => Reply::Never,
             (_, Method::Get) => secret(1),
             _ => written(2),
@@ -49,19 +49,19 @@ fn when_all_nodes_hang_hundreds_of_operations_ask_three_times_a_second_after_the
         let results =
             world.run_all((0..300).map(|_| async { if writes { write(&client).await } else { read(&client).await } }));
         assert_eq!(failures(&results), []);
-        let most = world.most_in_a_second(SECOND + SECOND / 10, BACK);
+        let most = world.most_in_a_second(SECOND + SECOND / 10, OUTAGE);
         assert!(most <= 4, "{most} requests in a second");
     }
 }
 
 #[test]
-fn a_cluster_that_is_slow_is_waited_for_and_not_asked_over_and_over() {
+fn slow_cluster_is_not_flooded_with_retries() {
     for (milliseconds, deadline, writes, last_first) in [
         (1200, 10, false, false),
         (1200, 10, true, false),
         (2500, 10, false, false),
         (900, 5, false, false),
-        // Each request that asks for all is another call's first: whoever came last goes on first here.
+        // Reverse order: the latest caller resumes first, so each probe is the first attempt of a different call.
         (1200, 10, false, true),
     ] {
         let world = World::slow(move |seen| {
@@ -72,7 +72,7 @@ fn a_cluster_that_is_slow_is_waited_for_and_not_asked_over_and_over() {
         let results = world.run_all((0..1000).map(|i| {
             let (world, client) = (&world, &client);
             async move {
-                world.sleep(BACK * if last_first { 999 - i } else { i } / 1000).await;
+                world.sleep(OUTAGE * if last_first { 999 - i } else { i } / 1000).await;
                 if writes { write(client).await } else { read(client).await }
             }
         }));
@@ -83,7 +83,7 @@ fn a_cluster_that_is_slow_is_waited_for_and_not_asked_over_and_over() {
 }
 
 #[test]
-fn a_stall_of_the_whole_cluster_is_over_when_it_is_over() {
+fn latency_recovers_as_soon_as_cluster_stall_ends() {
     let (from, until) = (5 * SECOND, Duration::from_millis(8500));
     let world = World::slow(move |seen| {
         let stalls = seen.at >= from && seen.at < until;
@@ -93,7 +93,7 @@ fn a_stall_of_the_whole_cluster_is_over_when_it_is_over() {
     let times = world.run_all((0..2000).map(|i| {
         let (world, client) = (&world, &client);
         async move {
-            world.sleep(BACK * i / 2000).await;
+            world.sleep(OUTAGE * i / 2000).await;
             let begun = world.elapsed();
             client.read(URI).await.unwrap();
             world.elapsed() - begun
@@ -104,7 +104,7 @@ fn a_stall_of_the_whole_cluster_is_over_when_it_is_over() {
 }
 
 #[test]
-fn a_node_that_hangs_costs_a_second_also_where_the_others_failed_long_ago() {
+fn hanging_node_costs_one_second_even_if_others_failed_long_ago() {
     let (world, client) = World::new(|seen| match (seen.place(), seen.at.as_secs()) {
         (1, 0..50) | (2, 100..150) => Reply::Fail(FailureKind::Connect),
         (3, 1000..) => Reply::Never,
@@ -117,7 +117,7 @@ fn a_node_that_hangs_costs_a_second_also_where_the_others_failed_long_ago() {
             world.sleep(110 * SECOND).await;
         }
         let begun = world.elapsed();
-        assert_eq!(world.places().last(), Some(&1), "it is left by now");
+        assert_eq!(world.places().last(), Some(&1), "the client has failed over by now");
         client.read(URI).await.unwrap();
         assert!(world.elapsed() - begun <= SECOND);
     });
@@ -126,19 +126,19 @@ fn a_node_that_hangs_costs_a_second_also_where_the_others_failed_long_ago() {
 }
 
 #[test]
-fn leader_reads_of_nothing_wait_for_a_leader_together() {
+fn leader_reads_of_missing_secret_share_wait_for_leader() {
     let world = World::new(|seen| if seen.method == Method::Get { nothing() } else { errors(500, NO_LEADER) });
-    let client = world.client(World::settings(3).max_concurrent(10_000).deadline(BACK));
+    let client = world.client(World::settings(3).max_concurrent(10_000).deadline(OUTAGE));
     let results =
         world.run_all((0..50).map(|_| async { client.read_with(URI, ReadOptions::new().strong()).await.map(drop) }));
     assert!(failures(&results).iter().all(|code| *code == Code::StaleRead));
-    // Two rounds a second, each of a wrapped read and a question to every node.
-    let most = world.most_in_a_second(3 * SECOND, BACK);
+    // Two rounds per second, each with a wrapped read and a probe of every node.
+    let most = world.most_in_a_second(3 * SECOND, OUTAGE);
     assert!(most <= 12, "{most} requests in a second");
 }
 
 #[test]
-fn a_read_behind_one_address_leaves_the_connection_that_leads_to_a_node_without_a_leader() {
+fn read_behind_load_balancer_drops_connection_to_leaderless_node() {
     for hangs in [false, true] {
         let pinned = Rc::new(Cell::new(true));
         let is_pinned = pinned.clone();
@@ -160,27 +160,27 @@ fn a_read_behind_one_address_leaves_the_connection_that_leads_to_a_node_without_
 }
 
 #[test]
-fn while_standbys_send_everybody_to_a_dead_leader_three_requests_a_second_are_made() {
+fn redirects_to_dead_leader_are_limited_to_three_requests_per_second() {
     for reply in [|| Reply::Never, || Reply::Fail(FailureKind::Connect)] as [fn() -> Reply; 2] {
         let world = World::new(move |seen| match seen.place() {
-            _ if seen.at >= BACK => written(2),
+            _ if seen.at >= OUTAGE => written(2),
             1 => reply(),
             _ => redirect(&format!("http://127.0.0.1:1{}", seen.target)),
         });
         let client = world.client(World::settings(3).max_concurrent(10_000));
         let results = world.run_all((0..50).map(|_| write(&client)));
         assert_eq!(failures(&results), []);
-        let most = world.most_in_a_second(3 * SECOND, BACK);
+        let most = world.most_in_a_second(3 * SECOND, OUTAGE);
         assert!(most <= 3, "{most} requests in a second");
     }
 }
 
 #[test]
-fn operations_that_waited_for_a_retry_get_through_when_the_cluster_serves_again() {
+fn operations_waiting_to_retry_succeed_after_recovery() {
     for reply in [|| errors(500, "internal error"), || retry_after(errors(429, "rate limit quota exceeded"), "1")]
         as [fn() -> Reply; 2]
     {
-        let world = World::new(move |seen| if seen.at < BACK { reply() } else { secret(1) });
+        let world = World::new(move |seen| if seen.at < OUTAGE { reply() } else { secret(1) });
         let client = world.client(World::settings(3).max_concurrent(10_000));
         let results = world.run_all((0..300).map(|_| read(&client)));
         assert_eq!(failures(&results), []);

@@ -1,5 +1,5 @@
-//! The operations of an operator: which node they go to, what goes along, and what is never sent twice. Real servers answer
-//! each of them in tests/openbao.
+//! Operator calls: which node they go to, which headers they carry, and which are never retried. Each is also tested
+//! against real servers in tests/openbao.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -24,25 +24,25 @@ fn leader(address: &str, is_self: bool) -> Reply {
 }
 
 #[test]
-fn a_call_at_a_node_goes_to_that_node_and_to_no_other_though_it_fails() {
+fn pinned_call_never_fails_over() {
     let world = World::new(|_| Reply::Fail(FailureKind::Connect));
     let client = world.client(World::settings(3).deadline(3 * SECOND));
     let error = world.run(client.sys().at("http://127.0.0.1:2").unwrap().mounts()).unwrap_err();
     assert_eq!(error.code(), Code::ServerUnreachable);
-    assert!(world.seen().len() > 1, "it is tried again");
+    assert!(world.seen().len() > 1, "the call is retried");
     assert!(world.seen().iter().all(|seen| seen.node == "http://127.0.0.1:2"));
 }
 
 #[test]
-fn a_node_that_is_not_the_clients_is_refused_before_anything_is_sent() {
-    let (_world, client) = World::new(|_| panic!("nothing is sent")).and_client(2);
+fn pinning_unknown_node_is_rejected_locally() {
+    let (_world, client) = World::new(|_| panic!("no request is expected")).and_client(2);
     for node in ["http://127.0.0.1:9", "https://127.0.0.1:1", "nonsense", ""] {
         assert_eq!(client.sys().at(node).unwrap_err().code(), Code::InvalidNode, "{node}");
     }
 }
 
 #[test]
-fn what_concerns_one_node_must_name_it_unless_there_is_just_one() {
+fn node_specific_call_requires_node_if_there_are_several() {
     let (world, client) = World::new(|_| json(200, SEALED)).and_client(2);
     assert_eq!(world.run(client.sys().unseal("share")).unwrap_err().code(), Code::InvalidNode);
     assert_eq!(world.run(client.sys().reset_unseal()).unwrap_err().code(), Code::InvalidNode);
@@ -58,7 +58,7 @@ fn what_concerns_one_node_must_name_it_unless_there_is_just_one() {
 }
 
 #[test]
-fn a_named_node_that_redirects_is_not_followed() {
+fn pinned_call_does_not_follow_redirect() {
     let (world, client) = World::new(|seen| redirect(&format!("http://127.0.0.1:1{}", seen.target))).and_client(2);
     let error = world.run(client.sys().at("http://127.0.0.1:2").unwrap().mounts()).unwrap_err();
     assert_eq!(error.code(), Code::RedirectRefused);
@@ -66,21 +66,21 @@ fn a_named_node_that_redirects_is_not_followed() {
 }
 
 #[test]
-fn the_state_of_a_node_is_asked_for_once_and_without_token_and_namespace() {
+fn node_status_is_queried_once_without_token_or_namespace() {
     let world = World::new(|seen| if seen.node.ends_with(":3") { json(200, HEALTH) } else { Reply::Never });
     let client = world.client(World::settings(3).namespace("team"));
     let at = |node| client.sys().at(node).unwrap();
     let error = world.run(at("http://127.0.0.1:1").health()).unwrap_err();
     assert_eq!((error.code(), error.tries(), world.elapsed()), (Code::DeadlineExceeded, 1, 5 * SECOND));
     assert!(world.run(at("http://127.0.0.1:3").health()).unwrap().sealed);
-    // Without a name, each is asked once.
+    // If no node is specified, each is tried once.
     world.run(client.sys().health()).unwrap();
     assert_eq!(world.seen().len(), 5);
     for seen in world.seen() {
         assert!(seen.target.contains("standbyok=true") && seen.target.contains("sealedcode=200"));
         assert_eq!((seen.token.as_deref(), seen.header("x-vault-namespace")), (None, None));
     }
-    // Nobody logs in for it: a sealed node refuses that until the deadline.
+    // No login is attempted: a sealed node would reject it until the deadline.
     let world =
         World::new(|seen| if seen.target.contains("seal-status") { json(200, SEALED) } else { json(200, HEALTH) });
     let client = world.client(World::app_role(1));
@@ -88,12 +88,12 @@ fn the_state_of_a_node_is_asked_for_once_and_without_token_and_namespace() {
     assert_eq!((world.seen().len(), world.elapsed() < SECOND), (2, true));
     let (world, client) = World::new(|_| Reply::Fail(FailureKind::Connect)).and_client(3);
     assert_eq!(world.run(client.sys().leader()).unwrap_err().code(), Code::ServerUnreachable);
-    assert_eq!((world.seen().len(), world.elapsed()), (3, SECOND / 1000 * 3), "nobody waits");
+    assert_eq!((world.seen().len(), world.elapsed()), (3, SECOND / 1000 * 3), "no backoff");
 }
 
 #[test]
-fn a_standby_that_leaves_out_what_is_false_or_empty_is_understood() {
-    // As 2.6.2 answers, with a leader and while there is none, and 2.7.2 while there is none.
+fn leader_response_may_omit_false_or_empty_fields() {
+    // Responses of 2.6.2 with and without a leader, and of 2.7.2 without one.
     for (document, address) in [
         (r#"{"ha_enabled":true,"leader_address":"https://a:1","leader_cluster_address":"https://a:2"}"#, "https://a:1"),
         (r#"{"ha_enabled":true,"raft_committed_index":56,"raft_applied_index":56}"#, ""),
@@ -106,7 +106,7 @@ fn a_standby_that_leaves_out_what_is_false_or_empty_is_understood() {
 }
 
 #[test]
-fn probing_nodes_does_not_change_whom_reads_go_to() {
+fn health_checks_do_not_change_preferred_node() {
     let (world, client) =
         World::new(|seen| if seen.target.contains("health") { json(200, HEALTH) } else { secret(1) }).and_client(3);
     world.run(client.read("openbao+kv2://secret/a")).unwrap();
@@ -119,7 +119,7 @@ fn probing_nodes_does_not_change_whom_reads_go_to() {
 }
 
 #[test]
-fn what_a_namespace_has_is_asked_for_in_it_and_what_the_cluster_has_is_not() {
+fn namespace_header_is_omitted_for_cluster_wide_calls() {
     let world = World::new(|_| json(200, r#"{"data":{"config":{"servers":[]}}}"#));
     let client = world.client(World::settings(1).namespace("team"));
     world.run(client.sys().mounts()).unwrap_err();
@@ -130,7 +130,7 @@ fn what_a_namespace_has_is_asked_for_in_it_and_what_the_cluster_has_is_not() {
 }
 
 #[test]
-fn a_client_without_credential_opens_servers_and_is_told_so_elsewhere() {
+fn client_without_credential_can_unseal_but_not_authenticate() {
     let world = World::new(|_| json(200, SEALED));
     let client = world.client(World::settings(1).credential(Credential::None));
     world.run(client.sys().unseal("share")).unwrap();
@@ -141,7 +141,7 @@ fn a_client_without_credential_opens_servers_and_is_told_so_elsewhere() {
 }
 
 #[test]
-fn a_change_whose_answer_is_lost_is_not_sent_again() {
+fn change_with_lost_response_is_not_retried() {
     let (world, client) = World::new(|_| Reply::Fail(FailureKind::AfterSend)).and_client(1);
     let sys = client.sys();
     assert_eq!(world.run(sys.init(5, 3)).unwrap_err().code(), Code::Indeterminate);
@@ -157,7 +157,7 @@ fn a_change_whose_answer_is_lost_is_not_sent_again() {
 }
 
 #[test]
-fn a_wrapping_token_is_its_own_right() {
+fn unwrap_authenticates_with_wrapping_token() {
     let world = World::new(|_| json(200, r#"{"data":{"secret_id":"canary-value"}}"#));
     let client = world.client(World::settings(1).credential(Credential::None));
     let answer = world.run(client.sys().unwrap("s.wrapping")).unwrap();
@@ -167,7 +167,7 @@ fn a_wrapping_token_is_its_own_right() {
 }
 
 #[test]
-fn a_dead_wrapping_token_does_not_end_the_clients_own() {
+fn rejected_wrapping_token_does_not_invalidate_client_token() {
     let dead = |seen: &scenario::Seen| {
         if seen.target.contains("unwrap") { errors(403, "permission denied") } else { secret(1) }
     };
@@ -178,7 +178,7 @@ fn a_dead_wrapping_token_does_not_end_the_clients_own() {
 }
 
 #[test]
-fn what_is_wrapped_is_asked_for_in_whole_seconds_rounded_up() {
+fn wrap_ttl_is_rounded_up_to_whole_seconds() {
     let wrapped =
         r#"{"wrap_info":{"token":"canary-value","accessor":"a","ttl":2,"creation_time":"t","creation_path":"p"}}"#;
     let (world, client) = World::new(move |_| json(200, wrapped)).and_client(1);
@@ -190,7 +190,7 @@ fn what_is_wrapped_is_asked_for_in_whole_seconds_rounded_up() {
 }
 
 #[test]
-fn an_initialization_shows_neither_shares_nor_token() {
+fn initialization_debug_redacts_shares_and_token() {
     let world = World::new(|_| json(200, r#"{"keys_base64":["canary-1","canary-2"],"root_token":"canary-3"}"#));
     let init = world.run(world.client(World::settings(1)).sys().init(2, 2)).unwrap();
     assert_eq!(format!("{init:?}"), "Initialization(2 shares, [redacted])");
@@ -199,7 +199,7 @@ fn an_initialization_shows_neither_shares_nor_token() {
 }
 
 #[test]
-fn a_node_with_auto_unseal_is_asked_for_shares_of_its_recovery_key() {
+fn init_with_auto_unseal_requests_recovery_shares() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/sys/seal-status" => json(
             200,
@@ -215,7 +215,7 @@ fn a_node_with_auto_unseal_is_asked_for_shares_of_its_recovery_key() {
 }
 
 #[test]
-fn a_snapshot_takes_as_long_as_the_deadline_allows_and_gives_the_writer_back() {
+fn snapshot_may_use_whole_deadline_and_returns_writer() {
     let (world, client) = World::slow(|_| (20 * SECOND, raw(200, "application/gzip", Vec::new()))).and_client(1);
     let written = world.run(client.sys().raft().snapshot(Vec::new())).unwrap();
     assert_eq!(written, SNAPSHOT);
@@ -223,14 +223,14 @@ fn a_snapshot_takes_as_long_as_the_deadline_allows_and_gives_the_writer_back() {
 }
 
 #[test]
-fn a_snapshot_that_broke_off_is_not_begun_again_in_the_same_writer() {
+fn interrupted_snapshot_is_not_retried_into_same_writer() {
     for kind in [FailureKind::Body, FailureKind::Timeout] {
         let (world, client) = World::new(move |_| Reply::Fail(kind)).and_client(3);
         let error = world.run(client.sys().raft().snapshot(Vec::new())).unwrap_err();
         let begun = world.seen().iter().filter(|seen| seen.target.contains("snapshot")).count();
         assert_eq!((error.code(), begun), (Code::ConnectionLost, 1));
     }
-    // Nothing was written yet, so another node can do it.
+    // Nothing was written yet, so the request can fail over.
     let (world, client) = World::new(|seen| match seen.node.ends_with(":1") {
         true => errors(500, "internal error"),
         false => raw(200, "application/gzip", Vec::new()),
@@ -239,9 +239,9 @@ fn a_snapshot_that_broke_off_is_not_begun_again_in_the_same_writer() {
     assert_eq!(world.run(client.sys().raft().snapshot(Vec::new())).unwrap(), SNAPSHOT);
 }
 
-struct Full;
+struct FullDisk;
 
-impl Write for Full {
+impl Write for FullDisk {
     fn write(&mut self, _: &[u8]) -> io::Result<usize> {
         Err(io::Error::new(io::ErrorKind::StorageFull, "the disk is full"))
     }
@@ -252,15 +252,15 @@ impl Write for Full {
 }
 
 #[test]
-fn a_writer_that_fails_is_the_callers_own_fault_and_said_to_be() {
+fn failing_snapshot_writer_is_local_io_error() {
     let (world, client) = World::new(|_| raw(200, "application/gzip", Vec::new())).and_client(1);
-    let error = world.run(client.sys().raft().snapshot(Full)).map(drop).unwrap_err();
+    let error = world.run(client.sys().raft().snapshot(FullDisk)).map(drop).unwrap_err();
     assert_eq!((error.code(), world.seen().len()), (Code::LocalIo, 1));
     assert!(error.to_string().contains("the disk is full"), "{error}");
 }
 
 #[test]
-fn a_snapshot_is_the_leaders_where_it_can_be_since_a_standby_gives_its_own() {
+fn snapshot_is_taken_from_leader_if_possible() {
     let taken = |settings, node: Option<&'static str>, leads: &'static str| {
         let world = World::new(move |seen| match seen.target.contains("leader") {
             true => leader(leads, seen.node == leads),
@@ -273,41 +273,41 @@ fn a_snapshot_is_the_leaders_where_it_can_be_since_a_standby_gives_its_own() {
     };
     for leads in ["http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"] {
         assert_eq!(taken(World::settings(3), None, leads), leads);
-        assert_eq!(taken(World::settings(3), Some("http://127.0.0.1:2"), leads), "http://127.0.0.1:2", "as was asked");
+        assert_eq!(taken(World::settings(3), Some("http://127.0.0.1:2"), leads), "http://127.0.0.1:2", "pinned node");
     }
-    // Behind a load balancer, and while nobody leads.
+    // Behind a load balancer, and without a leader.
     assert_eq!(taken(World::settings(1), None, "http://10.0.0.1:8200"), "http://127.0.0.1:1");
     assert!(taken(World::settings(2), None, "").starts_with("http://127.0.0.1:"));
 }
 
-/// What a node says of itself and of the leader, which the cluster knows by a pod's address.
+/// How a node responds to `sys/leader`. The cluster knows the leader by a pod address.
 #[derive(Clone, Copy)]
-enum Says {
-    Leads { index: u64 },
-    Follows,
-    Nothing,
+enum NodeState {
+    Leader { index: u64 },
+    Standby,
+    Unreachable,
 }
 
-use Says::{Follows, Leads, Nothing};
+use NodeState::{Standby, Leader, Unreachable};
 
-/// Restores a snapshot at a cluster whose nodes say this, one after the other on each new connection where there are more
-/// than the client has addresses. Returns where it was sent.
-fn restored(nodes: usize, named: Option<&str>, says: &'static [Says]) -> Result<Vec<String>, Code> {
-    let mut questions: usize = 0;
+/// Restores a snapshot to nodes in `states`, and returns the nodes that it was sent to. With a single address, each new
+/// connection reaches the next node, as behind a load balancer.
+fn restored(nodes: usize, named: Option<&str>, states: &'static [NodeState]) -> Result<Vec<String>, Code> {
+    let mut queries: usize = 0;
     let (world, client) = World::new(move |seen| {
-        // The second question closes the connection of the first, and each that follows closes its own.
-        let connection = questions.saturating_sub(1);
-        questions += 1;
-        let says = says[if nodes == 1 { connection % says.len() } else { seen.place() - 1 }];
-        match (seen.target.as_str(), says) {
-            (_, Nothing) => Reply::Fail(FailureKind::Connect),
-            ("/v1/sys/leader", Leads { index }) => json(
+        // The second query closes the first one's connection, and each later query closes its own.
+        let connection = queries.saturating_sub(1);
+        queries += 1;
+        let state = states[if nodes == 1 { connection % states.len() } else { seen.place() - 1 }];
+        match (seen.target.as_str(), state) {
+            (_, Unreachable) => Reply::Fail(FailureKind::Connect),
+            ("/v1/sys/leader", Leader { index }) => json(
                 200,
                 format!(
                     r#"{{"ha_enabled":true,"is_self":true,"leader_address":"http://10.0.0.7:8200","raft_committed_index":{index}}}"#
                 ),
             ),
-            ("/v1/sys/leader", Follows) => leader("http://10.0.0.7:8200", false),
+            ("/v1/sys/leader", Standby) => leader("http://10.0.0.7:8200", false),
             _ => raw(204, "application/json", Vec::new()),
         }
     }).and_client(nodes);
@@ -320,32 +320,32 @@ fn restored(nodes: usize, named: Option<&str>, says: &'static [Says]) -> Result<
 }
 
 #[test]
-fn a_snapshot_is_restored_at_the_node_that_says_it_leads_by_whatever_address_the_cluster_knows_it() {
+fn restore_goes_to_self_reported_leader_whatever_its_advertised_address() {
     let third = Ok(vec!["http://127.0.0.1:3".to_owned()]);
-    assert_eq!(restored(3, None, &[Follows, Follows, Leads { index: 9 }]), third);
-    assert_eq!(restored(3, None, &[Nothing, Follows, Leads { index: 9 }]), third);
-    assert_eq!(restored(3, None, &[Leads { index: 5 }, Follows, Leads { index: 9 }]), third, "the first was deposed");
-    assert_eq!(restored(3, Some("http://127.0.0.1:3"), &[Follows, Follows, Leads { index: 9 }]), third);
-    assert_eq!(restored(1, None, &[Leads { index: 9 }]), Ok(vec!["http://127.0.0.1:1".to_owned()]));
+    assert_eq!(restored(3, None, &[Standby, Standby, Leader { index: 9 }]), third);
+    assert_eq!(restored(3, None, &[Unreachable, Standby, Leader { index: 9 }]), third);
+    assert_eq!(restored(3, None, &[Leader { index: 5 }, Standby, Leader { index: 9 }]), third, "the first was deposed");
+    assert_eq!(restored(3, Some("http://127.0.0.1:3"), &[Standby, Standby, Leader { index: 9 }]), third);
+    assert_eq!(restored(1, None, &[Leader { index: 9 }]), Ok(vec!["http://127.0.0.1:1".to_owned()]));
 }
 
 #[test]
-fn a_snapshot_is_never_sent_to_a_standby() {
+fn restore_is_never_sent_to_standby() {
     let refused = Err(Code::InvalidNode);
-    assert_eq!(restored(3, Some("http://127.0.0.1:1"), &[Follows, Follows, Leads { index: 9 }]), refused);
-    assert_eq!(restored(2, None, &[Follows, Follows]), refused, "the leader is none of the client's nodes");
-    assert_eq!(restored(1, None, &[Follows]), refused);
-    // A load balancer: each connection leads to another node.
-    assert_eq!(restored(1, None, &[Leads { index: 9 }, Follows]), refused);
-    assert_eq!(restored(1, None, &[Leads { index: 9 }, Leads { index: 9 }, Leads { index: 9 }, Follows]), refused);
-    assert_eq!(restored(2, None, &[Nothing, Nothing]), Err(Code::ServerUnreachable));
+    assert_eq!(restored(3, Some("http://127.0.0.1:1"), &[Standby, Standby, Leader { index: 9 }]), refused);
+    assert_eq!(restored(2, None, &[Standby, Standby]), refused, "the leader is not a configured node");
+    assert_eq!(restored(1, None, &[Standby]), refused);
+    // A load balancer: each connection reaches a different node.
+    assert_eq!(restored(1, None, &[Leader { index: 9 }, Standby]), refused);
+    assert_eq!(restored(1, None, &[Leader { index: 9 }, Leader { index: 9 }, Leader { index: 9 }, Standby]), refused);
+    assert_eq!(restored(2, None, &[Unreachable, Unreachable]), Err(Code::ServerUnreachable));
     let (world, client) = World::new(|_| leader("", false)).and_client(2);
     let error = world.run(client.sys().raft().restore(Cursor::new(b"bytes"))).unwrap_err();
     assert_eq!((error.code(), world.seen().len()), (Code::NoLeader, 2));
 }
 
 #[test]
-fn a_500_that_says_what_was_wrong_with_the_request_is_final() {
+fn status_500_for_invalid_request_is_not_retried() {
     for text in [
         "failed to join raft cluster: failed to get raft challenge",
         "1 error occurred:\n\t* server is already a non-voter\n\n",
@@ -357,7 +357,7 @@ fn a_500_that_says_what_was_wrong_with_the_request_is_final() {
 }
 
 #[test]
-fn delete_versions_rejects_an_empty_list() {
+fn delete_versions_rejects_empty_list() {
     let (world, client) = World::new(|_| raw(204, "application/json", Vec::new())).and_client(1);
     let error = world.run(client.kv2_delete_versions("secret", "app", &[])).unwrap_err();
     assert_eq!((error.code(), world.seen().len()), (Code::InvalidVersion, 0));

@@ -1,4 +1,4 @@
-//! A deadline for one call, on virtual time: it holds for all that the call does, and for nobody else.
+//! Per-call timeouts, on virtual time: a timeout covers everything that the call does, and affects no other call.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -18,7 +18,7 @@ async fn read(client: &Client<World>, timeout: Duration) -> Result<Secret> {
 }
 
 #[test]
-fn it_holds_for_log_in_waits_and_retries_and_the_settings_stay() {
+fn timeout_covers_login_queueing_and_retries_without_changing_settings() {
     let faults: [fn(&Seen) -> Reply; 4] = [
         |_| Reply::Never,
         |_| Reply::Fail(FailureKind::Connect),
@@ -38,7 +38,7 @@ fn it_holds_for_log_in_waits_and_retries_and_the_settings_stay() {
     }
 }
 
-/// Two calls at the same time, of which the first has too little time for what the server takes.
+/// Runs two concurrent reads, the first with a timeout shorter than the server's latency.
 #[track_caller]
 fn only_the_first_fails(world: &World, client: &Client<World>) {
     let results = world.run_all([300 * MS, 1200 * MS].map(|timeout| read(client, timeout)));
@@ -47,7 +47,7 @@ fn only_the_first_fails(world: &World, client: &Client<World>) {
 }
 
 #[test]
-fn an_impatient_caller_does_not_end_the_log_in_of_others() {
+fn short_timeout_does_not_fail_shared_login() {
     let world = World::slow(|seen| match seen.target.ends_with("/login") {
         true => (600 * MS, logged_in(1, 3600)),
         false => (Duration::ZERO, secret(1)),
@@ -56,7 +56,7 @@ fn an_impatient_caller_does_not_end_the_log_in_of_others() {
 }
 
 #[test]
-fn an_impatient_caller_does_not_end_the_read_of_others() {
+fn short_timeout_does_not_fail_shared_read() {
     let world = World::slow(|_| (600 * MS, secret(1)));
     only_the_first_fails(
         &world,
@@ -65,7 +65,7 @@ fn an_impatient_caller_does_not_end_the_read_of_others() {
 }
 
 #[test]
-fn a_watch_goes_on_with_the_time_of_the_settings() {
+fn watch_uses_configured_deadline_instead_of_call_timeout() {
     let metadata = r#"{"data":{"current_version":1,"versions":{"1":{"created_time":"2026-01-01T00:00:00Z"}}}}"#;
     let (world, client) = World::slow(move |_| (600 * MS, json(200, metadata))).and_client(1);
     let mut watch = client.watch("openbao+kv2://secret/app").unwrap();

@@ -1,5 +1,4 @@
-//! A function of the program that returns the client's token: when it is called, who waits for it, and what its failures
-//! come to.
+//! The application's token callback: when it is called, who waits for it, and how its failures are reported.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -19,18 +18,18 @@ use scenario::{SECOND, World, errors, json, secret};
 const URI: &str = "openbao+kv2://secret/app#token";
 const NAME: &str = "the function that returns the token";
 
-/// What a function returns, call by call; the last for all later ones.
-type Answers = &'static [Result<&'static str, &'static str>];
+/// The callback's results, one per call. The last one repeats.
+type Results = &'static [Result<&'static str, &'static str>];
 
-/// How often it was called, and a function that gives these answers.
-fn function(answers: Answers) -> (Arc<AtomicUsize>, Credential) {
+/// Returns a call counter and a credential whose callback returns `answers`.
+fn function(answers: Results) -> (Arc<AtomicUsize>, Credential) {
     let calls = Arc::new(AtomicUsize::new(0));
     let count = calls.clone();
     let next = move || std::future::ready(answers[count.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)]);
     (calls, Credential::token_from(next))
 }
 
-/// A server that knows one token at a time, which revokes it when it is asked to.
+/// A server that accepts only the token in the returned cell, and supports `revoke-self`.
 fn server() -> (Rc<Cell<&'static str>>, World) {
     let good = Rc::new(Cell::new("first"));
     let known = good.clone();
@@ -47,7 +46,7 @@ fn client(world: &World, credential: Credential) -> Client<World> {
 }
 
 #[test]
-fn it_is_called_once_for_all_at_first_need_and_again_when_its_token_is_dead() {
+fn callback_is_called_once_lazily_and_again_after_rejection() {
     let (good, world) = server();
     let (calls, credential) = function(&[Ok("first"), Ok("second\n")]);
     let client = client(&world, credential);
@@ -58,14 +57,14 @@ fn it_is_called_once_for_all_at_first_need_and_again_when_its_token_is_dead() {
     assert_eq!(called(), 1);
     good.set("second");
     assert!(read_all() && called() == 2);
-    // It is the program's own, which may have other users.
+    // The token belongs to the application and may be shared, so it isn't revoked.
     world.run(client.log_out()).unwrap();
     assert!(!world.targets().iter().any(|target| target.contains("/auth/")), "{:?}", world.targets());
 }
 
 #[test]
-fn its_failures_name_it_and_show_no_token_and_do_not_stick() {
-    let cases: [(Answers, Code, &str); 5] = [
+fn callback_failure_is_named_redacted_and_not_cached() {
+    let cases: [(Results, Code, &str); 5] = [
         (&[Err("the store is locked"), Ok("first")], Code::LocalIo, "the store is locked"),
         (&[Ok(""), Ok("first")], Code::InvalidSetting, "empty"),
         (&[Ok("canary token"), Ok("first")], Code::InvalidSetting, "visible ASCII"),
@@ -83,7 +82,7 @@ fn its_failures_name_it_and_show_no_token_and_do_not_stick() {
 }
 
 #[test]
-fn it_may_take_until_the_deadline_while_the_others_wait_for_the_one_call() {
+fn slow_callback_is_shared_and_may_use_whole_deadline() {
     let (_, world) = server();
     let (calls, over) = (Arc::new(AtomicUsize::new(0)), Arc::new(Event::new()));
     let (count, end) = (calls.clone(), over.clone());
@@ -111,7 +110,7 @@ fn it_may_take_until_the_deadline_while_the_others_wait_for_the_one_call() {
 }
 
 #[test]
-fn a_caller_who_has_no_more_time_or_goes_away_leaves_it_to_another() {
+fn cancelled_or_timed_out_callback_is_taken_over_by_waiter() {
     let (_, world) = server();
     let calls = Arc::new(AtomicUsize::new(0));
     let count = calls.clone();
@@ -134,7 +133,7 @@ fn a_caller_who_has_no_more_time_or_goes_away_leaves_it_to_another() {
 }
 
 #[test]
-fn a_host_may_have_the_function() {
+fn host_may_provide_callback() {
     let (good, world) = server();
     let client = client(&world, Credential::HostToken);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::LocalIo);

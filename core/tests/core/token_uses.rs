@@ -36,7 +36,7 @@ fn logins(world: &World) -> usize {
 }
 
 #[test]
-fn concurrent_reads_never_exceed_the_uses_of_a_token() {
+fn concurrent_reads_never_exceed_token_uses() {
     for (num_uses, expected_logins) in [(10, 20), (1, 200)] {
         let world = server(num_uses, |_| secret(1));
         let client = world.client(World::app_role(1).max_concurrent(32));
@@ -47,7 +47,7 @@ fn concurrent_reads_never_exceed_the_uses_of_a_token() {
 }
 
 #[test]
-fn each_retry_takes_a_use() {
+fn each_retry_consumes_one_use() {
     let mut count = 0;
     let world = server(3, move |_| {
         count += 1;
@@ -92,7 +92,7 @@ fn token_with_limited_uses_is_replaced_instead_of_renewed() {
 }
 
 #[test]
-fn log_out_accepts_a_batch_token_and_revoke_self_names_it() {
+fn log_out_accepts_batch_token_and_revoke_self_rejects_it() {
     let world = World::new(|seen| match seen.target.as_str() {
         "/v1/auth/approle/login" => logged_in(1, 60),
         "/v1/auth/token/revoke-self" => errors(400, "batch tokens cannot be revoked"),
@@ -107,7 +107,7 @@ fn log_out_accepts_a_batch_token_and_revoke_self_names_it() {
 }
 
 #[test]
-fn token_that_was_never_accepted_may_be_a_wrapping_token() {
+fn error_hints_at_wrapping_token_until_token_is_accepted() {
     let denials: [fn() -> Reply; 2] = [no_right, || errors(403, "permission denied")];
     for denial in denials {
         let world = World::new(move |seen| if seen.target.contains("public") { secret(1) } else { denial() });

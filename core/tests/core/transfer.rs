@@ -1,6 +1,6 @@
-//! Copies and moves on virtual time: nothing stale is copied, nothing is overwritten unasked, nothing comes twice, and
-//! a move that fails half-way leaves the source. And the guard before all operations on a URI. The same on real servers
-//! is in tests/openbao/tests/real/kv2.rs.
+//! Copies and moves, on virtual time: no stale data is copied, nothing is overwritten by default or written twice, and
+//! a failed move keeps the source. Also covers the tenant guard on URI operations. Tests against real servers are in
+//! tests/openbao/tests/real/kv2.rs.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -18,7 +18,7 @@ use serde_json::json as value;
 const FROM: &str = "openbao+kv2://secret/from";
 const TO: &str = "openbao+kv2://secret/to";
 
-/// A server of two secrets, `from` at version 3 and `to` at version `newest`, which answers changes so.
+/// A server with `from` at version 3 and `to` at version `newest`. Modifying requests are passed to `change`.
 fn world(newest: u64, mut change: impl FnMut(&Seen) -> Reply + 'static) -> World {
     World::wrapping(move |seen| match (seen.method, seen.target.as_str()) {
         (Method::Get, target) if target.starts_with("/v1/secret/data/from") => secret(3),
@@ -50,11 +50,11 @@ const COPY: &str = r#"data/to {"data":{"token":"canary-value"},"options":{"cas":
 const DELETION: &str = r#"delete/from {"versions":[3]}"#;
 
 #[test]
-fn a_move_copies_first_and_then_deletes_the_version_that_it_copied() {
+fn move_copies_then_deletes_copied_version() {
     let world = world(0, |seen| if seen.target.ends_with("to") { written(1) } else { json(204, "") });
-    // The deletion is looked at, since this server does not say how far it is.
+    // This server reports no index, so the client verifies the deletion.
     let moved = code(world.run(client(&world).move_to(FROM, TO, false)));
-    assert_eq!(moved, Code::Indeterminate, "the source is still there");
+    assert_eq!(moved, Code::Indeterminate, "the source still exists");
     assert_eq!(sent(&world)[..2], [COPY, DELETION]);
 
     let mut is_deleted = false;
@@ -73,7 +73,7 @@ fn a_move_copies_first_and_then_deletes_the_version_that_it_copied() {
 }
 
 #[test]
-fn a_move_whose_copy_fails_leaves_the_source() {
+fn move_keeps_source_if_copy_fails() {
     type Server = fn(&Seen) -> Reply;
     let cases: [(u64, Server, Code); 3] = [
         (7, |_| errors(400, MISMATCH), Code::CasConflict),
@@ -85,14 +85,14 @@ fn a_move_whose_copy_fails_leaves_the_source() {
         assert_eq!(code(world.run(client(&world).move_to(FROM, TO, false))), wanted);
         assert!(sent(&world).iter().all(|sent| sent == COPY), "{:?}", sent(&world));
     }
-    // Not known to have been made: the source is left as well.
+    // The source is also kept if the copy is indeterminate.
     let world = world(0, |_| Reply::Fail(FailureKind::AfterSend));
     assert_eq!(code(world.run(client(&world).move_to(FROM, TO, false))), Code::Indeterminate);
     assert!(sent(&world).iter().all(|sent| sent == COPY));
 }
 
 #[test]
-fn a_move_that_can_not_delete_the_source_says_that_the_copy_is_made() {
+fn move_that_cannot_delete_source_reports_completed_copy() {
     let world = world(0, |seen| if seen.target.ends_with("to") { written(1) } else { no_right() });
     let error = world.run(client(&world).move_to(FROM, TO, false)).unwrap_err();
     assert_eq!(error.code(), Code::PermissionDenied);
@@ -101,7 +101,7 @@ fn a_move_that_can_not_delete_the_source_says_that_the_copy_is_made() {
 }
 
 #[test]
-fn a_copy_whose_answer_was_lost_is_made_once() {
+fn copy_with_lost_response_is_written_once() {
     let mut tries = 0;
     let world = World::wrapping(move |seen| match (seen.method, tries) {
         (Method::Get, _) if seen.target.ends_with("from") => secret(3),
@@ -117,7 +117,7 @@ fn a_copy_whose_answer_was_lost_is_made_once() {
 }
 
 #[test]
-fn a_copy_that_overwrites_follows_what_is_there_and_starts_over_where_another_comes_in_between() {
+fn overwriting_copy_uses_cas_and_restarts_after_concurrent_write() {
     let mut newest = 7;
     let world = World::wrapping(move |seen| match (seen.method, newest) {
         (Method::Get, newest) if seen.target.ends_with("to") => holding(newest, "there", EPOCH),
@@ -134,7 +134,7 @@ fn a_copy_that_overwrites_follows_what_is_there_and_starts_over_where_another_co
 }
 
 #[test]
-fn what_is_copied_is_what_the_leader_has() {
+fn copy_reads_source_from_leader() {
     let world = World::wrapping(|seen| match (seen.method, seen.is_wrapped()) {
         (Method::Get, true) => holding(4, "fresh", EPOCH),
         (Method::Get, false) => secret(3),
@@ -142,14 +142,14 @@ fn what_is_copied_is_what_the_leader_has() {
     });
     assert_eq!(world.run(client(&world).copy(FROM, TO, false)).unwrap().source_version, 4);
     assert!(sent(&world)[0].contains("fresh"));
-    // A version that is gone.
+    // The source version is deleted.
     let world = World::wrapping(|seen| if seen.method == Method::Get { gone(3) } else { written(1) });
     assert_eq!(code(world.run(client(&world).copy(FROM, TO, false))), Code::SecretDeleted);
     assert!(sent(&world).is_empty());
 }
 
 #[test]
-fn a_uri_that_is_not_what_the_operation_takes_is_refused_before_anything_is_sent() {
+fn unsuitable_uri_is_rejected_locally() {
     let world = World::new(|_| nothing());
     let client = client(&world);
     let (other, pinned, key) =
@@ -184,8 +184,8 @@ fn a_uri_that_is_not_what_the_operation_takes_is_refused_before_anything_is_sent
     assert!(world.seen().is_empty());
 }
 
-/// The dev server, whose source has five versions: the second is deleted, the third destroyed. `fails` ends requests to
-/// change the destination, by their count.
+/// A dev server whose source has five versions: the second is deleted and the third destroyed. The nth write to the
+/// destination is denied if `fails(n)`.
 fn five_versions(fails: impl Fn(usize) -> bool + 'static) -> (World, Client<World>) {
     let (mut model, mut changes) = (Model::new(1, CANARY_TOKEN), 0);
     let world = World::new(move |seen| {
@@ -208,7 +208,7 @@ fn five_versions(fails: impl Fn(usize) -> bool + 'static) -> (World, Client<Worl
     (world, client)
 }
 
-/// What each version of a secret holds; none where it can't be read.
+/// Returns the value of each version of a secret, or `None` if it is unreadable.
 fn held(world: &World, client: &Client<World>, uri: &str) -> Vec<Option<u64>> {
     world.run(async {
         let newest = client.versions(uri).await.unwrap().current_version();
@@ -239,7 +239,7 @@ fn all_readable_versions_are_moved_oldest_first_and_can_be_undeleted() {
 }
 
 #[test]
-fn a_move_of_all_versions_that_is_cut_off_leaves_the_source_and_says_how_far_it_came() {
+fn interrupted_move_of_all_versions_keeps_source_and_reports_progress() {
     let (world, client) = five_versions(|change| change > 2);
     let all = CopyOptions::new().all_versions(true);
     let error = world.run(client.move_with(FROM, TO, all)).unwrap_err();
@@ -248,7 +248,7 @@ fn a_move_of_all_versions_that_is_cut_off_leaves_the_source_and_says_how_far_it_
     assert_eq!(held(&world, &client, TO), [Some(1), Some(4)]);
     assert_eq!(held(&world, &client, FROM), [Some(1), None, None, Some(4), Some(5)]);
 
-    // A secret that is deleted is not brought back by its older versions.
+    // Older versions of a deleted secret aren't copied, which would resurrect it.
     world.run(client.delete(FROM)).unwrap();
     assert_eq!(code(world.run(client.copy_with(FROM, "openbao+kv2://secret/new", all))), Code::SecretDeleted);
     let pinned = format!("{FROM}?version=1");
@@ -256,7 +256,7 @@ fn a_move_of_all_versions_that_is_cut_off_leaves_the_source_and_says_how_far_it_
 }
 
 #[test]
-fn a_source_that_is_made_anew_keeps_its_versions_though_older_ones_were_copied() {
+fn delete_copied_keeps_recreated_source() {
     let (world, client) = five_versions(|_| false);
     world.run(async {
         let copied = client.copy_with(FROM, TO, CopyOptions::new().all_versions(true)).await.unwrap();
@@ -270,7 +270,7 @@ fn a_source_that_is_made_anew_keeps_its_versions_though_older_ones_were_copied()
 }
 
 #[test]
-fn a_source_that_is_made_anew_during_a_move_keeps_its_version() {
+fn move_keeps_source_that_was_recreated_meanwhile() {
     let mut is_copied = false;
     let world = World::wrapping(move |seen| match seen.method {
         Method::Post if seen.target.contains("/data/to") => {
@@ -288,8 +288,8 @@ fn a_source_that_is_made_anew_during_a_move_keeps_its_version() {
 }
 
 #[test]
-fn a_move_does_not_repeat_its_deletion_in_a_source_that_was_recreated() {
-    // Times are kept as hashes, whose order means nothing.
+fn move_does_not_retry_deletion_in_recreated_source() {
+    // Creation times are stored as hashes, so try several to cover either hash order.
     for day in 1..=9 {
         let mut is_deleted = false;
         let world = World::wrapping(move |seen| match (seen.method, seen.target.as_str()) {
@@ -312,13 +312,13 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn without_its_number_a_move_deletes_what_another_has_added() {
+    fn without_version_number_move_deletes_latest_version() {
         let deletions = |rule| {
             let world = world(0, |seen| if seen.target.ends_with("to") { written(1) } else { json(204, "") });
             let _ = world.run(client(&world).without(rule).move_to(FROM, TO, false));
             sent(&world)[1].clone()
         };
-        assert_eq!(deletions(Rule::WatchIsJudged), DELETION, "another rule makes no difference");
+        assert_eq!(deletions(Rule::WatchIsJudged), DELETION, "an unrelated rule has no effect");
         assert_eq!(deletions(Rule::MoveNamesItsVersion), "data/from ");
     }
 }

@@ -1,5 +1,5 @@
-//! How many requests of one secret are under way at once, on virtual time. More could stop OpenBao's Raft storage; the test
-//! with a real server is in tests/openbao/tests/real/operator.rs.
+//! Per-secret concurrency limits, on virtual time. Exceeding them could stall OpenBao's Raft storage; the test with a
+//! real server is in tests/openbao/tests/real/operator.rs.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -12,7 +12,7 @@ use serde_json::json as value;
 use crate::scenario::{Reply, SECOND, Seen, World, errors, json, secret, written};
 
 const URI: &str = "openbao+kv2://secret/app/api";
-/// How long the server works on a request.
+/// The server's processing time per request.
 const WORK: Duration = Duration::from_millis(100);
 
 fn served(seen: &Seen) -> Reply {
@@ -23,7 +23,7 @@ fn served(seen: &Seen) -> Reply {
     }
 }
 
-/// The changes of secrets in the order in which they were sent.
+/// Returns the requests that modified secrets, in the order sent.
 fn sent(world: &World) -> Vec<Seen> {
     world
         .seen()
@@ -32,7 +32,7 @@ fn sent(world: &World) -> Vec<Seen> {
         .collect()
 }
 
-/// A change of this kind.
+/// Modifies the secret at `path` with the operation that `kind` selects.
 async fn change(client: &Client<World>, kind: usize, path: &str) -> Result<(), Error> {
     let data = SecretValue::from(value!({"token": "new"}));
     match kind {
@@ -47,7 +47,7 @@ async fn change(client: &Client<World>, kind: usize, path: &str) -> Result<(), E
 }
 
 #[test]
-fn a_secret_is_changed_by_one_request_at_a_time_whatever_the_change() {
+fn changes_to_one_secret_run_one_at_a_time() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1));
     world.run_all((0..14).map(|i| change(&client, i % 7, "app/api")));
@@ -59,11 +59,11 @@ fn a_secret_is_changed_by_one_request_at_a_time_whatever_the_change() {
 }
 
 #[test]
-fn changes_that_a_worker_cuts_off_hold_up_no_other() {
+fn changes_abandoned_by_worker_do_not_block_others() {
     let world = World::slow(|seen| (WORK, served(seen)));
     world.isolate_tasks();
     let client = world.client(World::settings(1));
-    // Their callers have hung up: they are neither continued nor dropped. There are more than operations may run at once.
+    // Their callers disconnected, so these futures are neither polled nor dropped. They outnumber the permits.
     let mut cut_off: Vec<_> = (0..60).map(|_| Box::pin(change(&client, 0, "app/api"))).collect();
     for change in &mut cut_off {
         world.poll_once(change);
@@ -73,7 +73,7 @@ fn changes_that_a_worker_cuts_off_hold_up_no_other() {
 }
 
 #[test]
-fn other_secrets_and_reads_do_not_wait_for_a_change() {
+fn change_does_not_block_reads_or_other_secrets() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1));
     let paths: Vec<_> = (0..20).map(|i| format!("app/{i}")).collect();
@@ -96,7 +96,7 @@ fn other_secrets_and_reads_do_not_wait_for_a_change() {
 }
 
 #[test]
-fn a_secret_is_read_by_fifty_requests_at_a_time() {
+fn concurrent_reads_of_one_secret_are_limited_to_fifty() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1).max_concurrent(200));
     let results = world.run_all((0..200).map(|_| client.read(URI)));
@@ -105,7 +105,7 @@ fn a_secret_is_read_by_fifty_requests_at_a_time() {
 }
 
 #[test]
-fn who_gives_up_hands_the_turn_on() {
+fn cancelled_change_releases_secret_lock() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1));
     let (mut first, mut second) = (Box::pin(change(&client, 0, "app/api")), Box::pin(change(&client, 0, "app/api")));
@@ -117,12 +117,12 @@ fn who_gives_up_hands_the_turn_on() {
 }
 
 #[test]
-fn waiting_for_the_turn_counts_against_the_deadline_and_the_error_names_the_outage() {
+fn queueing_counts_against_deadline_and_error_names_outage() {
     let world = World::slow(|seen| (2 * SECOND, served(seen)));
     let client = world.client(World::settings(1).deadline(5 * SECOND));
     let results = world.run_all((0..4).map(|_| change(&client, 0, "app/api")));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().map_err(Error::code)).collect();
-    // The third was sent and is cut off. The last was not sent.
+    // The third was sent and timed out. The last was never sent.
     assert_eq!(codes, [Ok(&()), Ok(&()), Err(Code::Indeterminate), Err(Code::DeadlineExceeded)], "{results:?}");
     assert_eq!((world.elapsed(), sent(&world).len()), (5 * SECOND, 3));
 

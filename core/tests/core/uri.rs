@@ -1,4 +1,4 @@
-//! What the types of `uri` promise beyond the vectors: identity, parts, error texts, the guard.
+//! Behaviour of the `uri` types that the shared vectors don't cover: equality, parts, error messages and the guard.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,7 +16,7 @@ fn uri(text: &str) -> SecretUri {
 }
 
 #[test]
-fn every_way_to_parse_is_the_same() {
+fn all_parse_methods_agree() {
     let text = "openbao+kv2://secret/app#token";
     assert_eq!(text.parse::<SecretUri>().unwrap(), uri(text));
     assert_eq!(SecretUri::try_from(text).unwrap(), uri(text));
@@ -25,7 +25,7 @@ fn every_way_to_parse_is_the_same() {
 }
 
 #[test]
-fn a_uri_stands_in_documents_as_its_text() {
+fn uri_serializes_as_canonical_string() {
     #[derive(serde::Serialize, serde::Deserialize)]
     struct Settings {
         uri: SecretUri,
@@ -41,7 +41,7 @@ fn a_uri_stands_in_documents_as_its_text() {
 }
 
 #[test]
-fn a_uri_is_changed_without_parsing_again() {
+fn whole_and_with_version_derive_valid_uris() {
     let pinned = uri("openbao+kv2://secret/app#token?version=3");
     assert_eq!(pinned.whole(), uri("openbao+kv2://secret/app"));
     assert_eq!(pinned.whole().fragment(), None);
@@ -58,7 +58,7 @@ fn a_uri_is_changed_without_parsing_again() {
 }
 
 #[test]
-fn a_uri_is_put_together_from_validated_parts() {
+fn uri_is_built_from_validated_parts() {
     let (mount, path) = (Mount::parse("käse").unwrap(), SecretPath::parse("a b".replace(' ', "%20").as_str()).unwrap());
     let built = SecretUri::new(Provider::HashiCorp, &mount, &path).unwrap();
     assert_eq!(built, uri("hashicorp+kv2://käse/a%20b"));
@@ -68,7 +68,7 @@ fn a_uri_is_put_together_from_validated_parts() {
 }
 
 #[test]
-fn a_prefix_knows_its_parts() {
+fn prefix_exposes_its_parts() {
     let folder = SecretPrefix::parse("openbao+kv2://secret/a/k%c3%a4se/").unwrap();
     assert_eq!((folder.mount_wire(), folder.path_wire()), ("secret", "a/k%C3%A4se"));
     assert_eq!((folder.mount().as_ref(), folder.path().as_ref()), ("secret", "a/käse"));
@@ -79,7 +79,7 @@ fn a_prefix_knows_its_parts() {
 }
 
 #[test]
-fn errors_name_what_is_wrong_safely() {
+fn errors_name_problem_without_leaking_secrets() {
     let text = |input: &str| SecretUri::parse(input).unwrap_err().to_string();
     let shown = text("openbao+kv2://secret/app/my name/x");
     assert!(shown.contains("path \"my name\"") && shown.contains("%20"), "{shown}");
@@ -88,7 +88,7 @@ fn errors_name_what_is_wrong_safely() {
     let long = text(&format!("openbao+kv2://secret/{} x", "y".repeat(1500)));
     assert!(long.len() < 300 && long.contains("..."), "{long}");
     assert!(text("openbao+kv2://secret/a\\b").contains("%5C") && text("openbao+kv2://secret/a*").contains("%2A"));
-    // A habit from database URLs, with every character that a password may have.
+    // Credentials in the URI, as in database URLs. A password may contain any character.
     let guard = TenantGuard::new("dev", ["secret"]).unwrap();
     for uri in [
         "user:canary@secret/app",
@@ -104,13 +104,13 @@ fn errors_name_what_is_wrong_safely() {
     }
     let error = guard.admit(uri("openbao+kv2://canary@other/app")).unwrap_err();
     assert!(error.code() == Code::TenantMountMismatch && !error.to_string().contains("canary"), "{error}");
-    // What is no URI at all may be a token that somebody passed by mistake.
+    // Input that isn't a URI may be a token passed by mistake.
     assert!(!text("hvs.canary").contains("canary"));
     assert!(!text("s.canary://x y").contains("x y"));
 }
 
 #[test]
-fn the_guard_admits_what_is_listed_and_nothing_else() {
+fn guard_admits_only_listed_mounts() {
     let guard = TenantGuard::new("acme", ["secret", "kv"]).unwrap();
     let admitted = guard.admit(uri("openbao+kv2://kv/app#token?version=3")).unwrap();
     assert_eq!(admitted.uri(), &uri("openbao+kv2://kv/app#token?version=3"));
@@ -128,7 +128,7 @@ fn the_guard_admits_what_is_listed_and_nothing_else() {
 }
 
 #[test]
-fn the_longest_allowed_mount_is_the_mount() {
+fn longest_allowed_mount_wins() {
     let guard = TenantGuard::new("acme", ["team", "team/kv", "a/b/c/"]).unwrap().listed_in("allowed_mounts");
     for (text, mount, path) in [
         ("team/kv/app", "team/kv", "app"),
@@ -140,7 +140,7 @@ fn the_longest_allowed_mount_is_the_mount() {
         let admitted = guard.admit(parsed.clone()).unwrap();
         assert_eq!((admitted.mount().as_ref(), admitted.path().as_ref()), (mount, path));
         assert_eq!((admitted.whole().path_wire(), admitted.fragment().as_deref()), (path, Some("key")));
-        assert_eq!(*admitted.uri(), parsed, "the text stays");
+        assert_eq!(*admitted.uri(), parsed, "the URI is unchanged");
         let known = ParseOptions::new().mounts(guard.mounts()).parse(parsed.as_str()).unwrap();
         assert_eq!((known.mount_wire(), known.path_wire()), (mount, path));
     }
@@ -152,7 +152,7 @@ fn the_longest_allowed_mount_is_the_mount() {
 }
 
 #[test]
-fn pointers_tell_what_they_point_to() {
+fn pointer_exposes_its_target() {
     let file = SecretPointer::parse("FILE:backup:db").unwrap();
     assert_eq!(file.target(), PointerTarget::File { store: "backup", name: "db" });
     let row = SecretPointer::parse("db:credentials:6F1C2D3E-0A1B-4C5D-8E9F-00112233AABB").unwrap();

@@ -1,4 +1,4 @@
-//! Watching secrets on virtual time: each new version once, one look for all who watch.
+//! Watching secrets, on virtual time: each new version is reported once, and watchers share polls.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -20,7 +20,7 @@ const METADATA: &str = "/v1/secret/metadata/app";
 const LATER: &str = "2026-03-01T00:00:00Z";
 const EVERY: Duration = Duration::from_secs(20);
 
-/// The metadata of a secret whose newest version is this one.
+/// Metadata of a secret whose latest version is `version`.
 fn newest(version: u64, created: &str) -> Reply {
     json(
         200,
@@ -30,7 +30,7 @@ fn newest(version: u64, created: &str) -> Reply {
     )
 }
 
-/// A world in which the secret's newest version is whatever the cell says.
+/// Returns a world and a cell that sets the secret's latest version.
 fn world() -> (World, Rc<Cell<u64>>) {
     let current = Rc::new(Cell::new(1));
     let shown = current.clone();
@@ -42,26 +42,26 @@ fn world() -> (World, Rc<Cell<u64>>) {
     (world, current)
 }
 
-/// The next versions that a watcher is told, and when.
-async fn follow(world: &World, client: &Client<World>, count: usize) -> Told {
+/// Watches the secret and returns the next `count` versions, each with the time it was reported.
+async fn follow(world: &World, client: &Client<World>, count: usize) -> Events {
     let mut watch = client.watch(URI).unwrap().every(EVERY);
-    let mut told = Vec::new();
-    while told.len() < count {
+    let mut events = Vec::new();
+    while events.len() < count {
         let version = client.next_version(&mut watch).await.unwrap();
-        told.push((version.version(), world.elapsed()));
+        events.push((version.version(), world.elapsed()));
     }
-    told
+    events
 }
 
-type Told = Vec<(u64, Duration)>;
+type Events = Vec<(u64, Duration)>;
 
-fn side_by_side(world: &World, one: impl Future<Output = Told>, other: impl Future<Output = Told>) -> Vec<Told> {
-    let both: [Pin<Box<dyn Future<Output = Told> + '_>>; 2] = [Box::pin(one), Box::pin(other)];
+fn run_both(world: &World, one: impl Future<Output = Events>, other: impl Future<Output = Events>) -> Vec<Events> {
+    let both: [Pin<Box<dyn Future<Output = Events> + '_>>; 2] = [Box::pin(one), Box::pin(other)];
     world.run_all(both)
 }
 
 #[test]
-fn what_is_there_is_told_at_once_and_each_later_version_once_within_the_interval() {
+fn watch_reports_current_version_immediately_and_each_new_one_once() {
     let (world, current) = world();
     let client = world.client(World::settings(1));
     let writer = async {
@@ -71,17 +71,17 @@ fn what_is_there_is_told_at_once_and_each_later_version_once_within_the_interval
         }
         Vec::new()
     };
-    let told = side_by_side(&world, follow(&world, &client, 4), writer);
-    assert_eq!(told[0].iter().map(|(version, _)| *version).collect::<Vec<_>>(), [1, 2, 3, 5]);
-    assert!(told[0][0].1 <= SECOND);
-    for (place, (_, at)) in told[0].iter().enumerate().skip(1) {
+    let events = run_both(&world, follow(&world, &client, 4), writer);
+    assert_eq!(events[0].iter().map(|(version, _)| *version).collect::<Vec<_>>(), [1, 2, 3, 5]);
+    assert!(events[0][0].1 <= SECOND);
+    for (place, (_, at)) in events[0].iter().enumerate().skip(1) {
         let written = 100 * SECOND * u32::try_from(place).unwrap();
         assert!(*at >= written && *at <= written + EVERY * 5 / 4 + SECOND, "{at:?} after {written:?}");
     }
 }
 
 #[test]
-fn looks_are_spread_by_a_quarter_of_the_interval() {
+fn poll_interval_is_jittered_by_one_quarter() {
     let (world, current) = world();
     let client = world.client(World::settings(1));
     let end = async {
@@ -89,7 +89,7 @@ fn looks_are_spread_by_a_quarter_of_the_interval() {
         current.set(2);
         Vec::new()
     };
-    side_by_side(&world, follow(&world, &client, 2), end);
+    run_both(&world, follow(&world, &client, 2), end);
     let at: Vec<_> = world.seen().iter().filter(|seen| seen.target == METADATA).map(|seen| seen.at).collect();
     let gaps: Vec<_> = at.windows(2).map(|pair| pair[1] - pair[0]).collect();
     assert!(gaps.iter().all(|gap| *gap >= EVERY * 3 / 4 && *gap <= EVERY * 5 / 4 + SECOND), "{gaps:?}");
@@ -97,10 +97,10 @@ fn looks_are_spread_by_a_quarter_of_the_interval() {
 }
 
 #[test]
-fn a_hundred_watchers_of_one_secret_share_each_look_and_all_are_told() {
+fn watchers_of_one_secret_share_polls_and_are_all_notified() {
     let (world, current) = world();
     let client = world.client(World::settings(1).max_concurrent(1));
-    let told = world.run_all((0..100).map(|i| {
+    let events = world.run_all((0..100).map(|i| {
         let (world, client, current) = (&world, &client, &current);
         async move {
             if i == 0 {
@@ -110,12 +110,12 @@ fn a_hundred_watchers_of_one_secret_share_each_look_and_all_are_told() {
             follow(world, client, if i == 0 { 1 } else { 2 }).await
         }
     }));
-    assert!(told[1..].iter().all(|told| told.iter().map(|(version, _)| *version).eq([1, 2])));
+    assert!(events[1..].iter().all(|events| events.iter().map(|(version, _)| *version).eq([1, 2])));
     assert!(world.seen().len() <= 6, "{} requests in {:?}", world.seen().len(), world.elapsed());
 }
 
 #[test]
-fn who_waits_for_a_version_holds_no_place_that_an_operation_needs() {
+fn waiting_watcher_holds_no_concurrency_permit() {
     let (world, current) = world();
     let client = world.client(World::settings(1).max_concurrent(1));
     let results = world.run_all((0..2).map(|i| {
@@ -135,7 +135,7 @@ fn who_waits_for_a_version_holds_no_place_that_an_operation_needs() {
 }
 
 #[test]
-fn a_look_whose_task_is_dropped_is_taken_by_another_watcher_at_once() {
+fn cancelled_poll_is_taken_over_immediately() {
     let (world, client) = World::slow(|_| (2 * SECOND, newest(1, EPOCH))).and_client(1);
     let mut first = client.watch(URI).unwrap();
     let mut leader = Box::pin(client.next_version(&mut first));
@@ -143,19 +143,19 @@ fn a_look_whose_task_is_dropped_is_taken_by_another_watcher_at_once() {
     let mut second = client.watch(URI).unwrap();
     let mut follower = Box::pin(client.next_version(&mut second));
     world.poll_once(&mut follower);
-    assert_eq!(world.seen().len(), 1, "they share it");
+    assert_eq!(world.seen().len(), 1, "both watchers share one poll");
     drop(leader);
     assert_eq!(world.run(follower).unwrap().version(), 1);
     assert!(world.elapsed() < 5 * SECOND, "{:?}", world.elapsed());
 }
 
 #[test]
-fn who_comes_while_a_look_is_under_way_waits_for_it_and_lets_others_go_on() {
+fn new_watcher_joins_in_flight_poll_without_blocking_others() {
     let (world, client) = World::slow(|_| (2 * SECOND, newest(1, EPOCH))).and_client(1);
-    let told = world.run_all((0..2).map(|i| {
+    let events = world.run_all((0..2).map(|i| {
         let (world, client) = (&world, &client);
         async move {
-            // The first look ends after 2 s, and the second has begun after 25 s at the latest, and ends after 29 s.
+            // The first poll finishes at 2 s. The second starts by 25 s and finishes by 29 s.
             let mut watch = client.watch(URI).unwrap().every(EVERY);
             if i == 1 {
                 while world.seen().len() < 2 {
@@ -173,11 +173,11 @@ fn who_comes_while_a_look_is_under_way_waits_for_it_and_lets_others_go_on() {
             .await
         }
     }));
-    assert_eq!(told, [0, 1]);
+    assert_eq!(events, [0, 1]);
 }
 
 #[test]
-fn an_outage_is_waited_out_and_a_refusal_is_told_and_may_be_mended() {
+fn watch_survives_outage_and_continues_after_reporting_denial() {
     let mut count = 0;
     let (world, client) = World::new(move |seen| match seen.at {
         at if at < 100 * SECOND || seen.target != METADATA => Reply::Fail(FailureKind::Connect),
@@ -194,20 +194,20 @@ fn an_outage_is_waited_out_and_a_refusal_is_told_and_may_be_mended() {
 }
 
 #[test]
-fn a_secret_that_is_made_anew_is_told_with_its_lower_version() {
-    let mut looks = 0;
+fn recreated_secret_is_reported_with_lower_version() {
+    let mut polls = 0;
     let (world, client) = World::wrapping(move |seen| {
-        looks += usize::from(!seen.is_wrapped() && seen.target == METADATA);
-        if looks <= 1 { newest(5, EPOCH) } else { newest(1, LATER) }
+        polls += usize::from(!seen.is_wrapped() && seen.target == METADATA);
+        if polls <= 1 { newest(5, EPOCH) } else { newest(1, LATER) }
     })
     .and_client(1);
-    let told = world.run(follow(&world, &client, 2));
-    assert_eq!(told.iter().map(|(version, _)| *version).collect::<Vec<_>>(), [5, 1]);
-    assert_eq!(world.notices().len(), 1, "an operator hears of it");
+    let events = world.run(follow(&world, &client, 2));
+    assert_eq!(events.iter().map(|(version, _)| *version).collect::<Vec<_>>(), [5, 1]);
+    assert_eq!(world.notices().len(), 1, "the regression causes a warning");
 }
 
 #[test]
-fn a_secret_that_is_not_there_yet_is_told_when_it_is_written() {
+fn missing_secret_is_reported_once_written() {
     let (world, current) = world();
     current.set(0);
     let client = world.client(World::settings(1));
@@ -226,7 +226,7 @@ fn a_secret_that_is_not_there_yet_is_told_when_it_is_written() {
 }
 
 #[test]
-fn deletions_are_told_to_those_who_ask_for_changes_and_to_no_others() {
+fn deletions_are_reported_by_next_change_but_not_next_version() {
     baokit_core_testing::run(async {
         let client = baokit_core_testing::server();
         let (mut changes, mut versions) = (client.watch(URI)?, client.watch(URI)?);
@@ -241,8 +241,8 @@ fn deletions_are_told_to_those_who_ask_for_changes_and_to_no_others() {
                 }
             }
             let change = client.next_change(&mut changes).await?;
-            let told = [(1, false), (1, true), (1, false), (1, true), (2, false), (2, true), (1, false)];
-            assert_eq!((change.version, change.is_deleted), told[round]);
+            let events = [(1, false), (1, true), (1, false), (1, true), (2, false), (2, true), (1, false)];
+            assert_eq!((change.version, change.is_deleted), events[round]);
             if !change.is_deleted && round != 2 {
                 assert_eq!(client.next_version(&mut versions).await?.version(), change.version);
             }
@@ -252,10 +252,10 @@ fn deletions_are_told_to_those_who_ask_for_changes_and_to_no_others() {
 }
 
 #[test]
-fn who_watches_closely_is_told_in_time_beside_one_who_does_not() {
+fn shortest_interval_applies_to_shared_polls() {
     let (world, current) = world();
     let client = world.client(World::settings(1));
-    let told = world.run_all((0..3).map(|i| {
+    let events = world.run_all((0..3).map(|i| {
         let (world, client, current) = (&world, &client, &current);
         async move {
             if i == 2 {
@@ -271,11 +271,11 @@ fn who_watches_closely_is_told_in_time_beside_one_who_does_not() {
             world.elapsed()
         }
     }));
-    assert!(told[..2].iter().all(|at| *at >= 60 * SECOND && *at <= 71 * SECOND), "{told:?}");
+    assert!(events[..2].iter().all(|at| *at >= 60 * SECOND && *at <= 71 * SECOND), "{events:?}");
 }
 
 #[test]
-fn who_begins_to_watch_is_told_what_is_there_now_and_never_less_than_the_client_wrote() {
+fn new_watcher_never_gets_version_older_than_own_write() {
     let current = Rc::new(Cell::new(1));
     let shown = current.clone();
     let (world, client) = World::new(move |seen| match seen.target.as_str() {
@@ -294,27 +294,27 @@ fn who_begins_to_watch_is_told_what_is_there_now_and_never_less_than_the_client_
 }
 
 #[test]
-fn a_server_that_shows_less_than_was_seen_is_not_asked_more_than_once_a_second() {
+fn inconsistent_server_is_polled_at_most_once_per_second() {
     let odd = r#"{"data":{"current_version":5,"current_metadata_version":0,"custom_metadata":null,"versions":{}}}"#;
     let (world, client) = World::new(move |_| json(200, odd)).and_client(1);
     let mut watch = client.watch(URI).unwrap();
-    let mut look = Box::pin(client.next_version(&mut watch));
+    let mut next_version = Box::pin(client.next_version(&mut watch));
     let mut rest = Box::pin(world.sleep(20 * SECOND));
     world.run(std::future::poll_fn(|context| {
-        assert!(look.as_mut().poll(context).is_pending());
+        assert!(next_version.as_mut().poll(context).is_pending());
         rest.as_mut().poll(context)
     }));
-    assert!(world.seen().len() <= 21, "{} looks in 20 s", world.seen().len());
+    assert!(world.seen().len() <= 21, "{} polls in 20 s", world.seen().len());
 }
 
-/// What one who begins to watch now is told first.
-fn first_told(world: &World, client: &Client<World>) -> Result<(u64, String)> {
+/// Returns the first version that a new watcher receives, and its creation time.
+fn first_event(world: &World, client: &Client<World>) -> Result<(u64, String)> {
     let mut watch = client.watch(URI).unwrap();
     world.run(client.next_version(&mut watch)).map(|version| (version.version(), version.created_time().to_owned()))
 }
 
 #[test]
-fn who_begins_in_an_outage_is_not_told_what_was_seen_before_it() {
+fn watcher_started_during_outage_gets_no_stale_version() {
     let (world, client) = World::new(|seen| match seen.at {
         at if at < 10 * SECOND => newest(1, EPOCH),
         at if at < 1200 * SECOND => Reply::Fail(FailureKind::Connect),
@@ -325,31 +325,31 @@ fn who_begins_in_an_outage_is_not_told_what_was_seen_before_it() {
         world.sleep(600 * SECOND).await;
         follow(&world, &client, 1).await
     };
-    let told = side_by_side(&world, follow(&world, &client, 2), late);
-    assert_eq!((told[0][1].0, told[1][0].0), (2, 2));
-    assert!(told[1][0].1 >= 1200 * SECOND, "{told:?}");
+    let events = run_both(&world, follow(&world, &client, 2), late);
+    assert_eq!((events[0][1].0, events[1][0].0), (2, 2));
+    assert!(events[1][0].1 >= 1200 * SECOND, "{events:?}");
 }
 
 #[test]
-fn who_begins_after_a_refusal_looks_itself_and_is_not_told_what_was_seen_before() {
-    let mut looks = 0;
+fn watcher_started_after_denial_polls_again() {
+    let mut polls = 0;
     let (world, client) = World::new(move |_| {
-        looks += 1;
-        if looks == 2 { no_right() } else { newest(looks, EPOCH) }
+        polls += 1;
+        if polls == 2 { no_right() } else { newest(polls, EPOCH) }
     })
     .and_client(1);
     let mut watch = client.watch(URI).unwrap();
     assert_eq!(world.run(client.next_version(&mut watch)).unwrap().version(), 1);
     assert_eq!(world.run(client.next_version(&mut watch)).unwrap_err().code(), Code::PermissionDenied);
     let before = world.elapsed();
-    assert_eq!(first_told(&world, &client).unwrap().0, 3);
+    assert_eq!(first_event(&world, &client).unwrap().0, 3);
     assert!(world.elapsed() - before < SECOND);
 }
 
 #[test]
-fn a_refusal_is_told_to_all_who_wait_for_the_look_and_to_each_once() {
+fn denial_is_reported_once_to_each_watcher() {
     let (world, client) = World::new(|seen| if seen.at < SECOND { no_right() } else { newest(4, EPOCH) }).and_client(1);
-    let told = world.run_all((0..4).map(|_| {
+    let events = world.run_all((0..4).map(|_| {
         let (world, client) = (&world, &client);
         async move {
             let mut watch = client.watch(URI).unwrap();
@@ -358,22 +358,22 @@ fn a_refusal_is_told_to_all_who_wait_for_the_look_and_to_each_once() {
             (code, at, client.next_version(&mut watch).await.unwrap().version())
         }
     }));
-    assert!(told.iter().all(|(code, at, next)| *code == Code::PermissionDenied && *at < SECOND && *next == 4));
-    assert_eq!(world.seen().len(), 2, "{told:?}");
+    assert!(events.iter().all(|(code, at, next)| *code == Code::PermissionDenied && *at < SECOND && *next == 4));
+    assert_eq!(world.seen().len(), 2, "{events:?}");
 }
 
-/// A world whose secret has version 5, until a leader read shows this version of another life.
-fn made_anew(version: u64, first_look: Duration) -> (World, Client<World>) {
-    let (mut is_anew, mut looks) = (false, 0);
+/// A world whose secret is at version 5 until a leader read reveals that it was recreated and is at `version`.
+fn recreated(version: u64, first_poll: Duration) -> (World, Client<World>) {
+    let (mut is_recreated, mut polls) = (false, 0);
     let (world, client) = World::slow(move |seen: &Seen| match seen.target.as_str() {
         METADATA => {
-            looks += 1;
-            let reply = if is_anew { newest(version, LATER) } else { newest(5, EPOCH) };
-            (if looks == 1 { first_look } else { Duration::ZERO }, reply)
+            polls += 1;
+            let reply = if is_recreated { newest(version, LATER) } else { newest(5, EPOCH) };
+            (if polls == 1 { first_poll } else { Duration::ZERO }, reply)
         }
         "/v1/sys/wrapping/unwrap" => (Duration::ZERO, holding(version, "x", LATER)),
         _ if seen.is_wrapped() => {
-            is_anew = true;
+            is_recreated = true;
             (Duration::ZERO, json(200, wrap_info("w")))
         }
         _ => (Duration::ZERO, secret(5)),
@@ -384,28 +384,28 @@ fn made_anew(version: u64, first_look: Duration) -> (World, Client<World>) {
 }
 
 #[test]
-fn a_look_under_way_when_its_secret_regresses_is_told_nobody() {
-    let (world, client) = made_anew(2, 3 * SECOND);
+fn in_flight_poll_is_discarded_if_version_regresses() {
+    let (world, client) = recreated(2, 3 * SECOND);
     let strong = async {
         world.sleep(SECOND).await;
         client.read_with(URI, ReadOptions::new().strong()).await.unwrap();
         Vec::new()
     };
-    let told = side_by_side(&world, follow(&world, &client, 1), strong);
-    assert_eq!(told[0][0].0, 2);
+    let events = run_both(&world, follow(&world, &client, 1), strong);
+    assert_eq!(events[0][0].0, 2);
 }
 
 #[test]
-fn a_secret_that_is_made_anew_with_the_same_version_is_looked_at_anew() {
-    let (world, client) = made_anew(5, Duration::ZERO);
-    assert_eq!(first_told(&world, &client).unwrap(), (5, EPOCH.to_owned()));
+fn secret_recreated_with_same_version_is_polled_again() {
+    let (world, client) = recreated(5, Duration::ZERO);
+    assert_eq!(first_event(&world, &client).unwrap(), (5, EPOCH.to_owned()));
     world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
-    assert_eq!(first_told(&world, &client).unwrap(), (5, LATER.to_owned()));
+    assert_eq!(first_event(&world, &client).unwrap(), (5, LATER.to_owned()));
     assert!(world.notices().is_empty(), "no version regressed: {:?}", world.notices());
 }
 
 #[test]
-fn what_was_seen_of_another_cluster_is_told_nobody() {
+fn version_from_previous_cluster_is_not_reported() {
     let mut cluster = "a";
     let (world, client) = World::new(move |seen| match (seen.target.as_str(), cluster) {
         (METADATA, "a") => at_index(newest(5, EPOCH), cluster, 9),
@@ -416,13 +416,13 @@ fn what_was_seen_of_another_cluster_is_told_nobody() {
         }
     })
     .and_client(1);
-    assert_eq!(first_told(&world, &client).unwrap().0, 5);
+    assert_eq!(first_event(&world, &client).unwrap().0, 5);
     world.run(client.read("openbao+kv2://secret/other")).unwrap();
-    assert_eq!(first_told(&world, &client).unwrap().0, 2);
+    assert_eq!(first_event(&world, &client).unwrap().0, 2);
 }
 
 #[test]
-fn a_watch_of_another_client_is_refused_before_anything_is_sent() {
+fn watch_from_other_client_is_rejected_locally() {
     let (world, _) = world();
     let of_others = world.client(World::settings(1).allowed_mounts(["other"]));
     let mut watch = world.client(World::settings(1)).watch(URI).unwrap();
@@ -431,7 +431,7 @@ fn a_watch_of_another_client_is_refused_before_anything_is_sent() {
 }
 
 #[test]
-fn closing_the_client_ends_all_watching() {
+fn close_stops_all_watchers() {
     for isolated in [false, true] {
         let server = |_: &Seen| newest(1, EPOCH);
         let world = if isolated { World::of_isolated_tasks(server) } else { World::new(server) };
@@ -455,7 +455,7 @@ fn closing_the_client_ends_all_watching() {
 }
 
 #[test]
-fn what_can_not_be_watched_is_refused_before_anything_is_sent() {
+fn unwatchable_uri_is_rejected_locally() {
     let (world, _) = world();
     let client = world.client(World::settings(1));
     let code = |uri: &str| client.watch(uri).unwrap_err().code();
@@ -471,8 +471,8 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn without_the_last_seen_version_a_watcher_is_told_less_than_its_client_has_written() {
-        let first_told = |rule| {
+    fn without_last_seen_version_watcher_misses_own_write() {
+        let first_event = |rule| {
             let current = Rc::new(Cell::new(1));
             let shown = current.clone();
             let world = World::new(move |seen| match seen.target.as_str() {
@@ -486,7 +486,7 @@ mod broken {
             world.run(client.kv2_write("secret", "app", &data, Some(1))).unwrap();
             world.run(follow(&world, &client, 1))[0].0
         };
-        assert_eq!(first_told(Rule::MoveNamesItsVersion), 2, "another rule makes no difference");
-        assert_eq!(first_told(Rule::WatchIsJudged), 1);
+        assert_eq!(first_event(Rule::MoveNamesItsVersion), 2, "an unrelated rule has no effect");
+        assert_eq!(first_event(Rule::WatchIsJudged), 1);
     }
 }

@@ -1,4 +1,4 @@
-//! Clients that keep what they read, and servers for them.
+//! Caching clients and mock servers for the cache tests.
 
 #![allow(dead_code, clippy::unwrap_used)]
 
@@ -21,8 +21,8 @@ pub const TTL: Duration = Duration::from_secs(100);
 pub const STALE: Duration = Duration::from_secs(50);
 pub const MS: Duration = Duration::from_millis(1);
 
-pub type Answer = fn() -> Reply;
-pub type Reading<'a> = Pin<Box<dyn Future<Output = Result<Secret>> + 'a>>;
+pub type Responder = fn() -> Reply;
+pub type ReadFuture<'a> = Pin<Box<dyn Future<Output = Result<Secret>> + 'a>>;
 
 pub fn cached(cache: CacheConfig) -> SettingsBuilder {
     World::settings(1).cache(cache)
@@ -32,12 +32,12 @@ pub fn client(world: &World) -> Client<World> {
     world.client(cached(CacheConfig::new(TTL)))
 }
 
-/// A world whose server can be told what to answer to reads; each answer takes 1 ms.
-pub fn told(first: Answer) -> (World, Rc<Cell<Answer>>) {
-    let says = Rc::new(Cell::new(first));
-    let server = says.clone();
+/// Returns a world and a cell that sets its server's response to reads. Each response takes 1 ms.
+pub fn scripted(first: Responder) -> (World, Rc<Cell<Responder>>) {
+    let response = Rc::new(Cell::new(first));
+    let server = response.clone();
     let world = World::wrapping(move |seen| if is_read(seen) { server.get()() } else { written(2) });
-    (world, says)
+    (world, response)
 }
 
 pub fn is_read(seen: &Seen) -> bool {
@@ -65,7 +65,7 @@ pub fn pass(world: &World, duration: Duration) {
     world.run(world.sleep(duration));
 }
 
-/// How many reads the server saw.
+/// Returns the number of reads that the server received.
 pub fn reads(world: &World) -> usize {
     world.seen().iter().filter(|seen| is_read(seen)).count()
 }

@@ -1,4 +1,4 @@
-//! Many orders of the tasks of a race, chosen by shuttle, and what such tasks are made of.
+//! Helpers for running a race under many shuttle schedules.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -11,35 +11,35 @@ use baokit_core::{Code, Host, Now};
 use shuttle::scheduler::RandomScheduler;
 use zeroize::Zeroizing;
 
-/// How many tasks race where each schedule is a new one, and how many schedules are tried.
+/// The number of racing tasks, and the number of schedules to explore.
 pub const TASKS: usize = 6;
 pub const SCHEDULES: usize = 1000;
 
 type Serve = Box<dyn Fn(Request) -> Pin<Box<dyn Future<Output = Response>>> + Send + Sync>;
 
-/// A host that lets others go on wherever core asks it for something.
-pub struct Racing {
+/// A host that yields to other tasks whenever the core calls it.
+pub struct RacingHost {
     serve: Serve,
-    give_way: fn(),
+    yield_fn: fn(),
 }
 
-impl Racing {
+impl RacingHost {
     pub fn new<F: Future<Output = Response> + 'static>(
-        give_way: fn(),
+        yield_fn: fn(),
         serve: impl Fn(Request) -> F + Send + Sync + 'static,
     ) -> Self {
-        Self { serve: Box::new(move |request| Box::pin(serve(request))), give_way }
+        Self { serve: Box::new(move |request| Box::pin(serve(request))), yield_fn }
     }
 }
 
-impl Host for Racing {
+impl Host for RacingHost {
     fn now(&self) -> Now {
-        (self.give_way)();
+        (self.yield_fn)();
         Now { monotonic: Duration::ZERO, wall: Duration::ZERO }
     }
 
     fn random(&self, buffer: &mut [u8]) {
-        (self.give_way)();
+        (self.yield_fn)();
         buffer.fill(7);
     }
 
@@ -47,20 +47,20 @@ impl Host for Racing {
         Ok((self.serve)(request).await)
     }
 
-    /// Nothing takes time, so nobody's time is ever over.
+    /// Time is frozen, so a sleep never completes.
     async fn sleep(&self, _: Duration) {
         poll_fn(|_| {
-            (self.give_way)();
+            (self.yield_fn)();
             Poll::Pending
         })
         .await
     }
 }
 
-/// Runs a race in many orders, and returns what came of each.
+/// Runs `race` under `schedules` random schedules and returns each result.
 pub fn explore<T: Send + 'static>(schedules: usize, race: impl Fn() -> T + Send + Sync + 'static) -> Vec<T> {
     let mut config = shuttle::Config::new();
-    // A step of an unoptimised build does not fit into what shuttle takes for enough.
+    // Shuttle's default stack is too small for unoptimised builds.
     config.stack_size = 1 << 18;
     let results = Arc::new(Mutex::new(Vec::with_capacity(schedules)));
     let kept = results.clone();
@@ -69,11 +69,11 @@ pub fn explore<T: Send + 'static>(schedules: usize, race: impl Fn() -> T + Send 
         let result = race();
         kept.lock().unwrap().push(result);
     });
-    Arc::try_unwrap(results).unwrap_or_else(|_| panic!("a task is left")).into_inner().unwrap()
+    Arc::try_unwrap(results).unwrap_or_else(|_| panic!("a task is still running")).into_inner().unwrap()
 }
 
-/// The future's result, or none where it was not through after being polled so often: it is dropped then.
-pub async fn impatient<T>(work: impl Future<Output = T>, polls: usize) -> Option<T> {
+/// Returns the future's result, or drops it and returns `None` if it is pending more than `polls` times.
+pub async fn cancel_after_polls<T>(work: impl Future<Output = T>, polls: usize) -> Option<T> {
     let mut work = pin!(work);
     let mut left = polls;
     poll_fn(|context| match (work.as_mut().poll(context), left) {
@@ -87,7 +87,7 @@ pub async fn impatient<T>(work: impl Future<Output = T>, polls: usize) -> Option
     .await
 }
 
-/// Comes back once more: whoever wants to drop the future can do it here.
+/// Returns `Pending` once, which creates a cancellation point.
 pub async fn pause() {
     let mut is_first = true;
     poll_fn(|context| match std::mem::take(&mut is_first) {

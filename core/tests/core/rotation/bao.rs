@@ -1,5 +1,5 @@
-//! An OpenBao that stores what is written (the dev server's model) on virtual time, and a database beside it. All
-//! steps are counted, so that a test can kill a process after each of them.
+//! A stateful OpenBao (the dev server's model) and a mock database, on virtual time. Steps are counted so that a test
+//! can kill a process after each one.
 
 #![allow(dead_code, clippy::unwrap_used, clippy::indexing_slicing)]
 
@@ -22,7 +22,7 @@ use crate::scenario::{CANARY_TOKEN, MISMATCH, Reply, SECOND, World, errors, json
 pub const SECRET: &str = "openbao+kv2://secret/app";
 pub const PASSWORD: &str = "openbao+kv2://secret/app#password";
 
-/// Longer than any lease of these tests: the deadline of 30 s and 30 s more.
+/// Longer than any lease in these tests, which is the 30 s deadline plus 30 s.
 pub const LEASE: Duration = Duration::from_secs(61);
 
 pub fn is_intent(seen: &Seen) -> bool {
@@ -45,12 +45,12 @@ pub fn code<T>(result: Result<T>) -> Code {
     result.map(drop).unwrap_err().code()
 }
 
-/// Repeats a test that kills a process one step later each time, until it returns that the process had ended before.
+/// Calls `test` with increasing step counts until it returns `true`: the process finished before being killed.
 pub fn after_each_step(test: impl FnMut(usize) -> bool) {
-    assert!((1..100).any(test), "the process does not end");
+    assert!((1..100).any(test), "the process never finishes");
 }
 
-/// Rotates the password, and that of the database where there is one.
+/// Rotates the password, including in `database` if one is given.
 pub async fn rotate(client: &Client<World>, rotation: &Rotation, database: Option<&Database>) -> Result<Rotated> {
     match database {
         Some(database) => client.rotate_applied(PASSWORD, rotation, database).await,
@@ -58,25 +58,25 @@ pub async fn rotate(client: &Client<World>, rotation: &Rotation, database: Optio
     }
 }
 
-/// The rotation, to this value where one is given.
-pub fn to(rotation: Rotation, value: Option<&'static str>) -> Rotation {
+/// Sets the rotation's new value, if `value` is `Some`.
+pub fn with_value(rotation: Rotation, value: Option<&'static str>) -> Rotation {
     match value {
         Some(value) => rotation.value(value),
         None => rotation,
     }
 }
 
-/// What the server does with a request.
+/// How the server handles a request.
 pub enum Action {
-    Answer,
-    /// Carries it out, and the answer is lost.
-    LoseAnswer,
-    /// Does not carry it out, and calls it a version mismatch, as a deposed leader does.
+    Respond,
+    /// Executes the request and drops the response.
+    LoseResponse,
+    /// Rejects the request as a CAS mismatch, as a deposed leader does.
     RejectAsMismatch,
-    /// Never answers. It is carried out when the test calls [`Bao::carry_out_late`].
+    /// Never responds. The request is executed when the test calls [`Bao::execute_hung`].
     Hang,
-    /// Answers as a standby that has seen nothing since [`Bao::freeze`].
-    AnswerFromStandby,
+    /// Responds like a standby that has replicated nothing since [`Bao::freeze`].
+    RespondFromStandby,
 }
 
 type Interceptor = Box<dyn FnMut(&Seen) -> Action>;
@@ -84,7 +84,7 @@ type Interceptor = Box<dyn FnMut(&Seen) -> Action>;
 struct Inner {
     model: RefCell<Model>,
     frozen: RefCell<Model>,
-    late: RefCell<Vec<Seen>>,
+    hung: RefCell<Vec<Seen>>,
     interceptor: RefCell<Interceptor>,
     steps: Cell<usize>,
     has_metadata_versions: Cell<bool>,
@@ -97,7 +97,7 @@ pub struct Bao {
 }
 
 impl Bao {
-    /// With `secret/app` at version 1: `{"user": "ada", "password": "old"}`.
+    /// Creates a server with `secret/app` at version 1: `{"user": "ada", "password": "old"}`.
     pub fn new() -> Self {
         let bao = Self::empty();
         bao.write(&json!({"user": "ada", "password": "old"}));
@@ -108,8 +108,8 @@ impl Bao {
         let inner = Rc::new(Inner {
             model: RefCell::new(Model::new(1, CANARY_TOKEN)),
             frozen: RefCell::new(Model::new(1, CANARY_TOKEN)),
-            late: RefCell::default(),
-            interceptor: RefCell::new(Box::new(|_| Action::Answer)),
+            hung: RefCell::default(),
+            interceptor: RefCell::new(Box::new(|_| Action::Respond)),
             steps: Cell::new(0),
             has_metadata_versions: Cell::new(true),
         });
@@ -117,8 +117,8 @@ impl Bao {
         let world = World::new(move |seen| {
             server.steps.set(server.steps.get() + 1);
             match (server.interceptor.borrow_mut())(seen) {
-                Action::Answer => server.handle(seen),
-                Action::LoseAnswer => {
+                Action::Respond => server.handle(seen),
+                Action::LoseResponse => {
                     server.handle(seen);
                     Reply::Fail(FailureKind::AfterSend)
                 }
@@ -127,28 +127,28 @@ impl Bao {
                 }
                 Action::RejectAsMismatch => errors(400, MISMATCH),
                 Action::Hang => {
-                    server.late.borrow_mut().push(seen.clone());
+                    server.hung.borrow_mut().push(seen.clone());
                     Reply::Never
                 }
-                Action::AnswerFromStandby => server.handle_with(&server.frozen, seen),
+                Action::RespondFromStandby => server.handle_with(&server.frozen, seen),
             }
         });
         Self { world, inner }
     }
 
-    /// The same as [`Bao::new`], with a database that has the secret's password, and a client.
+    /// Like [`Bao::new`], but also returns a database with the same password, and a client.
     pub fn with_database() -> (Self, Database, Client<World>) {
         let bao = Self::new();
         let (database, client) = (Database::new(&bao), bao.client());
         (bao, database, client)
     }
 
-    /// A process of its own.
+    /// Returns a new client, which represents a separate process.
     pub fn client(&self) -> Client<World> {
         self.world.client(World::settings(1))
     }
 
-    /// A client whose token has this policy alone, and the default one.
+    /// Returns a client whose token has only `policy` and the default policy.
     pub fn client_with(&self, policy: &str) -> Client<World> {
         self.request("POST", "sys/policies/acl/test", &json!({"policy": policy}).to_string());
         let answer = self.request("POST", "auth/token/create", r#"{"policies":["test"]}"#);
@@ -160,19 +160,19 @@ impl Bao {
         *self.inner.interceptor.borrow_mut() = Box::new(interceptor);
     }
 
-    /// The server has no versions of metadata from now on, as Vault and OpenBao before 2.4.
+    /// Disables metadata versioning, like Vault and OpenBao before 2.4.
     pub fn drop_metadata_versions(&self) {
         self.inner.has_metadata_versions.set(false);
     }
 
-    /// Standbys see nothing of what comes after this.
+    /// Stops replication to standbys.
     pub fn freeze(&self) {
         *self.inner.frozen.borrow_mut() = self.inner.model.borrow().clone();
     }
 
-    /// Carries out what hung.
-    pub fn carry_out_late(&self) {
-        for seen in self.inner.late.take() {
+    /// Executes the requests held by [`Action::Hang`].
+    pub fn execute_hung(&self) {
+        for seen in self.inner.hung.take() {
             self.inner.handle(&seen);
         }
     }
@@ -189,8 +189,8 @@ impl Bao {
         self.world.run(work)
     }
 
-    /// Runs a process until it has taken so many steps and is killed; its result where it was over before.
-    pub fn cut<T>(&self, after: usize, work: impl Future<Output = T>) -> Option<T> {
+    /// Runs `work` and kills it after `after` steps. Returns its result if it finished first.
+    pub fn kill_after<T>(&self, after: usize, work: impl Future<Output = T>) -> Option<T> {
         let mut work = Box::pin(work);
         let last = self.steps() + after;
         self.world.run(poll_fn(move |context| match work.as_mut().poll(context) {
@@ -200,22 +200,22 @@ impl Bao {
         }))
     }
 
-    /// Runs a process until it sends this request, which hangs, and kills it.
-    pub fn cut_at<T>(&self, is_last: fn(&Seen) -> bool, work: impl Future<Output = T>) {
-        self.intercept(move |seen| if is_last(seen) { Action::Hang } else { Action::Answer });
+    /// Runs `work` until it sends a request that matches `is_last`, leaves that request hanging, and kills it.
+    pub fn kill_at<T>(&self, is_last: fn(&Seen) -> bool, work: impl Future<Output = T>) {
+        self.intercept(move |seen| if is_last(seen) { Action::Hang } else { Action::Respond });
         let mut work = Box::pin(work);
         self.world.run(poll_fn(|context| {
-            assert!(work.as_mut().poll(context).is_pending(), "it was never sent");
-            if self.inner.late.borrow().is_empty() { Poll::Pending } else { Poll::Ready(()) }
+            assert!(work.as_mut().poll(context).is_pending(), "the request was never sent");
+            if self.inner.hung.borrow().is_empty() { Poll::Pending } else { Poll::Ready(()) }
         }));
-        self.intercept(|_| Action::Answer);
+        self.intercept(|_| Action::Respond);
     }
 
     pub fn wait(&self, duration: Duration) {
         self.world.run(self.world.sleep(duration));
     }
 
-    /// What another program does, without baokit and at once.
+    /// Sends a request directly to the model, as another application would. Takes no time.
     pub fn request(&self, method: &str, target: &str, body: &str) -> Value {
         let request = Request::new(method, format!("/v1/{target}")).token(CANARY_TOKEN).body(body);
         let answer = self.inner.model.borrow_mut().handle(self.world.now().wall, &request);
@@ -243,7 +243,7 @@ impl Bao {
         serde_json::from_value(metadata["data"]["custom_metadata"].clone()).unwrap_or_default()
     }
 
-    /// The record's phase, where there is one.
+    /// Returns the phase of the rotation record, if there is one.
     pub fn phase(&self) -> Option<String> {
         let record: Value = serde_json::from_str(self.custom().get("baokit_rotation")?).ok()?;
         Some(record["phase"].as_str()?.to_owned())
@@ -277,7 +277,7 @@ impl Inner {
     }
 }
 
-/// What is changed along with the secret: a database with one password.
+/// The external system that changes along with the secret: a database with one password.
 #[derive(Clone)]
 pub struct Database {
     bao: Bao,
@@ -286,10 +286,10 @@ pub struct Database {
 
 struct State {
     password: RefCell<String>,
-    /// A step that fails: `apply`, `test` or `undo`, several of them after one another.
+    /// The steps that fail: any of `apply`, `test` and `undo`.
     fails: RefCell<Vec<&'static str>>,
     log: RefCell<Vec<&'static str>>,
-    /// How long it takes until a change is acknowledged.
+    /// The delay before a change is acknowledged.
     slow: Cell<Duration>,
 }
 
@@ -346,7 +346,7 @@ impl Apply for Database {
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
         self.step("test").await?;
-        if self.password() == password(new.expose()) { Ok(()) } else { Err(ApplyError::new("no log-in")) }
+        if self.password() == password(new.expose()) { Ok(()) } else { Err(ApplyError::new("login failed")) }
     }
 
     async fn undo(&self, old: Option<&Secret>, _: &SecretValue) -> Result<(), ApplyError> {

@@ -71,7 +71,7 @@ fn truncated_or_corrupted_snapshot_is_rejected() {
 }
 
 #[test]
-fn start_of_a_snapshot_is_recognised() {
+fn start_of_snapshot_is_recognised() {
     let other = repack(false, |files| files[0].0 = "keys.json".to_owned());
     for (input, expected) in [(&SNAPSHOT[..600], true), (&other, false), (b"{}", false)] {
         let mut verifier = SnapshotVerifier::new();
@@ -81,7 +81,7 @@ fn start_of_a_snapshot_is_recognised() {
 }
 
 #[test]
-fn download_of_an_invalid_snapshot_fails_without_a_retry() {
+fn download_of_invalid_snapshot_fails_without_retry() {
     let cases = [
         (SNAPSHOT[..10].to_vec(), "cut off"),
         (b"<html>Sign in</html>".to_vec(), "not an OpenBao snapshot"),
