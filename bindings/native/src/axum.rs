@@ -1,4 +1,4 @@
-//! The Secrets API as an axum router, to be served alone or merged into another application.
+//! The Secrets API as an axum router, which can run standalone or be merged into another application.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -29,32 +29,32 @@ use zeroize::Zeroizing;
 
 use crate::service::SecretsApi;
 
-/// How long a caller has to send a body.
+/// Timeout for receiving a request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// How much memory all large bodies may take at once, in bytes.
+/// Memory budget in bytes, shared by all large request bodies.
 const MAX_BODY_MEMORY: usize = 256 * 1024 * 1024;
-/// How many bytes of each body don't count towards that memory. So slow large bodies can't block small ones.
+/// The bytes of each body that are exempt from the budget, so that slow large uploads can't block small requests.
 const SMALL_BODY: usize = 64 * 1024;
-/// How long a read is continued whose caller has hung up.
-const READ_ON: Duration = Duration::from_secs(5);
-/// A stream of events sends something at least this often, since proxies and browsers close a silent one.
+/// How long a read keeps running after its caller disconnects.
+const ABANDONED_READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// Keep-alive interval of event streams. Proxies and browsers close idle ones.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
-/// The client's certificate in DER: an extension that the server which terminates TLS adds to each request.
+/// A request extension with the DER-encoded client certificate, inserted by the server that terminates TLS.
 #[derive(Clone, Debug)]
 pub struct ClientCertificate(pub Arc<[u8]>);
 
-/// A router of the API's end points: `/healthz`, `/readyz`, `/metrics`, `/openapi.json`, `/api/secrets`, and those
-/// below that [`baokit_service::api`] lists. `merge` panics if the application has one of these paths itself; `nest`
-/// puts all of them below a prefix.
+/// Returns a router for `/healthz`, `/readyz`, `/metrics`, `/openapi.json`, `/api/secrets`, and the endpoints under it
+/// that [`baokit_service::api`] lists. `merge` panics if the application already has one of these paths; use `nest` to
+/// put them under a prefix.
 ///
-/// It reads these extensions of a request, if they are set: [`ConnectInfo`] for the peer's address,
-/// [`ClientCertificate`], and [`Caller`] if an earlier layer has authenticated the caller; then no token is checked. It
-/// refuses a body that is longer than [`api::Request::MAX_BODY`] bytes or takes longer than 30 s, and one of over 64
-/// KiB while all large bodies together take 256 MiB.
+/// The router reads these request extensions if present: [`ConnectInfo`] for the peer address, [`ClientCertificate`],
+/// and [`Caller`], with which an earlier layer that has authenticated the caller skips token validation. It rejects
+/// bodies that exceed [`api::Request::MAX_BODY`] bytes or take more than 30 s to arrive, and bodies over 64 KiB while
+/// large bodies already use 256 MiB in total.
 ///
-/// A change runs to its end even if the caller hangs up, so that it isn't left half done. Before the runtime ends, wait for
-/// such requests with [`SecretsApi::finished`].
+/// A write runs to completion even if the caller disconnects, so that it isn't left half done. Wait for such requests
+/// with [`SecretsApi::finished`] before the runtime shuts down.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -73,30 +73,30 @@ pub fn router(api: SecretsApi) -> Router {
     routes(api, None, Duration::MAX)
 }
 
-/// Like [`router`], but serves at most so many requests at once. A further one is answered 503 immediately, since
-/// waiting would only add to the load. Only paths below `/api/` are limited, so health checks are always answered.
+/// Like [`router`], but serves at most `most` concurrent requests. Excess requests get a 503 immediately, since
+/// queueing would only add load. Only paths under `/api/` are limited, so health checks are always served.
 ///
-/// A request counts once its body has arrived, so that slow senders block nobody, and until its caller hangs up. As many may
-/// be completed without a caller; further ones then count for both.
+/// A request holds a slot from the arrival of its body, so that slow senders don't block others, until its caller
+/// disconnects. Up to `most` abandoned requests then finish in a separate pool; any more keep their original slot.
 pub fn limited(api: SecretsApi, most: usize) -> Router {
     limited_to(api, most, Duration::MAX)
 }
 
-/// Like [`limited`], and no caller waits longer than this for an answer. After that a read is answered 504
-/// `DEADLINE_EXCEEDED`. A change is answered 502 `INDETERMINATE`, since it is still completed.
+/// Like [`limited`], but also responds within `time`. A read that times out gets 504 `DEADLINE_EXCEEDED`. A write gets
+/// 502 `INDETERMINATE`, since it keeps running.
 pub fn limited_to(api: SecretsApi, most: usize, time: Duration) -> Router {
-    let places = || Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)));
-    routes(api, Some([places(), places()]), time)
+    let slots = || Arc::new(Semaphore::new(most.min(Semaphore::MAX_PERMITS)));
+    routes(api, Some([slots(), slots()]), time)
 }
 
 #[derive(Clone)]
 struct RouterState {
     api: SecretsApi,
-    /// One permit for each request that may be served at once, and one for each whose caller has hung up.
+    /// The concurrency limits for requests with a connected caller, and for abandoned requests.
     requests: Option<[Arc<Semaphore>; 2]>,
-    /// How long a caller waits.
+    /// The request timeout.
     time: Duration,
-    /// One permit for each byte that large bodies may take.
+    /// The memory budget for large bodies, one permit per byte.
     memory: Arc<Semaphore>,
 }
 
@@ -113,7 +113,7 @@ async fn serve(State(RouterState { api, requests, time, memory }): State<RouterS
     let announced = announced.unwrap_or_default();
     let origin = parts.headers.get(ORIGIN).and_then(|origin| origin.to_str().ok());
     let turn_away = |code| api.share(origin, api.turn_away(code));
-    // Refused before it is read, so that a client with `Expect: 100-continue` needn't send it.
+    // Reject before reading, so that a client with `Expect: 100-continue` doesn't have to send the body.
     if announced > api::Request::MAX_BODY {
         return close_with(turn_away(Code::BodyTooLarge));
     }
@@ -122,10 +122,10 @@ async fn serve(State(RouterState { api, requests, time, memory }): State<RouterS
         Ok(None) => return close_with(turn_away(Code::Overloaded)),
         Err(_) => return close_with(turn_away(Code::BodyTimeout)),
     };
-    let (mut place, mut without_caller) = (None, None);
+    let (mut permit, mut abandoned_slots) = (None, None);
     if let Some([served, abandoned]) = requests.filter(|_| parts.uri.path().starts_with("/api/")) {
         let Ok(free) = served.try_acquire_owned() else { return to_axum(turn_away(Code::Overloaded)) };
-        (place, without_caller) = (Some(free), Some(abandoned));
+        (permit, abandoned_slots) = (Some(free), Some(abandoned));
     }
     let is_read = parts.method.is_safe();
     let work = {
@@ -135,26 +135,26 @@ async fn serve(State(RouterState { api, requests, time, memory }): State<RouterS
             handle(&api, &parts, body).await
         }
     };
-    let work = RunToEnd { work: Some(Box::pin(work)), is_read, place, without_caller };
+    let work = RunToCompletion { work: Some(Box::pin(work)), is_read, permit, abandoned_slots };
     let late = if is_read { CoreCode::DeadlineExceeded } else { CoreCode::Indeterminate };
     to_axum(timeout(time, work).await.unwrap_or_else(|_| turn_away(Code::Core(late))))
 }
 
-/// Finishes its work in a separate task if the caller hangs up. Otherwise a change could be left half done, and callers
-/// who hang up early could make the service fetch the issuer's keys again and again.
-struct RunToEnd {
+/// A future that finishes its work in a new task if it is dropped. Otherwise a disconnect could leave a write half
+/// done, and callers that disconnect early could make the service fetch the issuer's keys repeatedly.
+struct RunToCompletion {
     work: Option<Pin<Box<dyn Future<Output = api::Response> + Send>>>,
     is_read: bool,
-    /// The place of a request whose caller waits, and the places of those whose callers don't.
-    place: Option<OwnedSemaphorePermit>,
-    without_caller: Option<Arc<Semaphore>>,
+    /// The slot held while the caller is connected, and the pool to switch to when it disconnects.
+    permit: Option<OwnedSemaphorePermit>,
+    abandoned_slots: Option<Arc<Semaphore>>,
 }
 
-impl Future for RunToEnd {
+impl Future for RunToCompletion {
     type Output = api::Response;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<api::Response> {
-        // Taken out, so that work which panics is not polled again.
+        // Take the future out, so that it isn't polled again after a panic.
         let Some(mut work) = self.work.take() else { return Poll::Pending };
         let answer = work.as_mut().poll(context);
         if answer.is_pending() {
@@ -164,24 +164,24 @@ impl Future for RunToEnd {
     }
 }
 
-impl Drop for RunToEnd {
+impl Drop for RunToCompletion {
     fn drop(&mut self) {
         let (Some(work), Ok(runtime)) = (self.work.take(), Handle::try_current()) else { return };
-        let other = self.without_caller.take().and_then(|places| places.try_acquire_owned().ok());
-        let place = other.or_else(|| self.place.take());
-        let limit = if self.is_read { READ_ON } else { Duration::MAX };
+        let other = self.abandoned_slots.take().and_then(|slots| slots.try_acquire_owned().ok());
+        let permit = other.or_else(|| self.permit.take());
+        let limit = if self.is_read { ABANDONED_READ_TIMEOUT } else { Duration::MAX };
         let rest = async move {
-            let _place = place;
+            let _permit = permit;
             let _ = timeout(limit, work).await;
         };
         runtime.spawn(rest.in_current_span());
     }
 }
 
-/// Passes a request on to the API.
+/// Converts the request and dispatches it to the API.
 async fn handle(api: &SecretsApi, parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Response {
     let mut request = api::Request::new(parts.method.as_str(), parts.uri.path(), parts.uri.query().unwrap_or_default());
-    // The API needs no header that isn't text, so such headers are left out.
+    // Skip headers with non-ASCII values: the API uses none.
     let text = |(name, value)| Some((HeaderName::as_str(name), HeaderValue::to_str(value).ok()?));
     request.headers = parts.headers.iter().filter_map(text).collect();
     request.peer = parts.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip());
@@ -192,8 +192,8 @@ async fn handle(api: &SecretsApi, parts: &Parts, body: Zeroizing<Vec<u8>>) -> ap
     api.handle(request).await
 }
 
-/// Reads the body into one allocation that is wiped, up to one byte over the limit, with the permits for the memory that
-/// it takes. None if there is no memory for it.
+/// Reads up to one byte more than the size limit into a single zeroizing buffer, and returns it with its memory
+/// permits. Returns `None` if the memory budget is exhausted.
 async fn read_body(
     announced: usize,
     body: Body,
@@ -206,7 +206,7 @@ async fn read_body(
     while bytes.len() < limit
         && let Some(chunk) = stream.next().await
     {
-        // A body that broke off must not be taken for a whole one.
+        // A truncated body must not be mistaken for a complete one.
         let Ok(chunk) = chunk else { return Some(Default::default()) };
         if bytes.len() + chunk.len() > SMALL_BODY {
             let part = memory.clone().try_acquire_many_owned(u32::try_from(chunk.len()).ok()?).ok()?;
@@ -221,23 +221,23 @@ async fn read_body(
     Some((bytes, taken))
 }
 
-/// Answers a request whose body was not read to its end. The rest may still come, so the connection is closed.
+/// Responds to a request whose body wasn't fully read. Closes the connection, since the rest may still arrive.
 fn close_with(answer: api::Response) -> Response {
     let mut response = to_axum(answer);
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
 }
 
-/// The API's answer as one of axum's. For the Python package, which refuses some requests itself.
+/// Converts an API response for axum. Public for the Python package, which rejects some requests itself.
 #[doc(hidden)]
 #[must_use]
 pub fn to_axum(answer: api::Response) -> Response {
     match &answer.failure {
         Some(error) if error.code().status() >= 500 => {
             tracing::warn!(status = answer.status, error = error.without_path(), "request failed");
-            tracing::debug!(%error, "what failed, with its path");
+            tracing::debug!(%error, "request failure details");
         }
-        // Its caller has a valid token, so strangers can't fill the log.
+        // These callers have a valid token, so anonymous clients can't flood the log.
         Some(error) if matches!(error.code(), Code::AudienceMismatch | Code::ScopeMissing) => {
             tracing::info!(status = answer.status, %error, "request refused");
         }
@@ -259,7 +259,7 @@ pub fn to_axum(answer: api::Response) -> Response {
     response
 }
 
-/// Bytes that are wiped when the connection is done with them.
+/// A response body that is zeroized when the connection drops it.
 struct WipedBytes(Zeroizing<Vec<u8>>);
 
 impl AsRef<[u8]> for WipedBytes {
@@ -268,7 +268,7 @@ impl AsRef<[u8]> for WipedBytes {
     }
 }
 
-/// The events as a stream. It ends when the caller has to be checked again: then the caller reconnects.
+/// Streams server-sent events. The stream ends when the caller is due for reauthorization, which forces a reconnect.
 fn event_stream(subscription: Subscription) -> Body {
     let (began, start) = (Instant::now(), Bytes::from(subscription.to_server_sent_event()));
     let next = move |mut subscription: Subscription| async move {
@@ -278,7 +278,7 @@ fn event_stream(subscription: Subscription) -> Body {
         }
         let text = match timeout(left.min(KEEP_ALIVE), subscription.next()).await {
             Ok(delivery) => Bytes::from(delivery.to_server_sent_event()),
-            // A comment, which every reader of such streams passes over.
+            // An SSE comment, which clients ignore.
             Err(_) => Bytes::from_static(b":\n\n"),
         };
         Some((Ok::<_, Infallible>(text), subscription))

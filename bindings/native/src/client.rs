@@ -1,5 +1,5 @@
-//! The client for Rust programs: core's client on the native host. This file has its constructors, and the methods
-//! whose signatures differ from core's; [`crate::watch`] has one more.
+//! The Rust client, which runs the core client on the native host. This module has its constructors and the methods
+//! whose signatures differ from the core's; [`crate::watch`] adds one more.
 
 mod send;
 
@@ -19,10 +19,10 @@ use crate::kv2::Kv2;
 use crate::pages::Pages;
 pub use send::Request;
 
-/// The operator's calls; [`Client::sys`](baokit_core::Client::sys) has an example, and so has each call.
+/// The operator API. See [`Client::sys`](baokit_core::Client::sys) and each method for examples.
 pub type Sys<'a> = baokit_core::Sys<'a, NativeHost>;
 
-/// The settings of a [`Client`], set one by one; see [`baokit_core::config::Builder`] for what each does.
+/// A builder for a [`Client`]. See [`baokit_core::config::Builder`] for the settings.
 ///
 /// ```
 /// use std::time::Duration;
@@ -40,7 +40,7 @@ pub type Sys<'a> = baokit_core::Sys<'a, NativeHost>;
 /// ```
 pub type Builder = baokit_core::config::Builder<Client>;
 
-/// A client of one OpenBao cluster. Clones share the session: token, connections and limits.
+/// A client for one OpenBao cluster. Clones share the token, connections and limits.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -56,19 +56,18 @@ pub type Builder = baokit_core::config::Builder<Client>;
 /// # }
 /// ```
 ///
-/// Most operations are those of [`baokit_core::Client`], which it dereferences to: they are listed below, after those of
-/// its own.
+/// Most operations come from [`baokit_core::Client`] through `Deref`. They are listed below the inherent methods.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) core: Arc<baokit_core::Client<NativeHost>>,
 }
 
 impl Client {
-    /// A client with the settings of the environment: `OPENBAO_URL` and `OPENBAO_TOKEN` (or
-    /// `OPENBAO_ROLE_ID` and `OPENBAO_SECRET_ID`), else the same with `BAO_` or `VAULT_`, and
-    /// `TENANT_ALLOWED_MOUNTS`. [`baokit_core::config`] lists all keys with their units, defaults and bounds.
+    /// Creates a client from environment variables: `OPENBAO_URL` and `OPENBAO_TOKEN` (or `OPENBAO_ROLE_ID` and
+    /// `OPENBAO_SECRET_ID`), falling back to the prefixes `BAO_` and `VAULT_`, and `TENANT_ALLOWED_MOUNTS`.
+    /// [`baokit_core::config`] lists all variables with their units, defaults and bounds.
     ///
-    /// Sends nothing: the first operation logs in.
+    /// Sends no request: the client logs in on its first operation.
     ///
     /// ```
     /// match baokit::Client::from_env() {
@@ -78,19 +77,19 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`crate::Code::MissingSetting`], [`crate::Code::InvalidSetting`]; each names the key.
+    /// [`crate::Code::MissingSetting`] or [`crate::Code::InvalidSetting`], with the name of the variable.
     pub fn from_env() -> Result<Self> {
         Self::builder_from_env().build()
     }
 
-    /// The settings of the environment, to be completed or overruled in code.
+    /// Returns a builder initialized from the environment, whose settings can be extended or overridden in code.
     ///
     /// ```
     /// use std::time::Duration;
     ///
     /// let client = baokit::Client::builder_from_env()
     ///     .url("https://openbao.internal:8200")
-    ///     .kubernetes("app") // instead of a token or AppRole of the environment
+    ///     .kubernetes("app") // overrides a token or AppRole from the environment
     ///     .deadline(Duration::from_secs(10))
     ///     .build();
     /// # let _ = client;
@@ -99,13 +98,13 @@ impl Client {
         Builder::from_env(Provider::OpenBao)
     }
 
-    /// A client whose settings are given in code; see [`Builder`].
+    /// Returns a [`Builder`] for configuring a client in code.
     pub fn builder() -> Builder {
         Builder::new(Provider::OpenBao)
     }
 
-    /// A client that asks a Secrets API instead of OpenBao: for programs without a token of the cluster. `token` is an async
-    /// function that returns an access token. It is called at the first operation, and again when the service rejects the token.
+    /// Creates a client that calls a Secrets API instead of OpenBao, for applications without an OpenBao token. `token`
+    /// returns an access token. It is called on the first operation, and again whenever the service rejects the token.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -119,11 +118,11 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// [`Builder::secrets_api`] takes other settings too, such as the key of DPoP. The repository's page `docs/secrets-api.md`
-    /// lists the operations; others fail with [`NotSupported`](crate::Code::NotSupported).
+    /// Use [`Builder::secrets_api`] for more settings, such as a DPoP key. `docs/secrets-api.md` in the repository
+    /// lists the supported operations; others fail with [`NotSupported`](crate::Code::NotSupported).
     ///
     /// # Errors
-    /// [`crate::Code::InvalidSetting`] for an address that is neither `https` nor on this machine.
+    /// [`crate::Code::InvalidSetting`] if the URL is neither `https` nor local.
     pub fn via_secrets_api<F, S, E>(url: impl AsRef<str>, token: impl Fn() -> F + Send + Sync + 'static) -> Result<Self>
     where
         F: Future<Output = Result<S, E>> + Send + 'static,
@@ -133,7 +132,7 @@ impl Client {
         Self::builder().secrets_api(url).token_from(token).build()
     }
 
-    /// A client with these settings. Their warnings are logged.
+    /// Creates a client from `settings` and logs their warnings.
     ///
     /// ```
     /// use baokit::{Client, Credential, Provider, Settings};
@@ -150,7 +149,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`crate::Code::InvalidSetting`] where a certificate or key can't be read or used.
+    /// [`crate::Code::InvalidSetting`] if a certificate or key is unreadable or invalid.
     pub fn new(settings: Settings) -> Result<Self> {
         for warning in settings.warnings() {
             tracing::warn!(code = warning.code().as_str(), "{}", warning.text());
@@ -159,8 +158,8 @@ impl Client {
         Ok(Self { core: Arc::new(baokit_core::Client::new(host, settings)) })
     }
 
-    /// The same client with another deadline for its operations: log-ins, waits and retries included. It shares
-    /// everything else, and the settings stay as they are. A day is the longest.
+    /// Returns a clone whose operations have `timeout` as their deadline, including logins, waits and retries. The
+    /// maximum is one day. The clone shares everything else and reports the same settings.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -181,9 +180,9 @@ impl Client {
         Self { core: Arc::new(self.core.timeout(timeout)) }
     }
 
-    /// What lies in a folder (`openbao+kv2://secret/app/`), page by page. An empty folder is no error.
+    /// Lists a folder (`openbao+kv2://secret/app/`) page by page. An empty folder is not an error.
     ///
-    /// End point: `LIST mount/metadata/folder`, with `after` and `limit`.
+    /// Endpoint: `LIST mount/metadata/folder`, with `after` and `limit`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -201,14 +200,14 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// Those of an illegal URI, and [`TenantMountMismatch`](crate::Code::TenantMountMismatch); see [`Pages::next`] for
-    /// those of its requests.
+    /// URI syntax errors and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). See [`Pages::next`] for request
+    /// errors.
     pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
         Ok(Pages::new(self.clone(), self.core.list(prefix)?))
     }
 
-    /// The KVv2 engine at a mount, below the level of URIs and of the tenant guard. Sends nothing; an illegal mount
-    /// is refused by the first call, with [`IllegalSegment`](crate::Code::IllegalSegment).
+    /// Returns a handle to the KVv2 engine at `mount`, bypassing URIs and the tenant guard. Sends no request: with an
+    /// invalid mount, the first call fails with [`IllegalSegment`](crate::Code::IllegalSegment).
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -226,17 +225,15 @@ impl Client {
         Kv2::new(self.clone(), mount.into())
     }
 
-    /// Sends a request that baokit does not model, with the same failover, retry and redaction.
-    /// `LIST` and `SCAN` are methods here as in OpenBao.
+    /// Calls an endpoint that baokit has no method for, with the usual failover, retries and redaction. `LIST` and
+    /// `SCAN` are valid methods, as in OpenBao.
     ///
-    /// The answer is the whole JSON document, with the lease that may be in it; text such as PEM as a string; null
-    /// where the server sends none. For a deleted version it is the document whose `data` is null. Requests that change
-    /// something aren't sent again after a try that may have been executed. [`Client::send`] also gives status and
-    /// headers, and has more options.
+    /// Returns the whole JSON document, including any lease. A text response such as PEM becomes a string, and an empty
+    /// one null. For a deleted version, the document's `data` is null. Writes aren't retried after an attempt that may
+    /// have been executed. [`Client::send`] also returns the status and headers, and has more options.
     ///
-    /// From OpenBao 2.7 on, a read sees what this client wrote before. Older servers don't say how current a node is:
-    /// for about 0.1 s after a change, a standby may answer as if it hadn't been made. The operations on secrets detect
-    /// that.
+    /// Since OpenBao 2.7, reads see this client's earlier writes. Older servers don't report how current a node is, so
+    /// a standby may return stale data for about 0.1 s after a write. The secret operations detect this.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -257,18 +254,17 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// [`IllegalSegment`](crate::Code::IllegalSegment) for a path that a server or a proxy could
-    /// read as another one; [`NotSupported`](crate::Code::NotSupported) for a method other than `GET`, `HEAD`,
-    /// `LIST`, `SCAN`, `POST`, `PUT`, `PATCH` and `DELETE`; [`Indeterminate`](crate::Code::Indeterminate) where one that changes
-    /// something was sent and not answered; [`NotFound`](crate::Code::NotFound),
-    /// [`PermissionDenied`](crate::Code::PermissionDenied),
-    /// [`RequestRejected`](crate::Code::RequestRejected) as OpenBao answers.
+    /// [`IllegalSegment`](crate::Code::IllegalSegment) for a path that a server or proxy could interpret differently;
+    /// [`NotSupported`](crate::Code::NotSupported) for a method other than `GET`, `HEAD`, `LIST`, `SCAN`, `POST`,
+    /// `PUT`, `PATCH` and `DELETE`; [`Indeterminate`](crate::Code::Indeterminate) if a write was sent but got no
+    /// response; [`NotFound`](crate::Code::NotFound), [`PermissionDenied`](crate::Code::PermissionDenied) or
+    /// [`RequestRejected`](crate::Code::RequestRejected), depending on OpenBao's response.
     pub async fn request(&self, method: &str, path: &str, body: Option<SecretValue>) -> Result<Reply> {
         self.core.request(method, path, body.as_ref()).await.map(Reply::from)
     }
 
-    /// Sends a request to OpenBao's API and gives status, headers and body, with the same failover, retries, deadline
-    /// and redaction as every other operation. [`Request`] has what can be added before it is awaited.
+    /// Sends a request to OpenBao's API and returns the status, headers and body, with the usual failover, retries,
+    /// deadline and redaction. Set options on the returned [`Request`] before awaiting it.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -301,10 +297,10 @@ impl FromSettings for Client {
         Self::new(settings)
     }
 
-    /// A value that isn't Unicode is passed on with replacement characters: no setting allows those, and it must not
-    /// count as unset.
+    /// Converts non-Unicode values lossily, so that they aren't treated as unset. No setting accepts the replacement
+    /// character.
     fn variable(name: &str) -> Option<String> {
-        // Returned without a copy, since the receiver wipes it and it may be a credential.
+        // Avoid a copy: the value may be a credential, and the caller zeroizes only what is returned.
         let value = std::env::var_os(name)?;
         Some(value.into_string().unwrap_or_else(|value| value.to_string_lossy().into_owned()))
     }

@@ -1,5 +1,5 @@
-//! Examines a cluster, and the settings of its clients, for what goes wrong in production: nodes that can't be relied on,
-//! access that never ends or allows too much, certificates that expire.
+//! Checks a cluster and its clients' settings for common production problems, such as unhealthy nodes, non-expiring or
+//! overly broad access, and expiring certificates.
 //!
 //! ```no_run
 //! # async fn example() -> baokit::Result<()> {
@@ -13,9 +13,9 @@
 //! # }
 //! ```
 //!
-//! [`Facts`] are gathered first, and judged by [`Facts::report`], which sends and reads nothing. [`CHECKS`] lists all that
-//! can be found. The repository's page `docs/doctor.md` has the policy that the client's token needs. No report holds a
-//! secret, a token or an accessor.
+//! Gather [`Facts`] first, then evaluate them with [`Facts::report`], which does no I/O. [`CHECKS`] lists all checks.
+//! `docs/doctor.md` in the repository has the policy that the client's token needs. Reports never contain a secret, a
+//! token or an accessor.
 
 mod access;
 mod ask;
@@ -37,61 +37,61 @@ pub use self::certificate::shown_certificates;
 pub use self::checks::{CHECKS, Check};
 pub use self::facts::Facts;
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Something doesn't work, or is open to others.
+    /// Something is broken or exposed.
     Error,
-    /// It works until something else fails, or somebody gets hold of a credential.
+    /// Harmless until another component fails or a credential leaks.
     Warning,
-    /// To be known; nothing has to be done.
+    /// Informational; no action is required.
     Note,
 }
 
-/// Something that is wrong.
+/// A problem found by a check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Finding {
-    /// Its stable code, such as `NODE_SEALED`.
+    /// The check's stable code, such as `NODE_SEALED`.
     pub code: &'static str,
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
     /// What is wrong, and where.
     pub what: String,
-    /// Why that matters.
+    /// Why it matters.
     pub reason: &'static str,
     /// The command or configuration that fixes it.
     pub fix: String,
 }
 
-/// Something that could not be checked.
+/// A check that could not be run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Unchecked {
-    /// What.
+    /// What wasn't checked.
     pub what: String,
-    /// Why not, and what to do about it.
+    /// The cause, and how to fix it.
     pub reason: String,
 }
 
-/// What an examination found.
+/// The result of running all checks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Report {
-    /// The cluster in one line; empty if none was asked.
+    /// A one-line summary of the cluster, or empty if none was queried.
     pub cluster: String,
-    /// What is wrong, the worst first.
+    /// The findings, most severe first.
     pub findings: Vec<Finding>,
-    /// What could not be checked.
+    /// The checks that could not be run.
     pub unchecked: Vec<Unchecked>,
-    /// What was left out because there is too much of it.
+    /// Items that were skipped, for example because there are too many.
     pub left_out: Vec<String>,
 }
 
 impl Report {
-    /// The exit status of a program that prints the report: 1 if there is an error or a warning, otherwise 2 if something
-    /// could not be checked, otherwise 0.
+    /// Returns a process exit status: 1 if there is an error or a warning, otherwise 2 if a check could not be run,
+    /// otherwise 0.
     #[must_use]
     pub fn exit_status(&self) -> u8 {
         match self.findings.iter().any(|finding| finding.severity < Severity::Note) {
@@ -101,7 +101,7 @@ impl Report {
         }
     }
 
-    /// One JSON object, for programs.
+    /// Serializes the report as a JSON object.
     #[must_use]
     pub fn to_json(&self) -> String {
         serde_json::to_string_pretty(self).unwrap_or_default()
@@ -112,25 +112,25 @@ impl Report {
     }
 }
 
-/// How many findings with the same code are shown to people.
-const SHOWN: usize = 8;
+/// The maximum number of findings per code in the text report.
+const MAX_PER_CODE: usize = 8;
 
-/// For people. Of many findings with the same code, only the first are shown.
+/// Formats a human-readable report, truncating long runs of findings with the same code.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.cluster.is_empty() {
             writeln!(f, "{}\n", self.cluster)?;
         }
         for same in self.findings.chunk_by(|one, other| (one.code, one.severity) == (other.code, other.severity)) {
-            for finding in same.iter().take(SHOWN) {
+            for finding in same.iter().take(MAX_PER_CODE) {
                 let Finding { code, severity, what, .. } = finding;
                 writeln!(f, "{severity:<8} {code}: {what}")?;
                 for line in finding.fix.lines() {
                     writeln!(f, "           {line}")?;
                 }
             }
-            if let Some(more) = same.len().checked_sub(SHOWN).filter(|more| *more > 0) {
-                writeln!(f, "           … and {more} more of these, which JSON lists")?;
+            if let Some(more) = same.len().checked_sub(MAX_PER_CODE).filter(|more| *more > 0) {
+                writeln!(f, "           … and {more} more, listed in the JSON report")?;
             }
             if let Some(first) = same.first() {
                 writeln!(f, "         Why: {}\n", first.reason)?;
@@ -157,8 +157,8 @@ impl fmt::Display for Severity {
     }
 }
 
-/// A name that others have chosen, as one word of a shell's command.
-fn word(name: &str) -> String {
+/// Quotes an untrusted name as a single shell argument.
+fn shell_quote(name: &str) -> String {
     let name = name.replace(char::is_control, "\u{fffd}");
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:@".contains(c);
     if !name.is_empty() && name.chars().all(is_plain) { name } else { format!("'{}'", name.replace('\'', r"'\''")) }

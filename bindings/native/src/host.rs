@@ -1,4 +1,4 @@
-//! The native host: sends single requests with reqwest, and provides clocks and randomness. It decides nothing.
+//! The native host: HTTP via reqwest, clocks and randomness. All protocol decisions are made by the core.
 
 mod clients;
 mod failure;
@@ -22,17 +22,17 @@ use zeroize::{Zeroize, Zeroizing};
 use self::clients::HttpClients;
 use self::failure::failure;
 pub(crate) use self::failure::innermost;
-use crate::tls::FromFiles;
-use crate::transfer::{Upload, aside, download};
+use crate::tls::Reloading;
+use crate::transfer::{Upload, run_blocking, download};
 
-/// Answers are read into a buffer of this size unless the server announces a longer one.
+/// Initial capacity of a response buffer, unless `Content-Length` is larger.
 const BODY_CAPACITY: usize = 4 * 1024;
 
-/// The native host of one client: reqwest, tokio's timer, and the system's clocks and randomness. A program does not
-/// make one; it is named in the type [`Sys`](crate::Sys).
+/// The I/O layer of a client: reqwest, tokio's timer, and the system's clocks and randomness. Applications don't
+/// construct it; it is public because it appears in [`Sys`](crate::Sys).
 #[derive(Clone)]
 pub struct NativeHost {
-    clients: Arc<FromFiles<HttpClients>>,
+    clients: Arc<Reloading<HttpClients>>,
     start: Instant,
     dpop_key: Option<DpopKey>,
 }
@@ -41,13 +41,13 @@ impl NativeHost {
     pub(crate) fn new(settings: &Settings) -> Result<Self> {
         if let Some(node) = settings.nodes().iter().find(|node| Url::parse(node.base()).is_err()) {
             let error = Error::new(Code::InvalidSetting).about(format!("URL {node}"));
-            return Err(error.because("its host name is illegal"));
+            return Err(error.because("its host name is invalid"));
         }
         let (clients, dpop_key) = (Arc::new(HttpClients::of(settings)?), settings.dpop_key().cloned());
         Ok(Self { clients, start: Instant::now(), dpop_key })
     }
 
-    /// Sends the request and reads the answer.
+    /// Sends the request and reads the response.
     async fn send_once(&self, request: &Request) -> Result<Response, Failure> {
         require_runtime()?;
         let clients = self.clients.current();
@@ -78,7 +78,7 @@ impl Host for NativeHost {
     }
 
     fn random(&self, buffer: &mut [u8]) {
-        // Only used for jitter. What nobody may guess comes from `try_random`.
+        // Only used for jitter. Values that must be unpredictable come from `try_random`.
         if self.try_random(buffer).is_err() {
             tracing::error!("the system's random source failed");
         }
@@ -97,12 +97,12 @@ impl Host for NativeHost {
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
         if require_runtime().is_err() {
-            // Without a runtime there are no other tasks to block. The request that follows reports that it is missing.
+            // Without a runtime there are no tasks to block. The next request reports the missing runtime.
             return credential(path);
         }
         let path = path.to_owned();
-        // Not by `tokio::fs`, which leaves what it reads in buffers that nobody wipes.
-        aside(move || credential(&path)).await
+        // Avoid `tokio::fs`, whose internal buffers aren't zeroized.
+        run_blocking(move || credential(&path)).await
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {
@@ -112,7 +112,7 @@ impl Host for NativeHost {
     async fn sign(&self, text: &str) -> Result<String, Failure> {
         match &self.dpop_key {
             Some(key) => key.sign(text).await,
-            None => Err(Failure::new(FailureKind::NotSigned, "there is no key")),
+            None => Err(Failure::new(FailureKind::NotSigned, "no DPoP key is configured")),
         }
     }
 
@@ -132,7 +132,7 @@ impl Host for NativeHost {
     }
 }
 
-/// Without one, reqwest and tokio's timers panic.
+/// Checks for a tokio runtime, without which reqwest and tokio's timers panic.
 fn require_runtime() -> Result<(), Failure> {
     match Handle::try_current() {
         Ok(_) => Ok(()),
@@ -140,7 +140,7 @@ fn require_runtime() -> Result<(), Failure> {
     }
 }
 
-/// Logs a request once, when this is dropped: so one that its caller gives up is logged as well.
+/// Logs a request on drop, so that cancelled requests are logged too.
 struct RequestLog<'a> {
     request: &'a Request,
     start: Instant,
@@ -152,21 +152,21 @@ impl Drop for RequestLog<'_> {
         let (method, node) = (self.request.method().as_str(), self.request.node().as_str());
         let (target, elapsed) = (self.request.target(), self.start.elapsed());
         match self.outcome {
-            Some(Ok(status)) => tracing::debug!(method, node, target, status, ?elapsed, "answered"),
-            Some(Err(kind)) => tracing::debug!(method, node, target, ?kind, ?elapsed, "not answered"),
-            None => tracing::debug!(method, node, target, ?elapsed, "given up without an answer"),
+            Some(Ok(status)) => tracing::debug!(method, node, target, status, ?elapsed, "response received"),
+            Some(Err(kind)) => tracing::debug!(method, node, target, ?kind, ?elapsed, "no response"),
+            None => tracing::debug!(method, node, target, ?elapsed, "request cancelled"),
         }
     }
 }
 
-/// The text of a file that holds a credential.
+/// Reads a credential from a file.
 fn credential(path: &str) -> Result<SecretString, Failure> {
     let too_long = || format!("it is longer than {MAX_CREDENTIAL} bytes");
     let text = open_regular(path).and_then(|file| read_text(file, MAX_CREDENTIAL + "\r\n".len(), too_long));
     text.map(|text| text.as_str().into()).map_err(|error| Failure::new(FailureKind::Caller, error.to_string()))
 }
 
-/// Opens a regular file. Anything else is refused, since a pipe, say, could block the thread for ever.
+/// Opens a regular file. Rejects other file types: a pipe, for example, could block the thread forever.
 pub(crate) fn open_regular(path: impl AsRef<Path>) -> io::Result<File> {
     if !fs::metadata(&path)?.is_file() {
         return Err(io::Error::other("it isn't a regular file"));
@@ -174,11 +174,9 @@ pub(crate) fn open_regular(path: impl AsRef<Path>) -> io::Result<File> {
     File::open(path)
 }
 
-/// Reads the text of a file of at most `most` bytes into one allocation, which is wiped. `too_long` makes the text of
-/// the error.
+/// Reads a UTF-8 file of up to `most` bytes into one zeroizing buffer. `too_long` builds the error for a larger file.
 pub(crate) fn read_text(file: File, most: usize, too_long: impl Fn() -> String) -> io::Result<Zeroizing<String>> {
-    // One byte more shows that the file is too long. Room for another one keeps the vector from growing, which would
-    // leave a copy behind.
+    // One extra byte detects an oversized file. The second prevents a reallocation, which would leave a copy behind.
     let mut bytes = Zeroizing::new(Vec::with_capacity(most + 2));
     file.take(most as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > most {
@@ -192,7 +190,7 @@ pub(crate) fn read_text(file: File, most: usize, too_long: impl Fn() -> String) 
     })
 }
 
-/// Converts the request for reqwest. A server name replaces the node's host in the URL, but not in the header `Host`.
+/// Converts the request for reqwest. `server_name` replaces the node's host in the URL, but not in the `Host` header.
 fn to_reqwest(request: &Request, server_name: Option<&str>) -> Result<reqwest::Request, Failure> {
     let unsendable = |reason| Failure::new(FailureKind::BeforeSend, reason);
     let (node, target) = (request.node(), request.target());
@@ -206,34 +204,34 @@ fn to_reqwest(request: &Request, server_name: Option<&str>) -> Result<reqwest::R
         url.set_host(server_name).map_err(|_| unsendable("the TLS server name isn't a host name"))?;
     }
     let method = reqwest::Method::from_bytes(request.method().as_str().as_bytes());
-    let method = method.map_err(|_| unsendable("an unknown HTTP method"))?;
+    let method = method.map_err(|_| unsendable("the HTTP method is invalid"))?;
     let mut outgoing = reqwest::Request::new(method, url);
     let headers: &mut HeaderMap = outgoing.headers_mut();
     for header in request.headers() {
         let mut value =
-            HeaderValue::from_str(header.expose()).map_err(|_| unsendable("a header with illegal characters"))?;
+            HeaderValue::from_str(header.expose()).map_err(|_| unsendable("a header contains invalid characters"))?;
         value.set_sensitive(header.is_secret());
         headers.insert(HeaderName::from_static(header.name()), value);
     }
     if server_name.is_some() {
         let named =
             if node.port() == 443 { node.host().to_owned() } else { format!("{}:{}", node.host(), node.port()) };
-        headers.insert(HOST, HeaderValue::try_from(named).map_err(|_| unsendable("the node's host name is illegal"))?);
+        headers.insert(HOST, HeaderValue::try_from(named).map_err(|_| unsendable("the node's host name is invalid"))?);
     }
     if request.closes_connection() {
         headers.insert(CONNECTION, HeaderValue::from_static("close"));
     }
     if let Some(body) = request.body() {
-        // Shared, not copied: the one copy is core's, which wipes it.
+        // Share the buffer, so that the only copy is the one that the core zeroizes.
         *outgoing.body_mut() = Some(Bytes::from_owner(body.clone()).into());
     }
     Ok(outgoing)
 }
 
-/// The body of an answer, in memory that is wiped.
+/// Reads a response body into a zeroizing buffer.
 async fn read_body(mut response: reqwest::Response) -> Result<Zeroizing<Vec<u8>>, Failure> {
     let too_large =
-        || Failure::new(FailureKind::TooLarge, format!("the answer is longer than {MAX_ANSWER_BYTES} bytes"));
+        || Failure::new(FailureKind::TooLarge, format!("the response is longer than {MAX_ANSWER_BYTES} bytes"));
     let announced = response.content_length().unwrap_or_default();
     let announced = usize::try_from(announced).unwrap_or(usize::MAX);
     if announced > MAX_ANSWER_BYTES {
@@ -247,7 +245,7 @@ async fn read_body(mut response: reqwest::Response) -> Result<Zeroizing<Vec<u8>>
             return Err(too_large());
         }
         if body.len() + chunk.len() > body.capacity() {
-            // A vector that grows by itself doesn't wipe its old copy.
+            // Grow manually: a `Vec` doesn't zeroize its old allocation.
             let capacity = MAX_ANSWER_BYTES.min(2 * (body.len() + chunk.len()));
             let mut longer = Zeroizing::new(Vec::with_capacity(capacity));
             longer.extend_from_slice(&body);

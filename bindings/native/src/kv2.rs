@@ -1,7 +1,7 @@
-//! The KVv2 engine at a mount, for code that names mount and path itself. Builders are awaited
-//! directly: `client.kv2("secret").write("app/api", &data).cas(3).await?`.
+//! Access to a KVv2 engine by mount and path instead of by URI. Builders are awaited directly:
+//! `client.kv2("secret").write("app/api", &data).cas(3).await?`.
 //!
-//! Lists and their pages are in [`crate::pages`].
+//! See [`crate::pages`] for pagination.
 
 mod builders;
 
@@ -13,13 +13,13 @@ use crate::pages::Pages;
 
 /// The KVv2 engine at one mount. See [`Client::kv2`](crate::Client::kv2).
 ///
-/// Versions count from 1. One that is 0 is an [`InvalidVersion`](crate::Code::InvalidVersion), and a mount or path
-/// that a server or a proxy could read as another one an [`IllegalSegment`](crate::Code::IllegalSegment), both
+/// Versions start at 1. Version 0 fails with [`InvalidVersion`](crate::Code::InvalidVersion), and a mount or path that
+/// a server or proxy could interpret differently fails with [`IllegalSegment`](crate::Code::IllegalSegment), both
 /// before anything is sent.
 ///
-/// Values come back as OpenBao stores them: as any JSON, with keys in another order than they were written, and numbers
-/// as `float64`. So an integer beyond 2^53 that would come back as a different one is refused before it is written:
-/// write it as text. If another client wrote one, OpenBao has changed it without notice.
+/// Values are returned as OpenBao stores them: arbitrary JSON, with keys reordered and numbers as `float64`. Writes
+/// therefore reject an integer beyond 2^53 that wouldn't round-trip; store it as a string. If another client wrote one,
+/// OpenBao has silently rounded it.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -59,7 +59,7 @@ impl Kv2 {
         Self { client, mount }
     }
 
-    /// Reads a secret; await it, or name a version first. End point: `GET mount/data/path`.
+    /// Reads a secret. Await the builder, optionally after selecting a version. Endpoint: `GET mount/data/path`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -82,8 +82,8 @@ impl Kv2 {
         Read { kv2: self.clone(), path: path.into(), version: None, options: ReadOptions::new() }
     }
 
-    /// The names of a secret's keys without their values: an object whose leaves are null; await it, or name a
-    /// version or a depth first. End point: `GET mount/subkeys/path`.
+    /// Reads a secret's keys without their values, as an object with null leaves. Await the builder, optionally after
+    /// setting a version or depth. Endpoint: `GET mount/subkeys/path`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -106,8 +106,7 @@ impl Kv2 {
         Subkeys { read: self.read(path), depth: 0 }
     }
 
-    /// Writes a whole secret; await it, or give the check-and-set parameter first. End point:
-    /// `POST mount/data/path`.
+    /// Writes a whole secret. Await the builder, optionally after setting `cas`. Endpoint: `POST mount/data/path`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -123,23 +122,22 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`CasConflict`](crate::Code::CasConflict) where the newest version is another one;
-    /// [`CasRequired`](crate::Code::CasRequired) of a mount or key that takes no write without;
-    /// [`InvalidValue`](crate::Code::InvalidValue) and [`ValueTooLarge`](crate::Code::ValueTooLarge) as
-    /// [`Client::write`](baokit_core::Client::write); [`Indeterminate`](crate::Code::Indeterminate) where the write was
-    /// sent and its outcome can't be known.
+    /// [`CasConflict`](crate::Code::CasConflict) if `cas` isn't the current version;
+    /// [`CasRequired`](crate::Code::CasRequired) if the mount or key requires `cas`;
+    /// [`InvalidValue`](crate::Code::InvalidValue) and [`ValueTooLarge`](crate::Code::ValueTooLarge) as for
+    /// [`Client::write`](baokit_core::Client::write); [`Indeterminate`](crate::Code::Indeterminate) if the write was
+    /// sent but its outcome is unknown.
     #[must_use = "a write does nothing until it is awaited"]
     pub fn write(&self, path: impl Into<String>, data: impl Into<SecretValue>) -> Write {
         Write { kv2: self.clone(), path: path.into(), data: data.into(), cas: None }
     }
 
-    /// Merges an object into the newest version (RFC 7396): null removes a key, an object is merged into the existing
-    /// one, and everything else replaces the old value; await it, or give the check-and-set parameter first.
+    /// Applies a JSON merge patch (RFC 7396) to the newest version: null removes a key, objects are merged, and other
+    /// values replace the old ones. Await the builder, optionally after setting `cas`.
     ///
-    /// End points: `GET` and `PATCH mount/data/path`. The newest version is read first, so that the patch can name it
-    /// as its check-and-set parameter; with your own parameter, that request is saved. If the token lacks the
-    /// capability `patch`, or the server the method, the merged secret is written by `POST` with the same parameter. A
-    /// token that may patch but not read sends the patch without it.
+    /// Endpoints: `GET` and `PATCH mount/data/path`. The read gets the current version for check-and-set, and is
+    /// skipped if you set `cas`. If the token lacks the `patch` capability or the server doesn't support `PATCH`, the
+    /// merged secret is written with `POST` and the same `cas`. A token that can patch but not read sends no `cas`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -157,14 +155,14 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// As [`Client::patch`](baokit_core::Client::patch); [`CasConflict`](crate::Code::CasConflict) where the newest
-    /// version is not the one that was given.
+    /// As [`Client::patch`](baokit_core::Client::patch); [`CasConflict`](crate::Code::CasConflict) if `cas` isn't the
+    /// current version.
     #[must_use = "a patch does nothing until it is awaited"]
     pub fn patch(&self, path: impl Into<String>, changes: impl Into<SecretValue>) -> Patch {
         Patch { kv2: self.clone(), path: path.into(), changes: changes.into(), cas: None }
     }
 
-    /// Deletes these versions. Their data can be undeleted. End point: `POST mount/delete/path`.
+    /// Soft-deletes `versions`, which can be undeleted later. Endpoint: `POST mount/delete/path`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -182,13 +180,13 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidVersion`](crate::Code::InvalidVersion) if the list is empty, and those of
+    /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty, and the errors of
     /// [`Client::delete`](baokit_core::Client::delete).
     pub async fn delete_versions(&self, path: &str, versions: &[u64]) -> Result<()> {
         self.client.kv2_delete_versions(&self.mount, path, versions).await
     }
 
-    /// Deletes these versions, or the newest version if the list is empty.
+    /// Soft-deletes `versions`, or the newest version if the list is empty.
     ///
     /// # Errors
     /// As [`Client::delete`](baokit_core::Client::delete).
@@ -198,8 +196,8 @@ impl Kv2 {
         self.client.kv2_delete(&self.mount, path, versions).await
     }
 
-    /// Deletes the newest version. Its data can be undeleted. End point: `DELETE mount/data/path`, sent once, since a
-    /// late one would delete a version that was written after it.
+    /// Soft-deletes the newest version, which can be undeleted later. Endpoint: `DELETE mount/data/path`, never
+    /// retried, since a delayed request could delete a newer version.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -220,11 +218,10 @@ impl Kv2 {
         self.client.kv2_delete_newest(&self.mount, path).await
     }
 
-    /// Brings deleted versions back. Versions that aren't deleted, are destroyed or don't exist are no error, as in
-    /// OpenBao.
+    /// Restores deleted versions. Like OpenBao, ignores versions that are live, destroyed or missing.
     ///
-    /// End point: `POST mount/undelete/path`. It is sent once, since a late one would bring back what was deleted
-    /// after it; a lost answer is a success where a version that this client has seen deleted is there again.
+    /// Endpoint: `POST mount/undelete/path`, never retried, since a delayed request could undo a later deletion. If the
+    /// response is lost, the call succeeds if a version that this client saw as deleted is live again.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -241,16 +238,15 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidVersion`](crate::Code::InvalidVersion) where no version is named;
+    /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn undelete(&self, path: &str, versions: &[u64]) -> Result<()> {
         self.client.kv2_undelete(&self.mount, path, versions).await
     }
 
-    /// Destroys the data of these versions for good. Versions that don't exist are no error, as in OpenBao.
+    /// Permanently destroys the data of `versions`. Like OpenBao, ignores versions that don't exist.
     ///
-    /// End point: `POST mount/destroy/path`, sent again if its answer is lost, since destroying twice changes nothing
-    /// more.
+    /// Endpoint: `POST mount/destroy/path`. It is idempotent, so it is retried if the response is lost.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -266,16 +262,15 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidVersion`](crate::Code::InvalidVersion) where no version is named;
+    /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn destroy(&self, path: &str, versions: &[u64]) -> Result<()> {
         self.client.kv2_destroy(&self.mount, path, versions).await
     }
 
-    /// Deletes a key with all its versions and its metadata, for good. A key that doesn't exist is no error.
+    /// Permanently deletes a key with all its versions and metadata. A missing key is not an error.
     ///
-    /// End point: `DELETE mount/metadata/path`. It is sent once, since a late one would delete a key that was created
-    /// again.
+    /// Endpoint: `DELETE mount/metadata/path`, never retried, since a delayed request could delete a recreated key.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -296,7 +291,7 @@ impl Kv2 {
         self.client.kv2_delete_key(&self.mount, path).await
     }
 
-    /// The versions of a secret, oldest first. End point: `GET mount/metadata/path`.
+    /// Returns a secret's versions, oldest first. Endpoint: `GET mount/metadata/path`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -317,8 +312,7 @@ impl Kv2 {
         self.client.kv2_versions(&self.mount, path).await
     }
 
-    /// The metadata of a secret: its versions, settings and `custom_metadata`. End point:
-    /// `GET mount/metadata/path`.
+    /// Returns a secret's metadata: versions, settings and `custom_metadata`. Endpoint: `GET mount/metadata/path`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -328,7 +322,7 @@ impl Kv2 {
     /// # let kv2 = client.kv2("secret");
     /// # kv2.write("app/api", serde_json::json!({})).await?;
     /// let metadata = kv2.metadata("app/api").await?;
-    /// println!("made {}, changed {}", metadata.created_time(), metadata.updated_time()); // RFC 3339
+    /// println!("created {}, updated {}", metadata.created_time(), metadata.updated_time()); // RFC 3339
     /// assert!(metadata.custom_metadata().is_empty());
     /// # Ok(())
     /// # }
@@ -340,12 +334,11 @@ impl Kv2 {
         self.client.kv2_metadata(&self.mount, path).await
     }
 
-    /// Writes metadata; await it, or give the check-and-set parameter first. `custom_metadata`, where the change
-    /// names any, is replaced as a whole; settings that it does not name stay. A secret that is not there gets
-    /// metadata without a version.
+    /// Writes metadata. Await the builder, optionally after setting `cas`. If `change` has any `custom_metadata`, it
+    /// replaces the whole map; omitted settings are unchanged. A missing secret gets metadata without any version.
     ///
-    /// End points: `GET` and `POST mount/metadata/path`, always under `metadata_cas`: if none is given, the version of
-    /// the metadata is read first. If another writer changes it in between, the change starts over.
+    /// Endpoints: `GET` and `POST mount/metadata/path`, always with `metadata_cas`. Unless you set `cas`, the metadata
+    /// version is read first, and the operation restarts if another writer changes it in between.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -364,21 +357,21 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`CasConflict`](crate::Code::CasConflict) where the metadata is at another version than was given, or others
-    /// came in between eight times; [`RequestRejected`](crate::Code::RequestRejected) for what is over OpenBao's
-    /// limits ([`MetadataChange`]), before it is sent; [`NotSupported`](crate::Code::NotSupported) where the
-    /// server has no versions of metadata, unless the change [allows](MetadataChange::allow_unguarded) that;
+    /// [`CasConflict`](crate::Code::CasConflict) if `cas` isn't the current metadata version, or after eight conflicts
+    /// with other writers; [`RequestRejected`](crate::Code::RequestRejected), before sending, if the change exceeds
+    /// OpenBao's limits ([`MetadataChange`]); [`NotSupported`](crate::Code::NotSupported) if the server doesn't version
+    /// metadata, unless the change [allows](MetadataChange::allow_unguarded) that;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     #[must_use = "a write does nothing until it is awaited"]
     pub fn write_metadata(&self, path: impl Into<String>, change: MetadataChange) -> WriteMetadata {
         WriteMetadata { kv2: self.clone(), path: path.into(), change, cas: None, merges: false }
     }
 
-    /// Patches metadata: keys of `custom_metadata` that the change does not name stay as they are. Await it, or
-    /// give the check-and-set parameter first.
+    /// Patches metadata, keeping the `custom_metadata` keys that `change` doesn't mention. Await the builder,
+    /// optionally after setting `cas`.
     ///
-    /// End points: `GET` and `PATCH mount/metadata/path`, `POST` where the token lacks the capability `patch`;
-    /// under `metadata_cas` as [`Kv2::write_metadata`].
+    /// Endpoints: `GET` and `PATCH mount/metadata/path`, or `POST` if the token lacks the `patch` capability. Uses
+    /// `metadata_cas` like [`Kv2::write_metadata`].
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -390,7 +383,7 @@ impl Kv2 {
     /// use baokit::MetadataChange;
     ///
     /// kv2.patch_metadata("app/api", MetadataChange::new().custom("owner", "payments")).await?;
-    /// let seen = kv2.metadata("app/api").await?.versions().metadata_version().ok_or("the server does not say")?;
+    /// let seen = kv2.metadata("app/api").await?.versions().metadata_version().ok_or("no metadata version")?;
     /// kv2.patch_metadata("app/api", MetadataChange::new().remove_custom("owner")).cas(seen).await?;
     /// assert!(kv2.metadata("app/api").await?.custom_metadata().is_empty());
     /// # Ok(())
@@ -398,15 +391,15 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`SecretNotFound`](crate::Code::SecretNotFound) where there is no metadata yet, and those of
+    /// [`SecretNotFound`](crate::Code::SecretNotFound) if there is no metadata yet, and the errors of
     /// [`Kv2::write_metadata`].
     #[must_use = "a patch does nothing until it is awaited"]
     pub fn patch_metadata(&self, path: impl Into<String>, change: MetadataChange) -> WriteMetadata {
         WriteMetadata { kv2: self.clone(), path: path.into(), change, cas: None, merges: true }
     }
 
-    /// What lies in a folder (`app/`; empty for the root), page by page. End point:
-    /// `LIST mount/metadata/folder`, with `after` and `limit`. An empty folder is no error.
+    /// Lists a folder (`app/`, or an empty string for the root) page by page. An empty folder is not an error.
+    /// Endpoint: `LIST mount/metadata/folder`, with `after` and `limit`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -427,13 +420,13 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`IllegalSegment`](crate::Code::IllegalSegment); see [`Pages::next`] for those of its requests.
+    /// [`IllegalSegment`](crate::Code::IllegalSegment). See [`Pages::next`] for request errors.
     pub fn list(&self, folder: &str) -> Result<Pages> {
         Ok(Pages::new(self.client.clone(), self.client.kv2_list(&self.mount, folder)?))
     }
 
-    /// The same with the metadata of each key. End point: `LIST mount/detailed-metadata/folder`, with `after` and
-    /// `limit`; a policy on `mount/metadata/…` does not allow it.
+    /// Like [`Kv2::list`], but includes each key's metadata. Endpoint: `LIST mount/detailed-metadata/folder`, with
+    /// `after` and `limit`. A policy on `mount/metadata/…` doesn't cover it.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -445,7 +438,7 @@ impl Kv2 {
     /// let mut pages = kv2.list_detailed("app/")?;
     /// for entry in pages.next().await?.unwrap_or_default() {
     ///     let newest = entry.metadata.map(|metadata| metadata.versions().current_version());
-    ///     assert_eq!((entry.name.as_str(), newest), ("api", Some(1))); // none of a folder
+    ///     assert_eq!((entry.name.as_str(), newest), ("api", Some(1))); // `None` for a folder
     /// }
     /// # Ok(())
     /// # }
@@ -457,11 +450,11 @@ impl Kv2 {
         Ok(Pages::new(self.client.clone(), self.client.kv2_list_detailed(&self.mount, folder)?))
     }
 
-    /// All keys below a folder, at any depth.
+    /// Lists all keys under a folder, recursively.
     ///
-    /// End point: `SCAN mount/metadata/folder`, which takes the capability `scan`. Where that is missing, or the
-    /// server does not know it, `LIST mount/metadata/…` goes from folder to folder, breadth first, through 100,000
-    /// names and 64 levels at most, and within the one deadline.
+    /// Endpoint: `SCAN mount/metadata/folder`, which requires the `scan` capability. Without it, or if the server
+    /// doesn't support `SCAN`, this falls back to a breadth-first walk with `LIST mount/metadata/…`, limited to
+    /// 100,000 names, 64 levels and a single deadline.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -477,13 +470,13 @@ impl Kv2 {
     /// ```
     ///
     /// # Errors
-    /// [`PermissionDenied`](crate::Code::PermissionDenied) where neither is allowed;
+    /// [`PermissionDenied`](crate::Code::PermissionDenied) if neither `scan` nor `list` is allowed;
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded).
     pub async fn scan(&self, folder: &str) -> Result<Scan> {
         self.client.kv2_scan(&self.mount, folder).await
     }
 
-    /// The settings of the mount. End point: `GET mount/config`.
+    /// Returns the mount's configuration. Endpoint: `GET mount/config`.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -504,8 +497,8 @@ impl Kv2 {
         self.client.kv2_config(&self.mount).await
     }
 
-    /// Writes the settings of the mount, all of them. End point: `POST mount/config`, sent once; a lost answer is
-    /// a success where the settings are in place.
+    /// Replaces the mount's configuration. Endpoint: `POST mount/config`, never retried. If the response is lost, the
+    /// call succeeds if the new configuration is in effect.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]

@@ -1,6 +1,6 @@
-//! A client for [OpenBao](https://openbao.org): it reads, writes and rotates secrets.
+//! An [OpenBao](https://openbao.org) client that reads, writes and rotates secrets.
 //!
-//! Say where OpenBao is, and which mounts your secrets may be in:
+//! Set the server address, a token, and the mounts that URIs may refer to:
 //!
 //! ```sh
 //! export OPENBAO_URL=http://127.0.0.1:8200 OPENBAO_TOKEN=root TENANT_ALLOWED_MOUNTS=secret
@@ -24,28 +24,28 @@
 //! }
 //! ```
 //!
-//! The URI names the mount `secret`, the path `app/api` and the key `token`. Without `#token` it names the whole secret.
+//! The URI refers to the key `token` at the path `app/api` in the mount `secret`. Omit `#token` for the whole secret.
 //!
-//! - A [`Client`] is cheap to clone and `Send + Sync`. It needs a tokio runtime with timers and I/O, as `#[tokio::main]`
-//!   starts one. You can drop its futures at any time.
-//! - It logs in, retries and fails over by itself until the deadline of the operation ([`Builder::deadline`]). It never
-//!   repeats a write that could take effect twice.
-//! - URIs may name only the mounts in [`Builder::allowed_mounts`] (`TENANT_ALLOWED_MOUNTS`); none by default.
-//!   [`Client::kv2`] and [`Client::request`] take any mount.
-//! - Mounts and paths are written as in URIs: `%XX` is an escape. [`escape`] converts a plain name.
+//! - A [`Client`] is cheap to clone and `Send + Sync`. It needs a tokio runtime with timers and I/O enabled, such as
+//!   that of `#[tokio::main]`. Its futures can be dropped at any time.
+//! - It logs in, retries and fails over automatically until the operation's deadline ([`Builder::deadline`]). It never
+//!   retries a write that could take effect twice.
+//! - URIs are restricted to [`Builder::allowed_mounts`] (`TENANT_ALLOWED_MOUNTS`), which is empty by default.
+//!   [`Client::kv2`] and [`Client::request`] accept any mount.
+//! - Mounts and paths are percent-encoded, as in URIs. [`escape`] encodes a plain name.
 //!
-//! # What is where
+//! # API overview
 //!
-//! | what | where |
+//! | task | API |
 //! |---|---|
 //! | settings | [`Client::from_env`], [`Client::builder_from_env`], [`Client::builder`]; all variables in `docs/settings.md` of the repository |
-//! | a node's address: `https://host:port`, below a path, or a Unix socket | [`Builder::url`], [`Origin`] |
-//! | a private authority, another TLS name, a proxy | [`Builder::ca_pem`], [`Builder::ca_path`], [`Builder::tls_server_name`], [`Builder::proxy`] |
-//! | log in by AppRole, its secret id plain or wrapped | [`Builder::app_role`], [`Builder::wrapped_secret_id`] |
-//! | … by a token, a file that holds one, or a function that returns one | [`Builder::token`], [`Builder::token_file`], [`Builder::token_from`] |
-//! | … by Kubernetes, JWT, user and password, TLS certificate | [`Builder::kubernetes`], [`Builder::jwt`], [`Builder::jwt_file`], [`Builder::userpass`], [`Builder::certificate`] |
-//! | … with every request, so that the server stores no token | [`Builder::inline`] |
-//! | … at another mount | [`Builder::credential`] and [`Credential::at`] |
+//! | node address: `https://host:port`, with a path prefix, or a Unix socket | [`Builder::url`], [`Origin`] |
+//! | private CA, TLS server name, proxy | [`Builder::ca_pem`], [`Builder::ca_path`], [`Builder::tls_server_name`], [`Builder::proxy`] |
+//! | log in with AppRole, using a plain or wrapped secret ID | [`Builder::app_role`], [`Builder::wrapped_secret_id`] |
+//! | … with a token, a token file or a token callback | [`Builder::token`], [`Builder::token_file`], [`Builder::token_from`] |
+//! | … with Kubernetes, a JWT, username and password, or a TLS certificate | [`Builder::kubernetes`], [`Builder::jwt`], [`Builder::jwt_file`], [`Builder::userpass`], [`Builder::certificate`] |
+//! | … inline on every request, so that the server stores no token | [`Builder::inline`] |
+//! | … at a non-default auth mount | [`Builder::credential`] and [`Credential::at`] |
 //! | the client's own token | [`Client::lookup_self`], [`Client::renew_self`], [`Client::revoke_self`], [`Client::close`] |
 //! | read | [`Client::read`]; at least a given version, or from the leader: [`Client::read_with`]; by a parsed URI: [`Client::read_uri`] |
 //! | … into your own struct | [`Secret::deserialize`], [`Redacted`] |
@@ -56,21 +56,21 @@
 //! | list and search | [`Client::list`], whose [`Pages::all`] fetches all names; [`Client::search`] |
 //! | copy and move | [`Client::copy`], [`Client::move_to`]; with all versions: [`Client::copy_with`], [`Client::move_with`] |
 //! | wait for new versions | [`Client::watch`] |
-//! | rotate | [`Client::rotate`]; resumable after a crash: [`Client::rotate_with`]; together with a database password or the like: [`Client::rotate_applied`] |
-//! | all of KVv2 by mount and path: `cas`, subkeys, `metadata_cas`, detailed lists, scans, the mount's settings | [`Client::kv2`], [`Kv2`] |
-//! | the cache | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; for several callers: [`Partition`] |
+//! | rotate | [`Client::rotate`]; resumable after a crash: [`Client::rotate_with`]; together with an external system, such as a database: [`Client::rotate_applied`] |
+//! | the full KVv2 API by mount and path: `cas`, subkeys, `metadata_cas`, detailed lists, scans, mount configuration | [`Client::kv2`], [`Kv2`] |
+//! | caching | [`Builder::cache`], [`CacheConfig`], [`Client::cache_metrics`]; per caller: [`Partition`] |
 //! | dynamic secrets and their leases | [`Client::request`], [`Reply`]; [`Sys::renew_lease`], [`Sys::revoke_lease`], [`Sys::lookup_lease`] |
-//! | any other request, with its status, headers and bytes | [`Client::send`], [`Request`], [`Response`] |
+//! | raw requests, with status, headers and body | [`Client::send`], [`Request`], [`Response`] |
 //! | operate a cluster: seal, Raft, mounts, policies, AppRole, wrapping | [`Client::sys`], [`Sys`], [`sys`] |
-//! | examine a cluster for what goes wrong in production | the module `doctor`, with the feature of that name |
+//! | check a cluster for common production problems | the `doctor` module (feature `doctor`) |
 //!
 //! # Policy enforcement and the Secrets API
 //!
-//! With the feature `service`, an [`Enforcer`] checks each caller before it carries out an operation, and records every
-//! decision. With the feature `axum`, [`axum::router`] serves it over HTTP as the Secrets API.
+//! With the `service` feature, an [`Enforcer`] authorizes the caller before each operation and audits every decision.
+//! With the `axum` feature, [`axum::router`] serves it over HTTP as the Secrets API.
 //!
 //! By default only the allowed mounts are checked. `SECRETS_API_REQUIRE_AUTH`, `SECRETS_ENFORCE_SCOPES` and
-//! `ENABLE_AUTHORIZATION` switch on the checks of access tokens, of their scopes, and by a policy decision point (PDP).
+//! `ENABLE_AUTHORIZATION` enable access token validation, scope checks and a policy decision point (PDP), respectively.
 //!
 #![cfg_attr(feature = "axum", doc = "```")]
 #![cfg_attr(not(feature = "axum"), doc = "```ignore")]
@@ -84,7 +84,7 @@
 //! # ] { unsafe { std::env::set_var(key, value) } }
 //! # baokit::Client::from_env()?.write("openbao+kv2://secret/app/api#token", "value").await?;
 //! let enforcer = baokit::Enforcer::from_env(baokit::Client::from_env()?)?;
-//! let mut caller = baokit::Caller::anonymous(); // whom your program has authenticated
+//! let mut caller = baokit::Caller::anonymous(); // fill in the identity that your application authenticated
 //! caller.subject = Some("billing".to_owned());
 //! let token = enforcer.get_credentials("openbao+kv2://secret/app/api#token", &caller).await?;
 //! connect(token.expose_str()?);
@@ -93,49 +93,49 @@
 //! # }
 //! ```
 //!
-//! | what | where |
+//! | task | API |
 //! |---|---|
 //! | settings | `Enforcer::from_env`, or `Enforcer::builder` with [`service::Settings`]; all variables in `docs/settings.md` of the repository |
-//! | checked operations | `Enforcer::get_credentials`, `Enforcer::run` with a [`service::Operation`] |
-//! | write the audit as lines of JSON, or as events of `tracing` | [`service::JsonLines`], [`service::TracingSink`], [`service::EnforcerBuilder::sink`] |
-//! | share permits and used proofs between processes | [`service::EnforcerBuilder::shared_store`], `SECRETS_STORE` |
+//! | authorized operations | `Enforcer::get_credentials`, `Enforcer::run` with a [`service::Operation`] |
+//! | write the audit log as JSON lines or `tracing` events | [`service::JsonLines`], [`service::TracingSink`], [`service::EnforcerBuilder::sink`] |
+//! | share grants and used DPoP proofs between processes | [`service::EnforcerBuilder::shared_store`], `SECRETS_STORE` |
 //! | secrets in files, or in YAML for development | [`service::FileStrategy`], [`service::YamlStrategy`] |
 //! | other providers | [`service::EnforcerBuilder::provider`] |
-//! | end points of the Secrets API | [`service::api`] |
+//! | endpoints of the Secrets API | [`service::api`] |
 //!
 //! # Errors
 //!
-//! An [`Error`] says what failed, at which node, after how many tries, and what to do next. Each method lists its own codes.
-//! Any request may also fail with these:
+//! An [`Error`] reports what failed, on which node, after how many attempts, and what to do next. Each method lists its
+//! own error codes. Any request can also fail with these:
 //!
 //! - before anything is sent: [`Code::InvalidUri`] and the codes after it, [`Code::UnsupportedEngine`],
 //!   [`Code::TenantMountMismatch`], [`Code::ClientClosed`], [`Code::NoRuntime`];
-//! - OpenBao refuses it: [`Code::AuthenticationFailed`], [`Code::PermissionDenied`], [`Code::MountNotFound`],
+//! - OpenBao rejects it: [`Code::AuthenticationFailed`], [`Code::PermissionDenied`], [`Code::MountNotFound`],
 //!   [`Code::RequestRejected`], [`Code::RateLimited`], [`Code::ServerError`];
 //! - no node can serve it: [`Code::ServerUnreachable`], [`Code::TlsFailed`], [`Code::ServerSealed`],
 //!   [`Code::ServerNotInitialized`], [`Code::NoLeader`], [`Code::ConnectionLost`], [`Code::DeadlineExceeded`];
 //! - all nodes have older data than this client has seen: [`Code::StaleRead`];
-//! - a proxy or another server answers: [`Code::MalformedAnswer`], [`Code::AnswerTooLarge`], [`Code::RedirectRefused`],
-//!   [`Code::PathRewritten`];
-//! - a change was sent, and its outcome is unknown: [`Code::Indeterminate`].
+//! - the response comes from a proxy or another server: [`Code::MalformedAnswer`], [`Code::AnswerTooLarge`],
+//!   [`Code::RedirectRefused`], [`Code::PathRewritten`];
+//! - a write was sent, but its outcome is unknown: [`Code::Indeterminate`].
 //!
 //! [`Code`] lists them all.
 //!
 //! # Notation
 //!
-//! End points are written as in OpenBao's API, without the leading `/v1/`: `GET mount/data/path`. `LIST` and `SCAN` are
-//! sent as `GET` with `list=true` and `scan=true`. Times from the server are strings in the format of RFC 3339.
+//! Endpoints are written as in OpenBao's API, without the leading `/v1/`: `GET mount/data/path`. `LIST` and `SCAN` are
+//! sent as `GET` with `list=true` and `scan=true`. Server timestamps are RFC 3339 strings.
 //!
 //! # TLS
 //!
 //! baokit uses rustls. The feature `aws-lc-rs`, on by default, supports the post-quantum key exchange that an OpenBao
 //! listener can require, and needs a C compiler. The feature `ring` is for Android and iOS. With both, aws-lc-rs is used.
 //!
-//! The first client installs its cryptography as the default of the whole process, unless the program has installed one.
-//! A program that sets up TLS earlier must install one itself, or rustls panics if both are compiled in:
+//! The first client installs its crypto provider as the process default, unless one is already installed. An
+//! application that sets up TLS earlier must install one itself, or rustls panics if both providers are compiled in:
 //!
 //! ```
-//! // At the beginning of main; ring is `rustls::crypto::ring`.
+//! // At the start of main. For ring, use `rustls::crypto::ring`.
 //! let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 //! # drop(rustls::ServerConfig::builder());
 //! ```
@@ -172,7 +172,7 @@
 //! [`Client::write`]: baokit_core::Client::write
 
 #[cfg(not(any(feature = "ring", feature = "aws-lc-rs")))]
-compile_error!("baokit needs one of its features `ring` and `aws-lc-rs`, for TLS");
+compile_error!("baokit needs a TLS crypto provider: enable the feature `aws-lc-rs` or `ring`");
 
 #[cfg(feature = "axum")]
 pub mod axum;

@@ -1,4 +1,4 @@
-//! Lists that are fetched page by page, with `next` or as a stream.
+//! Paginated lists, consumed with `next` or as a stream.
 
 use std::fmt;
 
@@ -8,13 +8,13 @@ use futures_util::stream::try_unfold;
 
 use crate::client::Client;
 
-/// A list of what lies in a folder, fetched page by page.
+/// A paginated listing of a folder.
 ///
-/// Each page is one request with its own deadline, and begins after the last name of the page before. So no name comes
-/// twice, and what is created or deleted meanwhile may be missed. Names are sorted by their bytes. The name of a folder
-/// ends in a slash; a key of the same name is listed separately. Names can be passed on unchanged.
+/// Each page is a separate request with its own deadline, and starts after the last name of the previous page. Names
+/// never repeat, but concurrent creations and deletions may be missed. Names are sorted bytewise and can be passed to
+/// other calls unchanged. Folder names end in a slash; a key with the same name is listed separately.
 ///
-/// From OpenBao 2.7 on, the list contains what this client wrote. An older standby may miss it for a moment.
+/// Since OpenBao 2.7, the list includes this client's writes. An older standby may briefly lag behind.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -40,22 +40,22 @@ impl<T> Pages<T> {
         Self { client, pages }
     }
 
-    /// Begins after this name, whether it exists or not: `app`, or `app/` for a folder.
+    /// Starts after `name`, which doesn't have to exist: `app`, or `app/` for a folder.
     #[must_use]
     pub fn after(self, name: impl Into<String>) -> Self {
         Self { pages: self.pages.after(name), ..self }
     }
 
-    /// The most names on a page: 1000 by default, 1 to 10,000. A number outside is changed to the nearest one.
+    /// Sets the page size, clamped to between 1 and 10,000. The default is 1000.
     #[must_use]
     pub fn limit(self, names: usize) -> Self {
         Self { pages: self.pages.limit(names), ..self }
     }
 
-    /// The next page; none after the last. A folder that is empty or doesn't exist has no page. After an error, call it
-    /// again for the same page.
+    /// Returns the next page, or `None` after the last. An empty or missing folder has no pages. After an error, call
+    /// it again to retry the same page.
     ///
-    /// End point: `LIST mount/metadata/folder`, of a detailed list `LIST mount/detailed-metadata/folder`.
+    /// Endpoint: `LIST mount/metadata/folder`, or `LIST mount/detailed-metadata/folder` for a detailed list.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -73,13 +73,13 @@ impl<T> Pages<T> {
     /// ```
     ///
     /// # Errors
-    /// [`PermissionDenied`](crate::Code::PermissionDenied) without the capability `list` on the folder
-    /// (`mount/metadata/…/`, of a detailed list `mount/detailed-metadata/…/`).
+    /// [`PermissionDenied`](crate::Code::PermissionDenied) without the `list` capability on the folder
+    /// (`mount/metadata/…/`, or `mount/detailed-metadata/…/` for a detailed list).
     pub async fn next(&mut self) -> Result<Option<Vec<T>>> {
         self.pages.next(&self.client).await
     }
 
-    /// All that is left of the list. After an error, what was fetched is lost.
+    /// Fetches all remaining entries. On error, the entries fetched so far are discarded.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -94,7 +94,7 @@ impl<T> Pages<T> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`next`](Self::next).
+    /// See [`next`](Self::next).
     pub async fn all(&mut self) -> Result<Vec<T>> {
         let mut all = Vec::new();
         while let Some(page) = self.next().await? {
@@ -103,14 +103,14 @@ impl<T> Pages<T> {
         Ok(all)
     }
 
-    /// Whether the list was complete. It is false until [`next`](Self::next) has returned none. It stays false if a
-    /// policy both hides names and caps the size of pages: then there may be more names that can't be reached.
+    /// Returns `true` once [`next`](Self::next) has returned `None` and the list is known to be complete. Stays `false`
+    /// if a policy both hides names and caps the page size, which can make later names unreachable.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.pages.is_complete()
     }
 
-    /// The pages as a stream, which ends with the last page or the first error.
+    /// Converts the list into a stream of pages, which ends after the last page or the first error.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]

@@ -1,5 +1,5 @@
-//! What a native program brings to policy enforcement (`baokit-service`): where its audit goes, and the providers
-//! that are files. With the feature `service`.
+//! Native support for policy enforcement (`baokit-service`): audit sinks and file-based providers. Requires the
+//! `service` feature.
 
 mod faults;
 #[cfg(unix)]
@@ -32,7 +32,7 @@ pub use yaml::YamlStrategy;
 
 use crate::host::{NativeHost, read_text};
 
-/// The Secrets API on top of an [`Enforcer`]: what [`crate::axum::router`] serves. Clones share it.
+/// The Secrets API, backed by an [`Enforcer`] and served by [`crate::axum::router`]. Clones share their state.
 #[derive(Clone)]
 pub struct SecretsApi {
     api: baokit_service::SecretsApi<NativeHost, policy::AnyStore<NativeHost>>,
@@ -41,32 +41,32 @@ pub struct SecretsApi {
 }
 
 impl SecretsApi {
-    /// The API on top of this enforcer.
+    /// Creates the API on top of `enforcer`.
     #[must_use]
     pub fn new(enforcer: Enforcer) -> Self {
         Self { api: baokit_service::SecretsApi::new(Arc::clone(&enforcer.0)), in_progress: watch::Sender::new(()) }
     }
 
-    /// Refuses requests whose `Host` isn't this machine: see [`baokit_service::SecretsApi::only_local`].
+    /// Rejects requests whose `Host` isn't local. See [`baokit_service::SecretsApi::only_local`].
     #[must_use]
     pub fn only_local(self) -> Self {
         Self { api: self.api.only_local(), ..self }
     }
 
-    /// Counts a request as in progress until the result is dropped.
+    /// Marks a request as in progress until the returned guard is dropped.
     #[cfg(feature = "axum")]
     pub(crate) fn begin_request(&self) -> watch::Receiver<()> {
         self.in_progress.subscribe()
     }
 
-    /// Waits until all requests of [`crate::axum::router`] have ended, also those whose callers have hung up. Call it
-    /// before the program ends, when its server takes no more requests: otherwise they would end with the runtime, and
-    /// a change could be left half done.
+    /// Waits for all requests of [`crate::axum::router`] to finish, including those whose callers have disconnected.
+    /// Call it before exiting, once the server has stopped accepting requests. Otherwise the runtime cancels them, and
+    /// a write could be left half done.
     ///
     /// ```no_run
     /// # async fn example(api: baokit::SecretsApi, listener: tokio::net::TcpListener) -> std::io::Result<()> {
     /// let app = baokit::axum::router(api.clone());
-    /// axum::serve(listener, app).with_graceful_shutdown(async { /* until a signal comes */ }).await?;
+    /// axum::serve(listener, app).with_graceful_shutdown(async { /* wait for a signal */ }).await?;
     /// api.finished().await;
     /// # Ok(())
     /// # }
@@ -84,7 +84,7 @@ impl Deref for SecretsApi {
     }
 }
 
-/// Longest file that a provider reads, in bytes: 1 MiB, as in OpenBao's Raft storage.
+/// Size limit for a provider's file: 1 MiB, the same as in OpenBao's Raft storage.
 const MAX_FILE: usize = 1024 * 1024;
 
 /// Reads a UTF-8 file, without its byte-order mark.
@@ -109,7 +109,7 @@ fn is_ascii_in_utf16(bytes: &[u8]) -> bool {
     is_all(|unit| matches!(unit, [1..=0x7F, 0])) || is_all(|unit| matches!(unit, [0, 1..=0x7F]))
 }
 
-/// What is wrong with a file. Callers of the Secrets API may see it, so it leaves out the system's own text.
+/// Describes a file error. Omits the OS message, since Secrets API callers may see the result.
 fn reason(error: &io::Error) -> String {
     if error.raw_os_error().is_some() { error.kind().to_string() } else { error.to_string() }
 }
@@ -118,7 +118,7 @@ fn core_error(code: baokit_core::Code) -> Error {
     baokit_core::Error::new(code).into()
 }
 
-/// Runs a function that reads files, on a thread where it blocks nobody.
+/// Runs file I/O on the blocking pool.
 async fn blocking<T: Send + 'static>(read: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let stopped = || Error::new(Code::ProviderFailed).because("the tokio runtime is shutting down");
     tokio::task::spawn_blocking(read).await.unwrap_or_else(|_| Err(stopped()))

@@ -1,4 +1,4 @@
-//! TLS from settings: which servers are trusted, and which certificate the client shows.
+//! Builds the TLS client configuration: trusted CAs and the client certificate.
 
 mod files;
 mod verifier;
@@ -18,21 +18,20 @@ use rustls_platform_verifier::Verifier;
 use secrecy::ExposeSecret;
 use zeroize::Zeroizing;
 
-pub(crate) use self::files::FromFiles;
-use self::verifier::{Authorities, ServerVerifier};
+pub(crate) use self::files::Reloading;
+use self::verifier::{TrustRoots, ServerVerifier};
 
-/// The longest file that is read from a folder of CA certificates. All those of a system together take a quarter of
-/// that.
+/// Size limit for each file in a CA directory, about four times a full system CA bundle.
 const MAX_FILE: u64 = 1024 * 1024;
 
-/// PEM text, and the setting or file that an error names. Wiped, since it may hold a key.
+/// PEM data, and the setting or file to name in errors. Zeroized on drop, since it may contain a key.
 struct PemText {
     origin: String,
     text: Zeroizing<Vec<u8>>,
 }
 
 impl PemText {
-    /// Reads the file that the setting names; of a folder, all files with CA certificates.
+    /// Loads inline PEM, a file, or all CA certificate files in a directory.
     fn load(setting: &str, pem: &Pem) -> Result<Self> {
         let (origin, text) = match pem {
             Pem::Text(text) => (setting.to_owned(), Ok(text.expose_secret().as_bytes().to_vec())),
@@ -48,12 +47,12 @@ impl PemText {
         let certificates: Vec<_> = CertificateDer::pem_slice_iter(&self.text)
             .collect::<Result<_, _>>()
             .map_err(|_| self.invalid("it isn't PEM"))?;
-        if certificates.is_empty() { Err(self.invalid("it holds no certificate")) } else { Ok(certificates) }
+        if certificates.is_empty() { Err(self.invalid("it contains no certificate")) } else { Ok(certificates) }
     }
 
     fn key(&self) -> Result<PrivateKeyDer<'static>> {
         const REASON: &str = "it contains no unencrypted private key in PEM; \
-            put the key into the certificate's file, or name its own file in OPENBAO_CLIENT_KEY";
+            add the key to the certificate file, or set OPENBAO_CLIENT_KEY to the key file";
         PrivateKeyDer::from_pem_slice(&self.text).map_err(|_| self.invalid(REASON))
     }
 
@@ -69,10 +68,10 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut all = Vec::new();
     for entry in fs::read_dir(path)? {
         let path = entry?.path();
-        // Links are followed. Other files, such as keys or scripts, are skipped.
+        // Follow symlinks, and skip other files such as keys or scripts.
         if fs::metadata(&path).is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE)
             && let Ok(text) = fs::read(&path).map(Zeroizing::new).map(without_bom)
-            && has_only_authorities(&text)
+            && has_only_ca_certificates(&text)
         {
             all.extend_from_slice(&text);
             all.push(b'\n');
@@ -81,7 +80,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(all)
 }
 
-/// Removes a byte-order mark, behind which the PEM parser would skip the first block.
+/// Strips a byte-order mark, which would make the PEM parser skip the first block.
 pub(crate) fn without_bom(mut pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
     let mark = "\u{feff}".as_bytes();
     if pem.starts_with(mark) {
@@ -90,21 +89,21 @@ pub(crate) fn without_bom(mut pem: Zeroizing<Vec<u8>>) -> Zeroizing<Vec<u8>> {
     pem
 }
 
-fn has_only_authorities(text: &[u8]) -> bool {
+fn has_only_ca_certificates(text: &[u8]) -> bool {
     let mut roots = RootCertStore::empty();
     let mut certificates = CertificateDer::pem_slice_iter(text);
     certificates.all(|certificate| certificate.is_ok_and(|it| roots.add(it).is_ok())) && !roots.is_empty()
 }
 
-/// The TLS configuration for all nodes and the proxy, of which at least one is reached by TLS if `is_secure`.
+/// Builds the TLS configuration for all nodes and the proxy. `is_secure` is `true` if any of them uses HTTPS.
 pub(crate) fn config(tls: &Tls, is_secure: bool) -> Result<ClientConfig> {
-    // For the program's own TLS: rustls panics if it is built with two providers and none is installed. If the program
-    // has installed one, that stays.
+    // Keep the application's own TLS working: rustls panics if two providers are compiled in and none is installed.
+    // This doesn't replace a provider that is already installed.
     let _ = provider().install_default();
     if is_secure {
         return secure_config(tls);
     }
-    // Only a warning, since container images set SSL_CERT_FILE for all programs, even if there is no certificate in it.
+    // Only warn: container images set SSL_CERT_FILE globally, even if the file contains no certificate.
     if (tls.ca().is_some() || tls.client().is_some())
         && let Err(error) = secure_config(tls)
     {
@@ -119,9 +118,9 @@ fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>> {
 }
 
 fn secure_config(tls: &Tls) -> Result<ClientConfig> {
-    let authorities = if tls.verify() { Some(trusted(tls)?) } else { None };
-    let can_change = authorities.as_ref().is_some_and(FromFiles::can_change);
-    let verifier = ServerVerifier::new(provider().signature_verification_algorithms, authorities, tls.server_name())?;
+    let trust_roots = if tls.verify() { Some(trusted(tls)?) } else { None };
+    let can_change = trust_roots.as_ref().is_some_and(Reloading::can_change);
+    let verifier = ServerVerifier::new(provider().signature_verification_algorithms, trust_roots, tls.server_name())?;
     let builder = builder()?.dangerous().with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match tls.client() {
         None => builder.with_no_client_auth(),
@@ -134,31 +133,31 @@ fn secure_config(tls: &Tls) -> Result<ClientConfig> {
         }
     };
     if can_change {
-        // A resumed session checks no certificate, so it would outlive a CA that was removed from the file.
+        // Resumption skips certificate verification, so a session could outlive the removal of its CA from the file.
         config.resumption = Resumption::disabled();
     }
     Ok(config)
 }
 
-/// The CAs of the settings, else those of the system.
-fn trusted(tls: &Tls) -> Result<FromFiles<Authorities>> {
+/// Loads the configured CAs, or the system's if none are configured.
+fn trusted(tls: &Tls) -> Result<Reloading<TrustRoots>> {
     let Some(ca) = tls.ca().cloned() else {
-        return FromFiles::new([], || {
+        return Reloading::new([], || {
             let verifier = Verifier::new(Arc::new(provider())).map_err(tls_error)?;
-            Ok(Authorities { verifier: Arc::new(verifier), user_certificates: Vec::new() })
+            Ok(TrustRoots { verifier: Arc::new(verifier), user_certificates: Vec::new() })
         });
     };
     let setting = tls.ca_setting().to_owned();
-    FromFiles::new([&ca.clone()], move || {
+    Reloading::new([&ca.clone()], move || {
         let (ca, mut roots) = (PemText::load(&setting, &ca)?, RootCertStore::empty());
         let user_certificates = ca.certificates()?;
         for certificate in &user_certificates {
             roots
                 .add(certificate.clone())
-                .map_err(|_| ca.invalid("a certificate in it can't be used as an authority"))?;
+                .map_err(|_| ca.invalid("a certificate in it can't be used as a CA"))?;
         }
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider())).build();
-        Ok(Authorities { verifier: verifier.map_err(|_| ca.invalid("it can't be used"))?, user_certificates })
+        Ok(TrustRoots { verifier: verifier.map_err(|_| ca.invalid("it can't be used"))?, user_certificates })
     })
 }
 
@@ -166,7 +165,7 @@ fn tls_error(error: rustls::Error) -> Error {
     Error::new(Code::InvalidSetting).about("TLS").because(error.to_string())
 }
 
-/// The cryptography of baokit's own connections.
+/// Returns the crypto provider for baokit's own connections.
 pub(crate) fn provider() -> CryptoProvider {
     #[cfg(feature = "aws-lc-rs")]
     let provider = rustls::crypto::aws_lc_rs::default_provider();

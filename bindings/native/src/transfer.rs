@@ -1,4 +1,4 @@
-//! Bodies that do not pass through memory: a download into a writer, an upload from a reader.
+//! Streaming bodies: downloads into a writer and uploads from a reader.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -8,44 +8,44 @@ use bytes::Bytes;
 use http_body::{Body, Frame, SizeHint};
 use tokio::task::{JoinSet, spawn_blocking};
 
-/// How much of an upload is in memory at once.
-const PIECE: usize = 64 * 1024;
+/// The buffer size for uploads.
+const CHUNK_SIZE: usize = 64 * 1024;
 
-/// Works on a file, which may take its time: away from the threads that move the bytes of all calls.
-pub(crate) async fn aside<T: Send + 'static>(
+/// Runs file I/O on the blocking pool, so that it doesn't stall other requests.
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
-    spawn_blocking(work).await.unwrap_or_else(|_| Err(given_up()))
+    spawn_blocking(work).await.unwrap_or_else(|_| Err(task_failed()))
 }
 
-fn given_up() -> Failure {
-    Failure::new(FailureKind::Caller, "it panicked, or the tokio runtime is shutting down")
+fn task_failed() -> Failure {
+    Failure::new(FailureKind::Caller, "the I/O task panicked, or the tokio runtime is shutting down")
 }
 
-/// Writes the body of an answer, piece by piece.
+/// Streams a response body into `sink`.
 pub(crate) async fn download(mut response: reqwest::Response, sink: &Sink) -> Result<(), Failure> {
-    while let Some(piece) =
+    while let Some(chunk) =
         response.chunk().await.map_err(|error| Failure::new(FailureKind::Body, crate::host::innermost(&error)))?
     {
         let sink = sink.clone();
-        aside(move || sink.write(&piece)).await?;
+        run_blocking(move || sink.write(&chunk)).await?;
     }
     Ok(())
 }
 
-/// A request's body that is read while it is sent.
+/// A request body that streams from a [`Source`].
 pub(crate) struct Upload {
     source: Source,
     left: u64,
-    /// The piece that is being read. If the upload ends before that began, it is not read: the next try has the source.
-    piece: JoinSet<Result<Vec<u8>, Failure>>,
+    /// The pending read. Dropping the upload cancels it if it hasn't started, leaving the source to the next attempt.
+    chunk: JoinSet<Result<Vec<u8>, Failure>>,
 }
 
 impl Upload {
-    /// From the beginning of the source.
+    /// Rewinds `source` and starts an upload.
     pub async fn new(source: &Source) -> Result<Self, Failure> {
         let (source, again) = (source.clone(), source.clone());
-        Ok(Self { source, left: aside(move || again.rewind()).await?, piece: JoinSet::new() })
+        Ok(Self { source, left: run_blocking(move || again.rewind()).await?, chunk: JoinSet::new() })
     }
 }
 
@@ -57,24 +57,24 @@ impl Body for Upload {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, ReaderFailed>>> {
-        if self.piece.is_empty() {
-            let (source, length) = (self.source.clone(), PIECE.min(usize::try_from(self.left).unwrap_or(PIECE)));
-            self.piece.spawn_blocking(move || {
-                let mut piece = vec![0; length];
-                let read = source.read(&mut piece)?;
-                piece.truncate(read);
-                Ok(piece)
+        if self.chunk.is_empty() {
+            let (source, length) = (self.source.clone(), CHUNK_SIZE.min(usize::try_from(self.left).unwrap_or(CHUNK_SIZE)));
+            self.chunk.spawn_blocking(move || {
+                let mut chunk = vec![0; length];
+                let read = source.read(&mut chunk)?;
+                chunk.truncate(read);
+                Ok(chunk)
             });
         }
-        let read = ready!(self.piece.poll_join_next(context)).and_then(Result::ok);
-        Poll::Ready(match read.unwrap_or_else(|| Err(given_up())) {
-            Ok(piece) if !piece.is_empty() => {
-                self.left = self.left.saturating_sub(piece.len() as u64);
-                Some(Ok(Frame::data(piece.into())))
+        let read = ready!(self.chunk.poll_join_next(context)).and_then(Result::ok);
+        Poll::Ready(match read.unwrap_or_else(|| Err(task_failed())) {
+            Ok(chunk) if !chunk.is_empty() => {
+                self.left = self.left.saturating_sub(chunk.len() as u64);
+                Some(Ok(Frame::data(chunk.into())))
             }
             Ok(_) if self.left == 0 => None,
             Ok(_) => {
-                let reason = "the reader ended before its announced length";
+                let reason = "the reader ended before its declared length";
                 Some(Err(ReaderFailed(Failure::new(FailureKind::Caller, reason))))
             }
             Err(failure) => Some(Err(ReaderFailed(failure))),
@@ -90,7 +90,7 @@ impl Body for Upload {
     }
 }
 
-/// The caller's reader failed, on its way through the HTTP library.
+/// Carries an error from the caller's reader through reqwest.
 #[derive(Debug, thiserror::Error)]
-#[error("the reader of an upload failed")]
+#[error("the upload's reader failed")]
 pub(crate) struct ReaderFailed(pub Failure);

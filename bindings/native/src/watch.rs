@@ -1,4 +1,4 @@
-//! Watched secrets.
+//! Watches secrets for changes.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use futures_util::stream::try_unfold;
 use crate::client::Client;
 
 impl Client {
-    /// Watches a secret for new versions, by reading its metadata from time to time. Several watches of a secret
-    /// through clones of one client share these requests.
+    /// Watches a secret for new versions by polling its metadata. Watches of the same secret share these requests
+    /// across clones of a client.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -26,25 +26,25 @@ impl Client {
     /// loop {
     ///     let version = watch.next().await?.version();
     ///     let secret = client.read_with(uri, ReadOptions::new().min_version(version)).await?;
-    ///     println!("version {} is there", secret.version());
+    ///     println!("got version {}", secret.version());
     /// #   break;
     /// }
     /// # Ok(())
     /// # }
     /// ```
     ///
-    /// End point: `GET mount/metadata/path`, every 30 s unless [`Watch::every`] says something else.
+    /// Endpoint: `GET mount/metadata/path`, every 30 s unless changed with [`Watch::every`].
     ///
     /// # Errors
-    /// Those of the URI and of the tenant guard; [`VersionNotAllowed`](crate::Code::VersionNotAllowed) for a URI that
-    /// pins a version, which never changes, and [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed), since a
-    /// version is of the whole secret.
+    /// URI and tenant guard errors; [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if the URI pins a version,
+    /// which never changes; [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed), since versions apply to the whole
+    /// secret.
     pub fn watch(&self, uri: impl AsRef<str>) -> Result<Watch> {
         Ok(Watch { client: self.clone(), watch: self.core.watch(uri)? })
     }
 }
 
-/// A secret that is watched; [`Client::watch`](crate::Client::watch) makes one.
+/// A watch on a secret, created by [`Client::watch`](crate::Client::watch).
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -56,7 +56,7 @@ impl Client {
 /// use std::time::Duration;
 ///
 /// let mut watch = client.watch("openbao+kv2://secret/app")?.every(Duration::from_secs(5));
-/// assert_eq!(watch.next().await?.version(), 1); // the newest at first, then each that follows
+/// assert_eq!(watch.next().await?.version(), 1); // the first call returns the current version
 /// # Ok(())
 /// # }
 /// ```
@@ -67,21 +67,20 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// The time between two reads of the metadata: 30 s by default, 1 s to a week, with a quarter of jitter either way.
-    /// A time outside is changed to the nearest one.
+    /// Sets the polling interval, clamped to between 1 s and one week, with ±25% jitter. The default is 30 s.
     #[must_use]
     pub fn every(self, interval: Duration) -> Self {
         Self { watch: self.watch.every(interval), ..self }
     }
 
-    /// Waits for the next version: the newest one at first, then each new one. If there were several between two reads,
-    /// only the newest is returned. A secret that was deleted and created again is returned too, with a version that
-    /// may be lower. Deletions are not: [`Watch::next_change`] reports them as well.
+    /// Waits for the next version. The first call returns the current one. If several are written between two polls,
+    /// only the newest is returned. A secret that is deleted and recreated is reported too, possibly with a lower
+    /// version. Use [`Watch::next_change`] to see deletions as well.
     ///
-    /// While no node answers, it goes on waiting, also beyond the client's deadline. Its future may be dropped, and the
-    /// method called again.
+    /// While no node responds, this keeps waiting, even past the client's deadline. It is safe to drop the future and
+    /// call the method again.
     ///
-    /// End point: `GET mount/metadata/path`, each time.
+    /// Endpoint: `GET mount/metadata/path`, on each poll.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -101,16 +100,16 @@ impl Watch {
     /// ```
     ///
     /// # Errors
-    /// What waiting can't solve: [`PermissionDenied`](crate::Code::PermissionDenied),
+    /// Only errors that retrying can't fix: [`PermissionDenied`](crate::Code::PermissionDenied),
     /// [`AuthenticationFailed`](crate::Code::AuthenticationFailed), [`MountNotFound`](crate::Code::MountNotFound),
     /// [`UnsupportedEngine`](crate::Code::UnsupportedEngine), [`MalformedAnswer`](crate::Code::MalformedAnswer),
-    /// [`ClientClosed`](crate::Code::ClientClosed). It may be called again after that.
+    /// [`ClientClosed`](crate::Code::ClientClosed). The watch remains usable afterwards.
     pub async fn next(&mut self) -> Result<Version> {
         self.client.next_version(&mut self.watch).await
     }
 
-    /// Waits for the next change like [`Watch::next`], and also reports when the newest version is deleted or restored, or
-    /// the whole secret is removed. If it is deleted already, that is the first change.
+    /// Like [`Watch::next`], but also reports when the newest version is deleted or restored, or the whole secret is
+    /// removed. If it is already deleted, the first call reports that.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]
@@ -130,12 +129,12 @@ impl Watch {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Watch::next`].
+    /// See [`Watch::next`].
     pub async fn next_change(&mut self) -> Result<Watched> {
         self.client.next_change(&mut self.watch).await
     }
 
-    /// The versions as a stream, which ends only with the first error.
+    /// Converts the watch into a stream of versions, which ends only at the first error.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]

@@ -1,6 +1,6 @@
-//! No token and no value in any log, error or `Debug`, at the most verbose logging of every crate.
+//! Checks that no token or secret appears in any log, error or `Debug` output, with every crate at its most verbose.
 //!
-//! One test in a process of its own, since the logger of the `log` crate is the process's.
+//! This is the only test in its binary, since the `log` crate's logger is global.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, clippy::string_slice)]
 
@@ -11,12 +11,12 @@ use std::time::Duration;
 use baokit::{Client, Code, SecretValue};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use support::{Authority, Behaviour, CAPTURE, Hostile, URI, answer, json as json_answer};
+use support::{TestCa, Behaviour, CAPTURE, MockServer, URI, answer, json as json_answer};
 
 const CANARY: &str = "canary7f3a";
 
-/// The canary as text, in base64 and as a list of bytes.
-fn shows(text: &str) -> bool {
+/// Returns `true` if `text` contains the canary as plain text, base64, hex or a byte list.
+fn contains_canary(text: &str) -> bool {
     let bytes = format!("{:?}", CANARY.as_bytes());
     let list = bytes.trim_matches(['[', ']']);
     ["canary7f3a", "Y2FuYXJ5N2YzY", "NhbmFyeTdmM2", "jYW5hcnk3ZjNh", "63616e61727937663361"]
@@ -26,10 +26,10 @@ fn shows(text: &str) -> bool {
 }
 
 #[tokio::test]
-async fn a_canary_never_shows() {
+async fn canary_never_appears_in_output() {
     CAPTURE.start();
-    let mut texts = Vec::new();
-    let ca = Authority::new();
+    let mut outputs = Vec::new();
+    let ca = TestCa::new();
 
     let secret = format!(
         r#"{{"data":{{"data":{{"token":"{CANARY}","other":"{CANARY}"}},"metadata":{{"version":1,"created_time":"2026-01-01T00:00:00Z"}}}}}}"#
@@ -77,30 +77,30 @@ async fn a_canary_never_shows() {
         Behaviour::Alert,
         Behaviour::Silence,
     ];
-    // Each once with time enough, however busy the machine is.
+    // Run each case once with a deadline that is long enough for a busy machine.
     let patient = stream::iter(behaviours.clone()).map(|behaviour| async {
-        let server = Hostile::start(behaviour).await;
+        let server = MockServer::start(behaviour).await;
         let client = Client::builder().url(&server.url).token(CANARY).allowed_mounts(["secret"]);
         let client = client.deadline(Duration::from_secs(3)).build().unwrap();
         vec![report(client.read(URI).await), report(client.kv2("secret").write("app", json!({"a": CANARY})).await)]
     });
-    texts.extend(patient.buffer_unordered(16).concat().await);
-    // Most of the time is waited for deadlines, so that some can wait together.
+    outputs.extend(patient.buffer_unordered(16).concat().await);
+    // These cases mostly wait for their deadlines, so run several concurrently.
     let met =
         stream::iter(behaviours.into_iter().flat_map(|behaviour| [(behaviour.clone(), false), (behaviour, true)]))
-            .map(|(behaviour, tls)| texts_of(behaviour, tls, &ca))
+            .map(|(behaviour, tls)| collect_outputs(behaviour, tls, &ca))
             .buffer_unordered(4);
-    texts.extend(met.concat().await);
-    // These answers are met in any case, however busy the machine is.
+    outputs.extend(met.concat().await);
+    // Cover these successful responses even on a busy machine.
     let (secret, token) =
-        (Hostile::start(json_answer(200, &secret)).await, Hostile::start(json_answer(200, &token)).await);
-    let client = |server: &Hostile| Client::builder().url(&server.url).token(CANARY).allowed_mounts(["secret"]).build();
-    texts.push(report(client(&secret).unwrap().read(URI).await));
-    texts.push(report(client(&token).unwrap().lookup_self().await));
+        (MockServer::start(json_answer(200, &secret)).await, MockServer::start(json_answer(200, &token)).await);
+    let client = |server: &MockServer| Client::builder().url(&server.url).token(CANARY).allowed_mounts(["secret"]).build();
+    outputs.push(report(client(&secret).unwrap().read(URI).await));
+    outputs.push(report(client(&token).unwrap().lookup_self().await));
     let unexposable = SecretValue::from(json!([CANARY]));
-    texts.push(report(unexposable.expose_str().map(drop)));
+    outputs.push(report(unexposable.expose_str().map(drop)));
 
-    // Answers of every kind were really met, or there was nothing to keep still about.
+    // Make sure that each outcome occurred, or the test would pass vacuously.
     for code in [
         "AUTHENTICATION_FAILED",
         "PERMISSION_DENIED",
@@ -114,54 +114,54 @@ async fn a_canary_never_shows() {
         "TokenInfo {",
         "Secret {",
     ] {
-        assert!(texts.iter().any(|text| text.contains(code)), "{code} was not met");
+        assert!(outputs.iter().any(|text| text.contains(code)), "{code} never occurred");
     }
 
     let logs = CAPTURE.lines();
     for source in ["baokit", "reqwest", "hyper_util", "rustls"] {
         assert!(
             logs.iter().any(|line| line.split(' ').nth(1).unwrap().starts_with(source)),
-            "{source} logged nothing: the test looks at too little"
+            "{source} logged nothing, so the test doesn't cover it"
         );
     }
     assert!(logs.iter().any(|line| line.starts_with("TRACE")));
     assert!(
-        shows(&format!("{:?}", CANARY.as_bytes())) && shows(&format!("x{CANARY}y")),
-        "the search finds what it must"
+        contains_canary(&format!("{:?}", CANARY.as_bytes())) && contains_canary(&format!("x{CANARY}y")),
+        "the search must detect the canary"
     );
-    let shown: Vec<_> = texts.iter().chain(logs.iter()).filter(|text| shows(text)).collect();
+    let shown: Vec<_> = outputs.iter().chain(logs.iter()).filter(|text| contains_canary(text)).collect();
     assert!(shown.is_empty(), "{shown:#?}");
-    println!("{} log lines and {} texts without the canary", logs.len(), texts.len());
+    println!("{} log lines and {} outputs without the canary", logs.len(), outputs.len());
 }
 
-/// All that clients say of a server that behaves like this.
-async fn texts_of(behaviour: Behaviour, tls: bool, ca: &Authority) -> Vec<String> {
-    let mut texts = Vec::new();
-    let server = Hostile::serve(behaviour, tls.then(|| ca.server("127.0.0.1", None))).await;
+/// Runs each operation against a server with `behaviour`, and returns the formatted results.
+async fn collect_outputs(behaviour: Behaviour, tls: bool, ca: &TestCa) -> Vec<String> {
+    let mut outputs = Vec::new();
+    let server = MockServer::serve(behaviour, tls.then(|| ca.server("127.0.0.1", None))).await;
     let base = Client::builder()
         .url(&server.url)
         .ca_pem(ca.pem())
         .allowed_mounts(["secret"])
         .deadline(Duration::from_millis(60));
     for builder in [base.clone().token(CANARY), base.app_role(CANARY, CANARY)] {
-        texts.push(format!("{builder:?}"));
+        outputs.push(format!("{builder:?}"));
         let client = builder.build().unwrap();
-        texts.push(format!("{client:?} {:?}", client.settings()));
+        outputs.push(format!("{client:?} {:?}", client.settings()));
         let value = SecretValue::from(json!({"token": CANARY, "deep": [{"er": CANARY}]}));
         let write = client.kv2("secret").write("app", value.clone());
-        texts.push(format!("{value:?} {write:?}"));
-        texts.push(report(client.read(URI).await));
-        texts.push(report(client.write(URI, CANARY).await));
-        texts.push(report(client.rotate(URI, json!([CANARY])).await));
-        texts.push(report(client.write("openbao+kv2://secret/app", CANARY).await));
-        texts.push(report(write.await));
-        texts.push(report(client.request("POST", "sys/thing", Some(value)).await));
-        texts.push(report(client.lookup_self().await));
-        texts.push(report(client.renew_self(None).await));
-        texts.push(report(client.versions("openbao+kv2://secret/app").await));
-        texts.push(report(client.delete("openbao+kv2://secret/app").await));
+        outputs.push(format!("{value:?} {write:?}"));
+        outputs.push(report(client.read(URI).await));
+        outputs.push(report(client.write(URI, CANARY).await));
+        outputs.push(report(client.rotate(URI, json!([CANARY])).await));
+        outputs.push(report(client.write("openbao+kv2://secret/app", CANARY).await));
+        outputs.push(report(write.await));
+        outputs.push(report(client.request("POST", "sys/thing", Some(value)).await));
+        outputs.push(report(client.lookup_self().await));
+        outputs.push(report(client.renew_self(None).await));
+        outputs.push(report(client.versions("openbao+kv2://secret/app").await));
+        outputs.push(report(client.delete("openbao+kv2://secret/app").await));
     }
-    texts
+    outputs
 }
 
 fn report<T: std::fmt::Debug>(result: baokit::Result<T>) -> String {

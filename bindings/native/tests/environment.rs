@@ -1,16 +1,16 @@
-//! Settings that only a process has: its environment, with the files that it names, and the log that warns of them.
-//! Each case runs in a process of its own, since a program with threads can't change its environment safely.
+//! Tests configuration from environment variables, the files they refer to, and the resulting warnings. Each case runs
+//! in a child process, since a multithreaded process can't change its environment safely.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod support;
 
 use baokit::{Client, Code};
-use support::{Authority, CAPTURE, Hostile, SECRET, URI, child, json as json_answer};
+use support::{TestCa, CAPTURE, MockServer, SECRET, URI, child, json as json_answer};
 
 #[tokio::test]
-#[ignore = "run by the tests below, in an environment of its own"]
-async fn as_a_program() {
+#[ignore = "run as a child process by the tests below"]
+async fn child_main() {
     CAPTURE.start();
     let result = match Client::from_env() {
         Ok(client) => client.read(URI).await.map(|secret| secret.version().to_string()),
@@ -23,9 +23,9 @@ async fn as_a_program() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_environment_s_files_and_switches_are_honoured() {
-    let ca = Authority::new();
-    let server = Hostile::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
+async fn tls_variables_are_honoured() {
+    let ca = TestCa::new();
+    let server = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
     let folder = std::env::temp_dir().join(format!("baokit-environment-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     let file = |name: &str, text: &str| {
@@ -43,7 +43,7 @@ async fn the_environment_s_files_and_switches_are_honoured() {
     ];
     let client = [("OPENBAO_CLIENT_CERT", certificate.as_str()), ("OPENBAO_CLIENT_KEY", key.as_str())];
 
-    let with = |more: &[(&str, &str)]| child("as_a_program", &[&base[..], &client[..], more].concat());
+    let with = |more: &[(&str, &str)]| child("child_main", &[&base[..], &client[..], more].concat());
     let trusted = with(&[("OPENBAO_CACERT", ca_file.as_str())]);
     assert!(trusted.contains("result: 1\n") && !trusted.contains("WARN"), "{trusted}");
     let bundle = with(&[("REQUESTS_CA_BUNDLE", ca_file.as_str())]);
@@ -57,14 +57,14 @@ async fn the_environment_s_files_and_switches_are_honoured() {
     );
     let absent = with(&[("OPENBAO_CACERT", "/absent/ca.pem")]);
     assert!(absent.contains("INVALID_SETTING") && absent.contains("/absent/ca.pem"), "{absent}");
-    assert!(child("as_a_program", &[]).contains("MISSING_SETTING"), "an empty environment names what is missing");
+    assert!(child("child_main", &[]).contains("MISSING_SETTING"), "an empty environment names what is missing");
     std::fs::remove_dir_all(folder).unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_unusable_bundle_stops_those_alone_who_need_it() {
-    let server = Hostile::start(json_answer(200, SECRET)).await;
-    // Docker makes an empty folder in place of a file that it is to mount and does not find.
+async fn invalid_ca_bundle_fails_https_but_only_warns_for_http() {
+    let server = MockServer::start(json_answer(200, SECRET)).await;
+    // Docker creates an empty directory if the file to be mounted doesn't exist.
     let folder = std::env::temp_dir().join(format!("baokit-bundle-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     let (folder, file) = (folder.to_str().unwrap(), folder.join("empty.pem"));
@@ -72,10 +72,10 @@ async fn an_unusable_bundle_stops_those_alone_who_need_it() {
     let file = file.to_str().unwrap();
     for (key, path) in [("SSL_CERT_FILE", "/absent/ca.pem"), ("REQUESTS_CA_BUNDLE", file), ("VAULT_CACERT", folder)] {
         let base = [("VAULT_TOKEN", "root"), ("TENANT_ALLOWED_MOUNTS", "secret"), (key, path)];
-        let plain = child("as_a_program", &[&base[..], &[("OPENBAO_URL", server.url.as_str())]].concat());
+        let plain = child("child_main", &[&base[..], &[("OPENBAO_URL", server.url.as_str())]].concat());
         assert!(plain.contains("result: 1\n"), "{plain}");
         assert!(plain.contains(&format!("{key} {path} can't be used")), "{plain}");
-        let secured = child("as_a_program", &[&base[..], &[("OPENBAO_URL", "https://127.0.0.1:1")]].concat());
+        let secured = child("child_main", &[&base[..], &[("OPENBAO_URL", "https://127.0.0.1:1")]].concat());
         assert!(secured.contains(&format!("INVALID_SETTING: {key} {path}")), "{secured}");
     }
     std::fs::remove_dir_all(folder).unwrap();
@@ -89,34 +89,34 @@ mod service {
     use crate::support::{builder, child};
 
     #[tokio::test]
-    #[ignore = "run by the test below, in an environment of its own"]
-    async fn as_a_program() {
+    #[ignore = "run as a child process by the test below"]
+    async fn child_main() {
         let client = builder("http://127.0.0.1:1").build().unwrap();
         println!("result: {:?}", Enforcer::from_env(client).map(drop).map_err(|error| error.to_string()));
     }
 
     #[test]
-    fn its_settings_may_have_quotes_around_them_and_errors_name_the_variable() {
+    fn quoted_values_are_accepted_and_errors_name_variable() {
         for store in ["\"openbao+kv2://pep/state\"", "openbao+kv2://pep/state\r"] {
-            let printed = child("service::as_a_program", &[("SECRETS_STORE", store)]);
+            let printed = child("service::child_main", &[("SECRETS_STORE", store)]);
             assert!(printed.contains("result: Ok(())"), "{store}: {printed}");
         }
         let issuer = ("OIDC_ISSUER", "https://issuer.example");
-        let printed = child("service::as_a_program", &[issuer, ("SSL_CERT_FILE", "\"/absent/ca.pem\"")]);
+        let printed = child("service::child_main", &[issuer, ("SSL_CERT_FILE", "\"/absent/ca.pem\"")]);
         assert!(printed.contains("INVALID_SETTING: SSL_CERT_FILE /absent/ca.pem"), "{printed}");
-        let printed = child("service::as_a_program", &[("SECRETS_STORE", "\"openbao+kv2://pep/state")]);
+        let printed = child("service::child_main", &[("SECRETS_STORE", "\"openbao+kv2://pep/state")]);
         assert!(printed.contains("INVALID_SETTING: SECRETS_STORE"), "{printed}");
     }
 
     #[tokio::test]
-    async fn clients_and_stores_that_would_undo_the_enforcement_are_refused() {
+    async fn caller_writable_store_and_duplicate_client_are_rejected() {
         let client = builder("http://127.0.0.1:1").build().unwrap();
         let enforcer = || Enforcer::builder(client.clone(), Settings::from_lookup(|_| None).unwrap());
         let shared = |mount: &str| enforcer().shared_store(&client, mount, "state").map(drop);
-        // Callers may write there, and so could write grants for themselves.
+        // Callers can write to this mount, so they could forge their own grants.
         assert_eq!(shared("secret").unwrap_err().code(), Code::InvalidSetting);
         shared("pep").unwrap();
-        // Of two clients of one provider only one could be asked.
+        // A second client for the same provider would never be used.
         assert_eq!(enforcer().client(client.clone()).build().unwrap_err().code(), Code::InvalidSetting);
         enforcer().build().unwrap();
     }

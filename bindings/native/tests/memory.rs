@@ -1,5 +1,5 @@
-//! Thousands of calls, and hundreds that are dropped half-way, leave memory as it was. One test in a
-//! process of its own, since the figure is the process's.
+//! Checks that thousands of calls, hundreds of them cancelled, don't leak memory. This is the only test in its binary,
+//! since it measures the whole process.
 
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, clippy::panic)]
@@ -12,10 +12,10 @@ use serde_json::json;
 
 const CALLS: usize = 3000;
 const URI: &str = "openbao+kv2://secret/app/api#token";
-/// What allocator and runtime may keep on top; a leak of 400 bytes in each call is found.
+/// Allowed growth of the allocator and the runtime. Small enough to detect a leak of 400 bytes per call.
 const SLACK_KIB: u64 = 1200;
 
-/// Resident memory, by the kernel's account.
+/// Returns the process's resident set size.
 fn resident_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
@@ -31,11 +31,11 @@ async fn thousands_of_calls_leave_memory_flat() {
         for i in 0..CALLS {
             client.read(URI).await.unwrap();
             if i % 10 == 0 {
-                // Dropped after its request has left, or before: both happen.
+                // The timeout cancels some calls before their request is sent, and some after.
                 let _ = tokio::time::timeout(Duration::from_micros(200), client.read(URI)).await;
             }
         }
-        // The server is in this process, and its log is no leak.
+        // The server runs in this process, so its request log would look like a leak.
         server.clear_requests();
     };
     round().await;

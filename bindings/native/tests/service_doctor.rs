@@ -33,7 +33,7 @@ impl Folder {
         Self(path)
     }
 
-    /// Examines the good settings, with `lines` added or in place of those of the same name. `DIR` is this folder.
+    /// Checks [`GOOD`] with the variables in `lines` added or overridden. `DIR` expands to this folder.
     fn examine(&self, lines: &str) -> Report {
         let kept = GOOD.lines().filter(|line| !lines.contains(line.split_inclusive('=').next().unwrap()));
         let text = kept.chain(lines.lines()).collect::<Vec<_>>().join("\n");
@@ -53,7 +53,7 @@ impl Drop for Folder {
     }
 }
 
-/// The errors and warnings of a report.
+/// Returns the errors and warnings of a report.
 fn problems(report: &Report) -> Vec<String> {
     let findings = report.findings.iter().filter(|finding| finding.severity < Severity::Note);
     findings.map(|finding| format!("{} {}", finding.code, finding.what)).collect()
@@ -69,7 +69,7 @@ fn valid_settings_pass_and_no_file_is_created() {
 }
 
 #[test]
-fn each_setting_that_stops_the_service_is_an_error() {
+fn settings_that_prevent_startup_are_errors() {
     let folder = Folder::new("refused");
     for (lines, key) in [
         ("BIND=8000", "BIND"),
@@ -102,7 +102,7 @@ fn one_error_does_not_hide_another() {
 }
 
 #[test]
-fn values_that_come_from_elsewhere_cause_no_errors() {
+fn unresolved_references_cause_no_errors() {
     let folder = Folder::new("elsewhere");
     for lines in [
         "BIND=${BIND}\nSECRETS_POLICY=${POLICY}\nOPENBAO_CACERT=${CA}",
@@ -114,7 +114,7 @@ fn values_that_come_from_elsewhere_cause_no_errors() {
 }
 
 #[test]
-fn a_misspelled_variable_and_a_rule_that_grants_nothing_are_warnings() {
+fn misspelled_variable_and_ineffective_rule_are_warnings() {
     let folder = Folder::new("warnings");
     for (lines, part) in [
         ("SECRET_POLICY=DIR/good.yaml", "did you mean SECRETS_POLICY?"),

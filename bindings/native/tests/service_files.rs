@@ -1,4 +1,4 @@
-//! File pointers, with real files: what is allowed is read, and nothing leads out of the folder.
+//! Tests file pointers on real files: allowed files are readable, and nothing escapes the folder.
 
 #![cfg(all(feature = "service", unix))]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
@@ -12,7 +12,7 @@ use baokit_service::Code;
 use baokit_service::providers::Strategy;
 use baokit_service::settings::Settings;
 
-/// A folder of its own for each test.
+/// A temporary folder for one test.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -59,7 +59,7 @@ async fn code(files: &FileStrategy, pointer: &str) -> Code {
 }
 
 #[tokio::test]
-async fn a_byte_order_mark_and_the_newline_of_a_single_line_are_removed() {
+async fn bom_and_single_line_newline_are_stripped() {
     let folder = Folder::new("read");
     for (content, expected) in [
         ("hunter2", "hunter2"),
@@ -81,7 +81,7 @@ async fn a_byte_order_mark_and_the_newline_of_a_single_line_are_removed() {
 }
 
 #[tokio::test]
-async fn a_file_is_read_anew_each_time() {
+async fn file_is_reread_on_every_access() {
     let folder = Folder::new("anew");
     let files = folder.strategy("a");
     assert_eq!(code(&files, "file:a").await, Code::Core(baokit_core::Code::SecretNotFound));
@@ -92,7 +92,7 @@ async fn a_file_is_read_anew_each_time() {
 }
 
 #[tokio::test]
-async fn what_is_not_allowed_is_denied_whether_it_is_there_or_not() {
+async fn unlisted_file_is_denied_whether_or_not_it_exists() {
     let folder = Folder::new("denied");
     folder.write("there", "canary");
     folder.write("allowed", "value");
@@ -109,7 +109,7 @@ async fn what_is_not_allowed_is_denied_whether_it_is_there_or_not() {
 }
 
 #[tokio::test]
-async fn no_pointer_leads_out_of_the_folder() {
+async fn path_traversal_is_rejected() {
     let folder = Folder::new("traversal");
     fs::write(folder.0.join("outside"), "canary").unwrap();
     let files = folder.strategy("inside");
@@ -135,7 +135,7 @@ async fn no_pointer_leads_out_of_the_folder() {
 }
 
 #[tokio::test]
-async fn a_missing_file_is_named_as_the_cause() {
+async fn missing_file_error_explains_cause() {
     let folder = Folder::new("missing");
     symlink("absent", folder.secrets().join("dangling")).unwrap();
     let files = folder.strategy("a,dangling");
@@ -148,7 +148,7 @@ async fn a_missing_file_is_named_as_the_cause() {
 }
 
 #[tokio::test]
-async fn utf16_is_refused_with_or_without_a_byte_order_mark() {
+async fn utf16_is_rejected_with_or_without_bom() {
     let folder = Folder::new("utf16");
     for text in ["\u{feff}hunter2\r\n", "hunter2"] {
         for encode in [u16::to_le_bytes, u16::to_be_bytes] {
@@ -160,7 +160,7 @@ async fn utf16_is_refused_with_or_without_a_byte_order_mark() {
 }
 
 #[tokio::test]
-async fn a_kubernetes_secret_volume_is_served_across_updates() {
+async fn kubernetes_secret_volume_is_served_across_updates() {
     let folder = Folder::new("kubernetes");
     let volume = folder.secrets();
     symlink("..data/password", volume.join("password")).unwrap();
@@ -175,10 +175,10 @@ async fn a_kubernetes_secret_volume_is_served_across_updates() {
 }
 
 #[tokio::test]
-async fn symlinks_must_stay_in_the_folder_and_lead_to_a_regular_file() {
+async fn symlinks_must_resolve_to_regular_file_inside_folder() {
     let folder = Folder::new("links");
     fs::write(folder.0.join("outside"), "canary").unwrap();
-    // Its path starts with the same characters as the folder's.
+    // A sibling whose path has the folder's path as a string prefix.
     fs::write(folder.0.join("secrets-old"), "canary").unwrap();
     folder.write("inside", "value");
     for (name, target) in [
@@ -208,7 +208,7 @@ async fn symlinks_must_stay_in_the_folder_and_lead_to_a_regular_file() {
 }
 
 #[tokio::test]
-async fn the_folder_itself_may_be_a_link_and_a_missing_one_is_the_providers_failure() {
+async fn store_folder_can_be_symlink_but_must_exist() {
     let folder = Folder::new("folder");
     folder.write("a", "value");
     symlink(folder.secrets(), folder.0.join("linked")).unwrap();
@@ -219,7 +219,7 @@ async fn the_folder_itself_may_be_a_link_and_a_missing_one_is_the_providers_fail
 }
 
 #[tokio::test]
-async fn other_stores_are_named_with_their_files() {
+async fn named_stores_serve_their_own_files() {
     let folder = Folder::new("stores");
     fs::create_dir(folder.0.join("certs")).unwrap();
     fs::write(folder.0.join("certs/key"), "certificate").unwrap();
@@ -231,7 +231,7 @@ async fn other_stores_are_named_with_their_files() {
 }
 
 #[tokio::test]
-async fn size_text_and_version_are_checked() {
+async fn size_encoding_and_version_are_validated() {
     let folder = Folder::new("limits");
     let files = folder.strategy("a");
     folder.write("a", "x".repeat(1024 * 1024));

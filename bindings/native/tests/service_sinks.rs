@@ -1,4 +1,4 @@
-//! The sinks of the audit: lines that stay lines, whatever happens to the writer, and attributes of `tracing`.
+//! Tests the audit sinks: JSON lines under write failures, `tracing` attributes, and the queue.
 
 #![cfg(feature = "service")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
@@ -40,7 +40,7 @@ fn rotated(audit: &Audit) -> Event {
     event
 }
 
-/// Keeps each write, and fails when it is told to, after a part.
+/// Records each write. While its flag is set, it accepts five bytes and then fails.
 #[derive(Clone, Default)]
 struct Writer(Arc<Mutex<(Vec<Vec<u8>>, bool)>>);
 
@@ -62,7 +62,7 @@ impl Write for Writer {
 }
 
 #[test]
-fn an_event_is_one_line_and_one_write() {
+fn event_is_one_line_and_one_write() {
     let writer = Writer::default();
     let audit = audit().with_sink(JsonLines::new(writer.clone()));
     audit.record(rotated(&audit));
@@ -79,7 +79,7 @@ fn an_event_is_one_line_and_one_write() {
 }
 
 #[test]
-fn a_torn_line_is_counted_and_spoils_no_other() {
+fn torn_line_is_counted_and_does_not_corrupt_next() {
     let writer = Writer::default();
     let audit = audit().with_sink(JsonLines::new(writer.clone()));
     writer.0.lock().unwrap().1 = true;
@@ -94,7 +94,7 @@ fn a_torn_line_is_counted_and_spoils_no_other() {
 }
 
 #[test]
-fn a_file_is_appended_to_and_its_owners_alone() {
+fn file_is_appended_and_owner_only() {
     let path = std::env::temp_dir().join(format!("baokit-audit-{}.jsonl", std::process::id()));
     for _ in 0..2 {
         let audit = audit().with_sink(JsonLines::append(&path).unwrap());
@@ -111,7 +111,7 @@ fn a_file_is_appended_to_and_its_owners_alone() {
 }
 
 #[test]
-fn lines_of_several_threads_and_handles_do_not_mix() {
+fn concurrent_writers_do_not_interleave_lines() {
     let path = std::env::temp_dir().join(format!("baokit-audit-threads-{}.jsonl", std::process::id()));
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -130,7 +130,7 @@ fn lines_of_several_threads_and_handles_do_not_mix() {
 
 type Fields = BTreeMap<String, String>;
 
-/// Keeps target, level and fields of each event.
+/// Records the target, level and fields of each event.
 #[derive(Clone, Default)]
 struct Subscriber(Arc<Mutex<Vec<(String, tracing::Level, Fields)>>>);
 
@@ -172,7 +172,7 @@ impl tracing::Subscriber for Subscriber {
 }
 
 #[test]
-fn tracing_gets_every_field_by_its_documented_name() {
+fn tracing_sink_uses_documented_field_names() {
     let subscriber = Subscriber::default();
     tracing::subscriber::with_default(subscriber.clone(), || {
         let audit = audit().with_sink(TracingSink);
@@ -213,7 +213,7 @@ fn tracing_gets_every_field_by_its_documented_name() {
     assert!(!format!("{events:?}").contains("canary"));
 }
 
-/// Records events while it is well.
+/// A sink that records events, or fails while its flag is set.
 #[derive(Clone, Default)]
 struct Disk(Arc<Mutex<(Vec<Event>, bool)>>);
 
@@ -229,13 +229,13 @@ impl Sink for Disk {
 }
 
 #[test]
-fn a_queue_loses_no_event_of_a_sink_that_fails_for_a_while_and_says_that_it_does() {
+fn queue_reports_sink_outage_and_loses_no_events() {
     let disk = Disk::default();
     let queue = AuditQueue::new(disk.clone()).unwrap();
     let audit = audit().with_sink(queue.clone());
     disk.0.lock().unwrap().1 = true;
     audit.record(rotated(&audit));
-    assert!(!audit.is_failing(), "it has a second for it");
+    assert!(!audit.is_failing(), "the sink has a grace period of one second");
     assert_eq!(queue.finish(Duration::from_millis(1100)), 1);
     audit.record(rotated(&audit));
     assert!(audit.is_failing() && audit.metrics().render().contains("\naudit_sink_failed_total 1\n"));
@@ -248,7 +248,7 @@ fn a_queue_loses_no_event_of_a_sink_that_fails_for_a_while_and_says_that_it_does
 }
 
 #[test]
-fn a_queue_counts_the_events_that_it_had_no_place_for() {
+fn full_queue_counts_dropped_events() {
     let disk = Disk::default();
     disk.0.lock().unwrap().1 = true;
     let queue = AuditQueue::new(disk.clone()).unwrap();

@@ -1,4 +1,4 @@
-//! Secrets in a YAML file: found by mount, path and fragment, read anew, and in development alone.
+//! Tests the YAML provider (lookup, reloading, parse errors, the development-only guard) and YAML policy files.
 
 #![cfg(feature = "service")]
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
@@ -59,7 +59,7 @@ async fn code(yaml: &YamlStrategy, uri: &str) -> Code {
 }
 
 #[tokio::test]
-async fn mount_path_and_fragment_walk_the_map() {
+async fn mount_path_and_fragment_select_nested_keys() {
     let file = File::new("walk", SECRETS);
     let yaml = file.strategy();
     assert_eq!(value(&yaml, "yaml://secret/app/api#token").await, json!("hunter2"));
@@ -71,7 +71,7 @@ async fn mount_path_and_fragment_walk_the_map() {
 }
 
 #[tokio::test]
-async fn what_is_absent_is_told_apart() {
+async fn failed_lookups_have_distinct_codes() {
     use baokit_core::Code as Core;
     let file = File::new("absent", SECRETS);
     let yaml = file.strategy();
@@ -93,7 +93,7 @@ async fn what_is_absent_is_told_apart() {
 }
 
 #[tokio::test]
-async fn the_file_is_read_anew_and_written_never() {
+async fn file_is_reread_and_read_only() {
     let file = File::new("anew", SECRETS);
     let yaml = file.strategy();
     fs::write(&file.0, "secret: { app: { api: { token: other } } }").unwrap();
@@ -105,7 +105,7 @@ async fn the_file_is_read_anew_and_written_never() {
 }
 
 #[tokio::test]
-async fn a_file_that_is_no_such_yaml_is_refused_and_never_quoted() {
+async fn invalid_file_is_rejected_without_quoting_content() {
     let bomb = (1..12).fold("a0: &a0 [canary, canary]\n".to_owned(), |text, n| {
         text + &format!("a{n}: &a{n} [{}]\n", vec![format!("*a{}", n - 1); 10].join(","))
     });
@@ -131,7 +131,7 @@ async fn a_file_that_is_no_such_yaml_is_refused_and_never_quoted() {
 }
 
 #[tokio::test]
-async fn numbers_stay_as_they_were_typed() {
+async fn number_literals_are_preserved() {
     let file = File::new(
         "numbers",
         "secret:\n  app: { port: 8080, pin: 0042, release: 1.10, commit: 1234e5, phone: +49123, share: .5, rate: 1.5,\n    \
@@ -145,7 +145,7 @@ async fn numbers_stay_as_they_were_typed() {
 }
 
 #[tokio::test]
-async fn scalars_have_their_yaml_1_2_types() {
+async fn scalars_have_yaml_1_2_types() {
     let file = File::new(
         "scalars",
         "secret:\n  app:\n    text: [NO, n, y, on, Off, yes, tRuE, '!Xy7', !!str 12, !!binary YQ==]\n    \
@@ -159,7 +159,7 @@ async fn scalars_have_their_yaml_1_2_types() {
 }
 
 #[tokio::test]
-async fn a_value_that_yaml_reads_as_syntax_is_refused_with_the_advice_to_quote_it() {
+async fn value_parsed_as_syntax_is_rejected_with_quoting_hint() {
     for password in [
         "!canary",
         "!canary more",
@@ -188,7 +188,7 @@ async fn a_value_that_yaml_reads_as_syntax_is_refused_with_the_advice_to_quote_i
 }
 
 #[tokio::test]
-async fn a_file_as_people_save_it_is_read_or_the_error_names_the_cause() {
+async fn bom_and_crlf_are_accepted_and_other_mistakes_explained() {
     let text = "secret:\n  app:\n    token: canary\n";
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     for (name, content) in [("bom", format!("\u{feff}{text}")), ("crlf", text.replace('\n', "\r\n"))] {
@@ -205,7 +205,7 @@ async fn a_file_as_people_save_it_is_read_or_the_error_names_the_cause() {
         (
             "tab",
             text.replace("    token", "\ttoken").into_bytes(),
-            "a tab in the indentation, where YAML takes only spaces (line 3)",
+            "a tab in the indentation, where YAML allows only spaces (line 3)",
         ),
         ("two", format!("{text}---\n{text}").into_bytes(), "a second document after ---, and only one is read (line"),
         ("twice", format!("{text}secret: canary\n").into_bytes(), "the same key twice (line 4)"),
@@ -217,24 +217,24 @@ async fn a_file_as_people_save_it_is_read_or_the_error_names_the_cause() {
 }
 
 #[test]
-fn it_is_refused_outside_development_and_without_a_file() {
-    let made = |keys: &[(&str, &str)]| {
+fn provider_requires_development_mode_and_file() {
+    let build = |keys: &[(&str, &str)]| {
         let lookup = |key: &str| keys.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
         let settings = Settings::from_lookup(lookup);
         settings.and_then(|settings| YamlStrategy::new(&settings))
     };
     let salt = ("TENANT_SALT", "0123456789abcdef");
     let file = ("YAML_VAULT_PATH", "secrets.yaml");
-    assert!(made(&[file]).is_ok() && made(&[file, ("ENVIRONMENT", "test")]).is_ok());
+    assert!(build(&[file]).is_ok() && build(&[file, ("ENVIRONMENT", "test")]).is_ok());
     for environment in ["production", "staging", "Dev", "dev "] {
-        let error = made(&[file, salt, ("ENVIRONMENT", environment)]).unwrap_err();
+        let error = build(&[file, salt, ("ENVIRONMENT", environment)]).unwrap_err();
         assert!(error.to_string().contains("YAML_VAULT_PATH"), "{error}");
     }
-    let error = made(&[]).unwrap_err();
+    let error = build(&[]).unwrap_err();
     assert_eq!(error.code(), baokit_core::Code::MissingSetting);
 }
 
-/// Whether billing may read and may write the secret, by this policy.
+/// Returns whether `policy` allows the `billing` client to read and to write the secret.
 async fn permits(policy: &str) -> baokit::Result<[bool; 2]> {
     let client = Client::builder().url("http://127.0.0.1:1").token("none").allowed_mounts(["secret"]).build()?;
     let lookup = |key: &str| (key == "SECRETS_POLICY").then(|| policy.to_owned());
@@ -250,7 +250,7 @@ async fn permits(policy: &str) -> baokit::Result<[bool; 2]> {
 }
 
 #[tokio::test]
-async fn the_rules_of_a_policy_are_in_a_yaml_file_or_in_the_variable_itself() {
+async fn policy_loads_from_yaml_file_or_inline_json() {
     let text = "# Who may do what\n- client: billing\n  prefix: openbao+kv2://secret/billing/\n  purposes: [execute]\n";
     let file = File::new("policy", text);
     let path = file.0.to_str().unwrap();

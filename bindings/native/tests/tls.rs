@@ -1,4 +1,4 @@
-//! Whom the client trusts, which key exchange it offers, and how it shares a process with TLS of the program's own.
+//! Tests certificate trust and reloading, key exchange, and coexistence with the application's own use of rustls.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -20,15 +20,15 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use support::{Authority, CAPTURE, Hostile, SECRET, URI, builder, json, provider, tls_server};
+use support::{TestCa, CAPTURE, MockServer, SECRET, URI, builder, json, provider, tls_server};
 
-/// Reads from a server with this configuration, trusting this certificate.
+/// Reads a secret from a server with the given TLS configuration, trusting `ca`.
 async fn read(server: Arc<ServerConfig>, ca: String) -> Result<Secret> {
-    let server = Hostile::serve(json(200, SECRET), Some(server)).await;
+    let server = MockServer::serve(json(200, SECRET), Some(server)).await;
     builder(&server.url).ca_pem(ca).deadline(Duration::from_secs(20)).build()?.read(URI).await
 }
 
-/// A certificate as `openssl req -x509` makes it: signed by its own key, and allowed to sign others.
+/// Creates a certificate like `openssl req -x509` does: self-signed and marked as a CA.
 fn self_signed(name: &str, last_year: i32) -> (String, Arc<ServerConfig>) {
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -39,7 +39,7 @@ fn self_signed(name: &str, last_year: i32) -> (String, Arc<ServerConfig>) {
 }
 
 #[tokio::test]
-async fn a_self_signed_certificate_is_trusted_if_it_is_the_one_given() {
+async fn self_signed_certificate_is_trusted_only_if_configured() {
     let (pem, server) = self_signed("127.0.0.1", 4000);
     assert_eq!(read(server.clone(), pem.clone()).await.unwrap().expose_str().unwrap(), "v");
 
@@ -50,7 +50,7 @@ async fn a_self_signed_certificate_is_trusted_if_it_is_the_one_given() {
 }
 
 #[tokio::test]
-async fn its_name_and_dates_are_checked() {
+async fn self_signed_certificate_name_and_expiry_are_checked() {
     let (pem, server) = self_signed("127.0.0.2", 4000);
     let error = read(server, pem).await.unwrap_err();
     assert_eq!(error.code(), Code::TlsFailed, "another name: {error}");
@@ -63,37 +63,37 @@ async fn its_name_and_dates_are_checked() {
 }
 
 #[tokio::test]
-async fn a_server_certificate_is_trusted_without_its_authority() {
-    let ca = Authority::new();
+async fn pinned_leaf_certificate_is_trusted_without_ca() {
+    let ca = TestCa::new();
     let key = KeyPair::generate().unwrap();
     let certificate = ca.certificate("127.0.0.1", &key);
     read(tls_server(provider(), &certificate, &key, None), certificate.pem()).await.unwrap();
 }
 
-/// The certificate of a server that gets another one while it runs.
+/// A server certificate that can be replaced at runtime.
 #[derive(Debug)]
-struct Renewed(Mutex<Arc<CertifiedKey>>);
+struct RenewableCert(Mutex<Arc<CertifiedKey>>);
 
-impl Renewed {
-    fn by(ca: &Authority) -> Arc<CertifiedKey> {
+impl RenewableCert {
+    fn by(ca: &TestCa) -> Arc<CertifiedKey> {
         let (certificate, key) = ca.sign("127.0.0.1");
         let certificate = CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap();
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).unwrap();
         Arc::new(CertifiedKey::from_der(vec![certificate], key, &provider()).unwrap())
     }
 
-    fn renew(&self, ca: &Authority) {
+    fn renew(&self, ca: &TestCa) {
         *self.0.lock().unwrap() = Self::by(ca);
     }
 }
 
-impl ResolvesServerCert for Renewed {
+impl ResolvesServerCert for RenewableCert {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(self.0.lock().unwrap().clone())
     }
 }
 
-/// A folder that goes away with its value.
+/// A temporary folder that is removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -110,7 +110,7 @@ impl Drop for Folder {
     }
 }
 
-/// As programs replace a file that others read.
+/// Replaces a file atomically.
 fn replace(path: &Path, text: &str) {
     let beside = path.with_extension("new");
     fs::write(&beside, text).unwrap();
@@ -118,14 +118,14 @@ fn replace(path: &Path, text: &str) {
 }
 
 #[tokio::test]
-async fn a_client_follows_its_ca_file() {
+async fn ca_file_is_reloaded_on_change() {
     CAPTURE.start();
-    let (old, new, folder) = (Authority::new(), Authority::new(), Folder::new("ca"));
-    let (file, certificate) = (folder.0.join("ca.crt"), Arc::new(Renewed(Mutex::new(Renewed::by(&old)))));
+    let (old, new, folder) = (TestCa::new(), TestCa::new(), Folder::new("ca"));
+    let (file, certificate) = (folder.0.join("ca.crt"), Arc::new(RenewableCert(Mutex::new(RenewableCert::by(&old)))));
     let server = ServerConfig::builder_with_provider(Arc::new(provider())).with_safe_default_protocol_versions();
     let server = server.unwrap().with_no_client_auth().with_cert_resolver(certificate.clone());
-    // It closes each connection after its answer, so each read begins with a handshake.
-    let server = Hostile::serve(json(200, SECRET), Some(Arc::new(server))).await;
+    // The server closes each connection after responding, so each read needs a new handshake.
+    let server = MockServer::serve(json(200, SECRET), Some(Arc::new(server))).await;
     fs::write(&file, old.pem()).unwrap();
     let client = builder(&server.url).ca_path(file.to_str().unwrap()).build().unwrap();
     let works = async || match client.read(URI).await {
@@ -133,8 +133,8 @@ async fn a_client_follows_its_ca_file() {
         Err(error) if error.code() == Code::TlsFailed => false,
         Err(error) => panic!("{error}"),
     };
-    // Other tests have warnings of their own files.
-    let is_warning = |line: &&String| line.contains("read before stay in use") && line.contains(file.to_str().unwrap());
+    // Filter by file, since other tests log the same warning.
+    let is_warning = |line: &&String| line.contains("previously loaded certificates") && line.contains(file.to_str().unwrap());
     let warnings = || CAPTURE.lines().iter().filter(is_warning).count();
 
     assert!(works().await);
@@ -145,7 +145,7 @@ async fn a_client_follows_its_ca_file() {
     certificate.renew(&old);
     assert!(works().await);
 
-    // What can't be used changes nothing, and is told once.
+    // An invalid file is ignored, with a single warning.
     let whole = new.pem();
     let half = whole.split_at(whole.len() / 2).0;
     for (number, broken) in ["", "no PEM", half].into_iter().enumerate() {
@@ -158,21 +158,21 @@ async fn a_client_follows_its_ca_file() {
     assert_eq!(warnings(), 4);
 
     replace(&file, &new.pem());
-    assert!(!works().await, "a CA that was removed is trusted no more");
+    assert!(!works().await, "a removed CA is no longer trusted");
     certificate.renew(&new);
     assert!(works().await);
 }
 
 #[tokio::test]
-async fn a_client_shows_the_certificate_that_is_in_its_files() {
-    let (ca, old, new, folder) = (Authority::new(), Authority::new(), Authority::new(), Folder::new("own"));
+async fn client_certificate_is_reloaded_on_change() {
+    let (ca, old, new, folder) = (TestCa::new(), TestCa::new(), TestCa::new(), Folder::new("own"));
     let [certificate, key] = ["own.crt", "own.key"].map(|name| folder.0.join(name));
-    let put = |by: &Authority| {
+    let put = |by: &TestCa| {
         let (pem, secret) = by.sign("client");
         replace(&key, &secret);
         replace(&certificate, &pem);
     };
-    let server = Hostile::serve(json(200, SECRET), Some(ca.server("127.0.0.1", Some(&new)))).await;
+    let server = MockServer::serve(json(200, SECRET), Some(ca.server("127.0.0.1", Some(&new)))).await;
     put(&old);
     let trusted = folder.0.join("ca.crt");
     fs::write(&trusted, ca.pem()).unwrap();
@@ -181,22 +181,22 @@ async fn a_client_shows_the_certificate_that_is_in_its_files() {
     let settings = settings.client_certificate(pem(&certificate), pem(&key));
     let client = settings.clone().build().unwrap();
     let impatient = settings.deadline(Duration::from_secs(1)).build().unwrap();
-    // Somebody copies all files anew, and the CA's isn't whole yet.
+    // Simulate copying all files again, with the CA file still incomplete.
     fs::write(&trusted, "").unwrap();
     put(&new);
-    assert!(impatient.read(URI).await.is_err(), "the server wants another CA's");
+    assert!(impatient.read(URI).await.is_err(), "the old certificate is from an untrusted CA");
     replace(&trusted, &ca.pem());
     let works = async { while impatient.read(URI).await.is_err() {} };
-    tokio::time::timeout(Duration::from_secs(60), works).await.expect("the new certificate is used in the end");
+    tokio::time::timeout(Duration::from_secs(60), works).await.expect("the new certificate is eventually used");
     client.read(URI).await.unwrap();
-    // Another key's.
+    // A certificate that doesn't match the key is ignored.
     replace(&certificate, &new.sign("client").0);
     client.read(URI).await.unwrap();
 }
 
-/// A server that accepts the post-quantum key exchange and no other.
+/// Configures a server that accepts only the post-quantum key exchange.
 #[cfg(feature = "aws-lc-rs")]
-fn post_quantum(ca: &Authority) -> Arc<ServerConfig> {
+fn post_quantum(ca: &TestCa) -> Arc<ServerConfig> {
     let kx_groups = vec![rustls::crypto::aws_lc_rs::kx_group::X25519MLKEM768];
     let key = KeyPair::generate().unwrap();
     tls_server(CryptoProvider { kx_groups, ..provider() }, &ca.certificate("127.0.0.1", &key), &key, None)
@@ -204,13 +204,13 @@ fn post_quantum(ca: &Authority) -> Arc<ServerConfig> {
 
 #[cfg(feature = "aws-lc-rs")]
 #[tokio::test]
-async fn the_client_speaks_with_a_server_that_requires_post_quantum_key_exchange() {
-    let ca = Authority::new();
+async fn connects_to_server_requiring_post_quantum_key_exchange() {
+    let ca = TestCa::new();
     read(post_quantum(&ca), ca.pem()).await.unwrap();
 }
 
-/// Runs this test again in a process of its own, because a process has one provider; there `program` is what it does.
-fn in_a_process_of_its_own(test: &str, program: impl FnOnce()) {
+/// Reruns `test` in a child process and calls `program` there, because the default provider is process-wide.
+fn in_child_process(test: &str, program: impl FnOnce()) {
     const KEY: &str = "BAOKIT_PROGRAM";
     if std::env::var(KEY).is_ok_and(|name| name == test) {
         return program();
@@ -221,7 +221,7 @@ fn in_a_process_of_its_own(test: &str, program: impl FnOnce()) {
 }
 
 fn client() -> Client {
-    builder("https://openbao.internal:8200").ca_pem(Authority::new().pem()).build().unwrap()
+    builder("https://openbao.internal:8200").ca_pem(TestCa::new().pem()).build().unwrap()
 }
 
 fn own_tls() -> ClientConfig {
@@ -229,8 +229,8 @@ fn own_tls() -> ClientConfig {
 }
 
 #[test]
-fn after_the_first_client_a_program_can_set_up_tls_of_its_own() {
-    in_a_process_of_its_own("after_the_first_client_a_program_can_set_up_tls_of_its_own", || {
+fn first_client_installs_default_provider() {
+    in_child_process("first_client_installs_default_provider", || {
         assert!(CryptoProvider::get_default().is_none());
         let _client = client();
         assert!(CryptoProvider::get_default().is_some());
@@ -238,21 +238,21 @@ fn after_the_first_client_a_program_can_set_up_tls_of_its_own() {
     });
 }
 
-/// With both features on, the program uses ring and the client aws-lc-rs.
+/// With both features enabled, the application uses ring and the client uses aws-lc-rs.
 #[test]
-fn a_provider_that_the_program_has_installed_stays_its_own() {
-    in_a_process_of_its_own("a_provider_that_the_program_has_installed_stays_its_own", || {
+fn preinstalled_provider_is_kept() {
+    in_child_process("preinstalled_provider_is_kept", || {
         #[cfg(feature = "ring")]
-        let programs = rustls::crypto::ring::default_provider();
+        let installed = rustls::crypto::ring::default_provider();
         #[cfg(not(feature = "ring"))]
-        let programs = rustls::crypto::aws_lc_rs::default_provider();
-        let groups = programs.kx_groups.len();
-        programs.install_default().unwrap();
+        let installed = rustls::crypto::aws_lc_rs::default_provider();
+        let groups = installed.kx_groups.len();
+        installed.install_default().unwrap();
         assert_eq!(own_tls().crypto_provider().kx_groups.len(), groups);
 
         #[cfg(feature = "aws-lc-rs")]
         tokio::runtime::Runtime::new().unwrap().block_on(async {
-            let ca = Authority::new();
+            let ca = TestCa::new();
             read(post_quantum(&ca), ca.pem()).await.unwrap();
         });
         let _client = client();
@@ -262,8 +262,8 @@ fn a_provider_that_the_program_has_installed_stays_its_own() {
 
 #[tokio::test]
 async fn certificate_and_key_in_one_pem_are_accepted() {
-    let (ca, folder) = (Authority::new(), Folder::new("combined"));
-    let server = Hostile::serve(json(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
+    let (ca, folder) = (TestCa::new(), Folder::new("combined"));
+    let server = MockServer::serve(json(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
     let (certificate, key) = ca.sign("client");
     let file = folder.0.join("client.pem");
     let from_env = |names: &[&str]| {

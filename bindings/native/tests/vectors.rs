@@ -1,6 +1,6 @@
-//! The Rust face's run of all shared vectors, through its public API, against the flow server in this
-//! process. tests/vectors/README.md says what a case is and what a runner does. With VECTORS_REPORT, the
-//! tally goes into that file, as the flow server writes it for other faces.
+//! Runs all shared vectors through the Rust binding's public API, against an in-process flow server. See
+//! tests/vectors/README.md for the case format and the runner protocol. If VECTORS_REPORT is set, the results are
+//! written to that file, in the format that the flow server uses for other bindings.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -11,11 +11,11 @@ use baokit_core::uri::{ParseOptions, SecretRef};
 use baokit_vectors::Suite;
 use serde_json::{Value, json};
 
-/// Cases that may be run beside each other: some wait for a deadline.
+/// The number of cases to run concurrently, since some wait for a deadline.
 const LANES: usize = 8;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_vector_holds() {
+async fn all_vectors_pass() {
     let suite = std::sync::Arc::new(Suite::load("rust").unwrap());
     let cases = suite.cases(None);
     let lanes: Vec<_> = (0..LANES)
@@ -39,10 +39,10 @@ async fn every_vector_holds() {
         std::fs::write(file, tally.to_string()).unwrap();
     }
     assert!(suite.is_good(), "{:#}", tally["failures"]);
-    assert_eq!(tally["skipped"], json!([]), "this face has all that the cases need");
+    assert_eq!(tally["skipped"], json!([]), "the Rust binding must not skip any case");
 }
 
-/// What the face gets for a case.
+/// Runs a case and returns its outcome.
 async fn run(suite: &Suite, case: &Value) -> Value {
     match case["kind"].as_str().unwrap() {
         "uri" => single(parse(case)),
@@ -52,7 +52,7 @@ async fn run(suite: &Suite, case: &Value) -> Value {
             let start = suite.start(case["id"].as_str().unwrap()).unwrap();
             let client = match client(case, &start["env"]) {
                 Ok(client) => client,
-                Err(error) => return json!({"error": shown(&error)}),
+                Err(error) => return json!({"error": error_json(&error)}),
             };
             let mut results = Vec::new();
             for step in case["steps"].as_array().unwrap() {
@@ -64,14 +64,14 @@ async fn run(suite: &Suite, case: &Value) -> Value {
 }
 
 fn single(result: Result<Value>) -> Value {
-    json!({"results": [either(result)]})
+    json!({"results": [result_json(result)]})
 }
 
-fn either(result: Result<Value>) -> Value {
-    result.unwrap_or_else(|error| shown(&error))
+fn result_json(result: Result<Value>) -> Value {
+    result.unwrap_or_else(|error| error_json(&error))
 }
 
-fn shown(error: &Error) -> Value {
+fn error_json(error: &Error) -> Value {
     let messages = error.server_messages();
     json!({"code": error.code().as_str(), "subject": error.subject(), "server_messages": messages.expose()})
 }
@@ -80,7 +80,7 @@ fn text<'a>(fields: &'a Value, name: &str) -> &'a str {
     fields[name].as_str().unwrap_or_else(|| panic!("{name} in {fields}"))
 }
 
-/// A URI or a prefix. Its canonical text is parsed once more: it must come to itself.
+/// Parses a URI or a prefix, then parses its canonical form to check that it round-trips.
 fn parse(case: &Value) -> Result<Value> {
     let options = ParseOptions::new().accept_legacy(case["legacy"].as_bool().unwrap()).mount(case["mount"].as_str());
     let (input, kind) = (text(case, "input"), text(case, "as"));
@@ -132,15 +132,15 @@ fn client(case: &Value, env: &Value) -> Result<Client> {
     })
 }
 
-/// A step's result, or the list of results where it is made more than once at a time.
+/// Runs a step. Returns its result, or a list of results for a parallel step.
 async fn perform(client: &Client, step: &Value) -> Value {
     let Some(parallel) = step["parallel"].as_u64() else {
-        return either(call(client, step).await);
+        return result_json(call(client, step).await);
     };
     let calls: Vec<_> = (0..parallel)
         .map(|_| {
             let (client, step) = (client.clone(), step.clone());
-            tokio::spawn(async move { either(call(&client, &step).await) })
+            tokio::spawn(async move { result_json(call(&client, &step).await) })
         })
         .collect();
     let mut results = Vec::new();

@@ -1,5 +1,5 @@
-//! What only real sockets show: deadlines, requests that are given up, TLS. What is sent, and what an answer means, is
-//! tested by the vectors.
+//! Tests behaviour that needs real sockets: deadlines, cancellation and TLS. The vectors cover request contents and
+//! response handling.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -9,19 +9,19 @@ use std::time::{Duration, Instant};
 
 use baokit::{Builder, Code};
 use serde_json::json;
-use support::{Authority, Behaviour, Hostile, SECRET, URI, json as json_answer};
+use support::{TestCa, Behaviour, MockServer, SECRET, URI, json as json_answer};
 
-fn builder(server: &Hostile) -> Builder {
+fn builder(server: &MockServer) -> Builder {
     support::builder(&server.url).deadline(Duration::from_secs(1))
 }
 
 #[tokio::test]
-async fn a_server_that_never_answers_fails_within_100_ms_after_the_deadline() {
-    let server = Hostile::start(Behaviour::Silence).await;
+async fn silent_server_times_out_within_100_ms_of_deadline() {
+    let server = MockServer::start(Behaviour::Silence).await;
     for milliseconds in [300, 1000] {
         let deadline = Duration::from_millis(milliseconds);
         let mut late = Duration::MAX;
-        // The machine may have been late itself, but hardly each time.
+        // Retry, since a busy machine can delay any single attempt.
         for _ in 0..5 {
             let client = builder(&server).deadline(deadline).build().unwrap();
             let start = Instant::now();
@@ -37,8 +37,8 @@ async fn a_server_that_never_answers_fails_within_100_ms_after_the_deadline() {
 }
 
 #[tokio::test]
-async fn a_dropped_operation_stops_its_request() {
-    let server = Hostile::start(Behaviour::Silence).await;
+async fn dropping_operation_cancels_request() {
+    let server = MockServer::start(Behaviour::Silence).await;
     let client = builder(&server).deadline(Duration::from_secs(60)).build().unwrap();
     let read = tokio::spawn(async move { client.read(URI).await });
     while server.seen().is_empty() {
@@ -50,12 +50,12 @@ async fn a_dropped_operation_stops_its_request() {
 }
 
 #[tokio::test]
-async fn an_alert_in_the_middle_of_the_work_leaves_a_write_in_doubt() {
-    let ca = Authority::new();
-    let server = Hostile::serve(Behaviour::Alert, Some(ca.server("127.0.0.1", None))).await;
-    let other = Hostile::serve(Behaviour::Alert, Some(ca.server("127.0.0.1", None))).await;
+async fn tls_alert_after_write_is_indeterminate() {
+    let ca = TestCa::new();
+    let server = MockServer::serve(Behaviour::Alert, Some(ca.server("127.0.0.1", None))).await;
+    let other = MockServer::serve(Behaviour::Alert, Some(ca.server("127.0.0.1", None))).await;
     let client = tls(&server, &ca).urls([&server.url, &other.url]).build().unwrap();
-    // Not by kv2(), which would first ask which engine the mount is.
+    // Avoid kv2(), which would look up the mount's engine first.
     let body = json!({"data": {"token": "v"}}).into();
     let error = client.request("POST", "secret/data/app/api", Some(body)).await.unwrap_err();
     let seen = [server.seen(), other.seen()].concat();
@@ -65,19 +65,19 @@ async fn an_alert_in_the_middle_of_the_work_leaves_a_write_in_doubt() {
     assert_eq!(error.code(), Code::ConnectionLost, "{error}");
 }
 
-fn tls(server: &Hostile, ca: &Authority) -> Builder {
+fn tls(server: &MockServer, ca: &TestCa) -> Builder {
     builder(server).ca_pem(ca.pem())
 }
 
 #[tokio::test]
-async fn a_private_authority_is_trusted_and_no_other() {
-    let (ca, other) = (Authority::new(), Authority::new());
-    let server = Hostile::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", None))).await;
+async fn only_configured_ca_is_trusted() {
+    let (ca, other) = (TestCa::new(), TestCa::new());
+    let server = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", None))).await;
     tls(&server, &ca).build().unwrap().read(URI).await.unwrap();
     let error = tls(&server, &other).deadline(Duration::from_secs(20)).build().unwrap().read(URI).await.unwrap_err();
     assert_eq!((error.code(), error.tries()), (Code::TlsFailed, 1), "{error}");
 
-    let misnamed = Hostile::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.2", None))).await;
+    let misnamed = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.2", None))).await;
     let error = tls(&misnamed, &ca).build().unwrap().read(URI).await.unwrap_err();
     assert_eq!(error.code(), Code::TlsFailed, "{error}");
     assert!(misnamed.seen().is_empty() && server.seen().len() == 1);
@@ -86,9 +86,9 @@ async fn a_private_authority_is_trusted_and_no_other() {
 }
 
 #[tokio::test]
-async fn a_client_certificate_is_shown_where_the_server_asks() {
-    let ca = Authority::new();
-    let server = Hostile::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
+async fn client_certificate_is_sent_when_required() {
+    let ca = TestCa::new();
+    let server = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
     let (certificate, key) = ca.sign("app.internal");
     tls(&server, &ca).client_certificate_pem(certificate, key).build().unwrap().read(URI).await.unwrap();
     let error = tls(&server, &ca).build().unwrap().read(URI).await.unwrap_err();
@@ -96,9 +96,9 @@ async fn a_client_certificate_is_shown_where_the_server_asks() {
 }
 
 #[tokio::test]
-async fn files_that_hold_no_certificate_are_named() {
-    // Plain HTTP would go on without them.
-    let server = Hostile::serve(Behaviour::Close, Some(Authority::new().server("127.0.0.1", None))).await;
+async fn invalid_pem_is_rejected_without_quoting_content() {
+    // Use TLS: with plain HTTP, invalid certificates are only a warning.
+    let server = MockServer::serve(Behaviour::Close, Some(TestCa::new().server("127.0.0.1", None))).await;
     for (pem, code) in [
         ("", Code::InvalidSetting),
         ("canary", Code::InvalidSetting),
@@ -108,7 +108,7 @@ async fn files_that_hold_no_certificate_are_named() {
         assert_eq!(error.code(), code, "{error}");
         assert!(!error.to_string().contains("canary"), "{error}");
     }
-    let error = builder(&server).client_certificate_pem(Authority::new().pem(), "canary").build().unwrap_err();
+    let error = builder(&server).client_certificate_pem(TestCa::new().pem(), "canary").build().unwrap_err();
     assert_eq!(error.code(), Code::InvalidSetting);
     assert!(!error.to_string().contains("canary"), "{error}");
 }

@@ -1,4 +1,4 @@
-//! A request to OpenBao's API that is about to be awaited.
+//! A builder for raw requests to OpenBao's API.
 
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::client::Client;
 
-/// A request to OpenBao's API that is about to be awaited: what [`Client::send`](crate::Client::send) returns.
+/// A request builder, returned by [`Client::send`](crate::Client::send). Await it to send the request.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -38,22 +38,22 @@ impl Request {
         self
     }
 
-    /// Adds a parameter to the query.
+    /// Adds a query parameter.
     pub fn query(self, name: &str, value: &str) -> Self {
         self.with(|request| request.query(name, value))
     }
 
-    /// Adds a header. It takes the place of one that baokit would send, and its value is never shown.
+    /// Adds a header, replacing any that baokit would send under that name. The value is always redacted.
     pub fn header(self, name: impl Into<String>, value: impl Into<SecretString>) -> Self {
         self.with(|request| request.header(name, value))
     }
 
-    /// Sends a JSON document.
+    /// Sets a JSON body.
     pub fn json(self, value: impl Into<SecretValue>) -> Self {
         self.with(|request| request.json(&value.into()))
     }
 
-    /// Sends these bytes, such as an OCSP request. Say what they are with the header `Content-Type`.
+    /// Sets a raw body, such as an OCSP request. Also set the `Content-Type` header.
     pub fn body(self, bytes: impl Into<Vec<u8>>) -> Self {
         self.with(|request| request.body(Zeroizing::new(bytes.into())))
     }
@@ -63,18 +63,18 @@ impl Request {
         self.with(|request| request.token(token))
     }
 
-    /// Sends no token, as for a log-in.
+    /// Omits the token, for example in a login request.
     pub fn without_token(self) -> Self {
         self.with(ApiRequest::without_token)
     }
 
-    /// Uses this namespace instead of the client's. An empty text is the root.
+    /// Overrides the client's namespace. An empty string selects the root namespace.
     pub fn namespace(self, namespace: impl Into<String>) -> Self {
         self.with(|request| request.namespace(namespace))
     }
 
-    /// Returns the server's answer whatever its status, instead of an error for a 403, say. Failures that a retry may
-    /// solve are still retried first.
+    /// Returns the response regardless of its status, instead of converting a 403, for example, into an error.
+    /// Retryable failures are still retried first.
     pub fn as_received(self) -> Self {
         self.with(ApiRequest::as_received)
     }

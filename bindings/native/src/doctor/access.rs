@@ -1,4 +1,4 @@
-//! Judges policies, tokens, and the ways to log in.
+//! Checks policies, tokens and auth methods.
 
 mod lifetime;
 
@@ -9,16 +9,16 @@ use self::lifetime::Lifetime;
 use super::checks::*;
 use super::facts::{Facts, Role, token_role};
 use super::policy::{self, Rule};
-use super::word;
+use super::shell_quote;
 use super::{Finding, Unchecked};
 use crate::sys::Token;
 
 const DAY: i64 = 24 * 60 * 60;
 
-/// A token that lives longer than this is a long-lived one.
-const LONG: i64 = 7 * DAY;
+/// The lifetime above which a token is reported as long-lived.
+const LONG_LIVED: i64 = 7 * DAY;
 
-/// What KVv2 serves below its mount.
+/// The path prefixes that KVv2 serves under its mount.
 const KV2: [&str; 8] = ["data", "metadata", "delete", "undelete", "destroy", "subkeys", "detailed-metadata", "config"];
 
 /// How to revoke a root token without a lockout.
@@ -30,7 +30,7 @@ const REVOKE_ROOT: &str = "\
     bao write auth/userpass/users/NAME password=@PASSWORD_FILE token_policies=admin token_ttl=1h token_max_ttl=4h   \
     # the file must not end in a newline\n\
     test the login: bao login -token-only -method=userpass username=NAME\n\
-    then, with a root token that no program needs (ha-cluster needs the one in keys.json): bao token revoke -self   \
+    then, with a root token that no application needs (ha-cluster needs the one in keys.json): bao token revoke -self   \
     # also revokes its child tokens\n\
     for a new root token, the administrator and the key holders start with: bao operator generate-root -init";
 
@@ -38,53 +38,53 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     for (name, text) in &facts.policies {
         for rule in policy::parse(text).unwrap_or_default() {
-            found.extend(judge(name, &rule, facts));
+            found.extend(check_rule(name, &rule, facts));
         }
     }
     found.extend(tokens(facts));
-    found.extend(facts.roles.iter().flat_map(|role| judge_role(role, facts)));
+    found.extend(facts.roles.iter().flat_map(|role| check_role(role, facts)));
     for (path, auth) in facts.auths.iter().filter(|(_, auth)| ["userpass", "ldap"].contains(&auth.kind.as_str())) {
         if auth.config.pointer("/user_lockout_config/user_lockout_disable").is_some_and(|it| it == true) {
-            let fix = format!("bao auth tune -user-lockout-disable=false {}", word(path));
-            found.push(LOCKOUT_OFF.found(format!("the lockout of auth/{path} is off"), fix));
+            let fix = format!("bao auth tune -user-lockout-disable=false {}", shell_quote(path));
+            found.push(LOCKOUT_OFF.found(format!("user lockout is off for auth/{path}"), fix));
         }
     }
     found
 }
 
-/// The policies whose texts can't be read.
-pub(super) fn unread(facts: &Facts) -> impl Iterator<Item = Unchecked> {
-    let unread = facts.policies.iter().filter(|(_, text)| policy::parse(text).is_none());
-    unread.map(|(name, _)| Unchecked {
-        what: format!("the policy {}", word(name)),
-        reason: "its text isn't understood: write it as path \"…\" { capabilities = […] }".to_owned(),
+/// Returns the policies that can't be parsed.
+pub(super) fn unparsable(facts: &Facts) -> impl Iterator<Item = Unchecked> {
+    let unparsable = facts.policies.iter().filter(|(_, text)| policy::parse(text).is_none());
+    unparsable.map(|(name, _)| Unchecked {
+        what: format!("the policy {}", shell_quote(name)),
+        reason: "it can't be parsed: write it as path \"…\" { capabilities = […] }".to_owned(),
     })
 }
 
-/// One rule of a policy. At most one thing is said about it: the worst.
-fn judge(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
+/// Checks one policy rule, and returns only its most severe finding.
+fn check_rule(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
     let path = &rule.path;
     if rule.capabilities.is_empty() || rule.has(&["deny"]) {
         return None;
     }
     let about = |check: Check, what: &str, fix: &str| {
-        let fix = format!("{fix}\nthen: bao policy write {} FILE", word(name));
+        let fix = format!("{fix}\nthen: bao policy write {} FILE", shell_quote(name));
         Some(check.found(format!("the policy {name} {what} {path:?}"), fix))
     };
-    let least = "name the paths that its programs need, such as secret/data/APP/* and secret/metadata/APP/*";
+    let least = "list only the paths that its applications need, such as secret/data/APP/* and secret/metadata/APP/*";
     if rule.covers_all() {
         return about(POLICY_ALLOWS_ALL, "allows", least);
     }
     if (rule.covers("sys/") || rule.covers("auth/")) && (rule.writes() || rule.has(&["sudo"])) {
         return about(
             POLICY_SYSTEM,
-            "may change all of",
-            "name the single paths below it, with the capabilities that are needed",
+            "can write to all of",
+            "list the individual paths under it, with only the required capabilities",
         );
     }
     if rule.has(&["sudo"]) && rule.writes() {
-        let finding = about(POLICY_SUDO, "has sudo on", "leave sudo out, or give it to people only, on single paths");
-        return if rule.stem().is_some() { finding } else { finding.map(Finding::noted) };
+        let finding = about(POLICY_SUDO, "has sudo on", "remove sudo, or grant it only to human operators, on individual paths");
+        return if rule.stem().is_some() { finding } else { finding.map(Finding::into_note) };
     }
     // With wildcards, a rule can apply to several mounts.
     let matched: Vec<_> =
@@ -110,8 +110,8 @@ fn judge(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
     }
     about(
         POLICY_NO_MOUNT,
-        "names a mount that doesn't exist:",
-        "correct the name; a namespace's own policies are better kept in it",
+        "refers to a mount that doesn't exist:",
+        "correct the name; define a namespace's policies inside that namespace",
     )
 }
 
@@ -121,18 +121,18 @@ fn tokens(facts: &Facts) -> Vec<Finding> {
         match Lifetime::of_token(token, facts) {
             _ if token.ttl == 0 && token.policies.iter().any(|policy| policy == "root") => root.push(token),
             Lifetime::Unlimited => endless.push(token),
-            Lifetime::Seconds(seconds) if seconds > LONG => long.push(token),
+            Lifetime::Seconds(seconds) if seconds > LONG_LIVED => long.push(token),
             Lifetime::Seconds(_) => {}
         }
     }
     let checks = [
         (
             if root.len() > 1 { TOKENS_ROOT } else { TOKEN_ROOT },
-            "root tokens without an end",
+            "root tokens that never expire",
             REVOKE_ROOT.to_owned(),
             root,
         ),
-        (TOKEN_ENDLESS, "tokens can be renewed for ever", shorten(&endless), endless),
+        (TOKEN_ENDLESS, "tokens can be renewed indefinitely", shorten(&endless), endless),
         (TOKEN_LONG_LIVED, "tokens live longer than 7 days", shorten(&long), long),
     ];
     let found = checks.into_iter().filter(|(.., tokens)| !tokens.is_empty());
@@ -142,7 +142,7 @@ fn tokens(facts: &Facts) -> Vec<Finding> {
 /// Returns the commands that replace these tokens by short-lived ones.
 fn shorten(tokens: &[&Token]) -> String {
     // Without -policy and -orphan, the new token would get the operator's policies and expire with the operator's token.
-    let mut fix = "let the application log in by AppRole, or create a token that expires: \
+    let mut fix = "have the application log in with AppRole, or create a token that expires: \
                    bao token create -orphan -policy=POLICY -ttl=1h -explicit-max-ttl=24h\n\
                    find the old one: bao list auth/token/accessors, and bao token lookup -accessor ACCESSOR\n\
                    then: bao token revoke -accessor ACCESSOR"
@@ -155,9 +155,9 @@ fn shorten(tokens: &[&Token]) -> String {
     fix
 }
 
-/// Tokens by their display names and policies, the most frequent first.
+/// Summarizes tokens by display name and policies, largest group first.
 fn groups(tokens: &[&Token]) -> String {
-    const SHOWN: usize = 5;
+    const MAX_GROUPS: usize = 5;
     let mut groups: BTreeMap<String, usize> = BTreeMap::new();
     for token in tokens {
         let policies = token.policies.join(", ");
@@ -165,62 +165,62 @@ fn groups(tokens: &[&Token]) -> String {
     }
     let mut groups: Vec<(usize, String)> = groups.into_iter().map(|(name, count)| (count, name)).collect();
     groups.sort_by_key(|(count, _)| Reverse(*count));
-    let rest: usize = groups.iter().skip(SHOWN).map(|(count, _)| count).sum();
-    let mut shown: Vec<String> = groups.iter().take(SHOWN).map(|(count, name)| format!("{count} × {name}")).collect();
+    let rest: usize = groups.iter().skip(MAX_GROUPS).map(|(count, _)| count).sum();
+    let mut shown: Vec<String> = groups.iter().take(MAX_GROUPS).map(|(count, name)| format!("{count} × {name}")).collect();
     if rest > 0 {
         shown.push(format!("{rest} others"));
     }
     shown.join("; ")
 }
 
-fn judge_role(role: &Role, facts: &Facts) -> Vec<Finding> {
+fn check_role(role: &Role, facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
-    let path = word(&role.path);
-    // An OpenBao role needs a secret id or addresses, which may be all there are.
+    let path = shell_quote(&role.path);
+    // OpenBao requires either a secret ID or bound CIDRs, but the CIDRs may match every address.
     let is_bound = |cidrs: &Option<Vec<String>>| {
         let mut cidrs = cidrs.iter().flatten().peekable();
         cidrs.peek().is_some() && cidrs.all(|cidr| !cidr.ends_with("/0"))
     };
-    let mut say = |check: Check, what: String, fix: &str| {
+    let mut report = |check: Check, what: String, fix: &str| {
         found.push(check.found(format!("{}: {what}", role.path), fix));
     };
     if !role.bind_secret_id {
         if !is_bound(&role.secret_id_bound_cidrs) && !is_bound(&role.token_bound_cidrs) {
-            say(ROLE_OPEN, "it asks for no secret id".to_owned(), &format!("bao write {path} bind_secret_id=true"));
+            report(ROLE_OPEN, "it doesn't require a secret ID".to_owned(), &format!("bao write {path} bind_secret_id=true"));
         }
     } else {
         let endless =
             facts.secret_ids.iter().filter(|(of, id)| *of == role.path && id.expiration_time.is_none()).count();
         if role.secret_id_ttl == 0 || endless > 0 {
             let fix = format!(
-                "bao write {path} secret_id_ttl=720h\nthen give the program a new one: bao write -f {path}/secret-id\n\
+                "bao write {path} secret_id_ttl=720h\nthen give the application a new one: bao write -f {path}/secret-id\n\
                  and remove the old one: bao write {path}/secret-id-accessor/destroy secret_id_accessor=ACCESSOR"
             );
             let what = match role.secret_id_ttl {
-                0 => "its secret ids have no end".to_owned(),
-                _ => format!("{endless} of its secret ids have no end"),
+                0 => "its secret IDs never expire".to_owned(),
+                _ => format!("{endless} of its secret IDs never expire"),
             };
-            say(SECRET_ID_ENDLESS, what, &fix);
+            report(SECRET_ID_ENDLESS, what, &fix);
         } else if role.secret_id_num_uses == 0 && !is_bound(&role.secret_id_bound_cidrs) {
-            let what = "its secret ids can be used any number of times".to_owned();
-            let fix = format!("bao write {path} secret_id_bound_cidrs=ADDRESSES   # of the machines that use it");
-            say(SECRET_ID_UNLIMITED, what, &fix);
+            let what = "its secret IDs can be used any number of times".to_owned();
+            let fix = format!("bao write {path} secret_id_bound_cidrs=ADDRESSES   # the machines that use it");
+            report(SECRET_ID_UNLIMITED, what, &fix);
         }
     }
     let limit = format!("bao write {path} token_period=0 token_ttl=20m token_max_ttl=4h");
     match Lifetime::of_role(role, facts) {
-        Lifetime::Unlimited => say(ROLE_TOKENS_ENDLESS, "its tokens are periodic".to_owned(), &limit),
-        Lifetime::Seconds(seconds) if seconds > LONG => {
-            say(ROLE_TOKENS_LONG, format!("its tokens live up to {} days", seconds / DAY), &limit);
+        Lifetime::Unlimited => report(ROLE_TOKENS_ENDLESS, "its tokens are periodic".to_owned(), &limit),
+        Lifetime::Seconds(seconds) if seconds > LONG_LIVED => {
+            report(ROLE_TOKENS_LONG, format!("its tokens live up to {} days", seconds / DAY), &limit);
         }
         Lifetime::Seconds(_) => {}
     }
     for policy in role.token_policies.iter().flatten() {
-        // OpenBao keeps the names in lower case.
+        // OpenBao stores policy names in lowercase.
         if !facts.policy_names.is_empty() && !facts.policy_names.contains(&policy.to_lowercase()) {
             let fix =
                 format!("bao write {path} token_policies=NAMES\nor write the missing one: bao policy write NAME FILE");
-            say(ROLE_POLICY_MISSING, format!("the policy {policy} doesn't exist"), &fix);
+            report(ROLE_POLICY_MISSING, format!("the policy {policy} doesn't exist"), &fix);
         }
     }
     found

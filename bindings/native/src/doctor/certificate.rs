@@ -1,4 +1,4 @@
-//! The dates of certificates: of a node's, which a handshake shows, and of the authorities in a file.
+//! Reads the validity periods of node certificates, via a TLS handshake, and of CA certificates in a file.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use x509_parser::parse_x509_certificate;
 use crate::Client;
 use crate::config::{Origin, Pem, Scheme, Settings};
 
-const LIMIT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A certificate and its dates, in seconds since 1970.
+/// A certificate's validity period, in Unix time.
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Certificate {
-    /// Whose it is.
+    /// The node URL or file that it came from.
     pub of: String,
     pub begin: i64,
     pub end: i64,
@@ -34,8 +34,8 @@ impl Certificate {
     }
 }
 
-/// The certificates that a node shows in a handshake, as DER, its own first. They are verified as in every connection of
-/// the client; there are none if that fails, or the node speaks no TLS.
+/// Returns the DER certificate chain that `node` presents, leaf first. The chain is verified with the client's TLS
+/// settings. The result is empty if that fails, the node doesn't use TLS, or a proxy is configured.
 pub async fn shown_certificates(client: &Client, node: &Origin) -> Vec<Vec<u8>> {
     let settings = client.settings();
     if node.scheme() != Scheme::Https || settings.proxy().is_some() {
@@ -50,7 +50,7 @@ pub async fn shown_certificates(client: &Client, node: &Origin) -> Vec<Vec<u8>> 
         let shown = stream.get_ref().1.peer_certificates()?;
         Some(shown.iter().map(|der| der.to_vec()).collect())
     };
-    timeout(LIMIT, handshake).await.ok().flatten().unwrap_or_default()
+    timeout(HANDSHAKE_TIMEOUT, handshake).await.ok().flatten().unwrap_or_default()
 }
 
 pub(super) async fn of_node(client: &Client, node: &Origin) -> Vec<Certificate> {
@@ -58,9 +58,9 @@ pub(super) async fn of_node(client: &Client, node: &Origin) -> Vec<Certificate> 
     shown.iter().filter_map(|der| Certificate::parse(node.as_str(), der)).collect()
 }
 
-/// Of the authorities in the file that the client trusts, the one that ends last. While a CA is being replaced, the file
-/// holds the old one and the new one.
-pub(super) fn of_authorities(settings: &Settings) -> Option<Certificate> {
+/// Returns the certificate in the client's CA file that expires last. During a CA rotation, the file contains both the
+/// old and the new one.
+pub(super) fn latest_ca(settings: &Settings) -> Option<Certificate> {
     let Some(Pem::File(path)) = settings.tls().ca() else { return None };
     let text = std::fs::read(path).ok()?;
     let authorities = CertificateDer::pem_slice_iter(&text).filter_map(|der| Certificate::parse(path, &der.ok()?));

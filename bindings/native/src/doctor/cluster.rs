@@ -1,4 +1,4 @@
-//! Judges the nodes, the quorum, the servers' configuration and the audit.
+//! Checks the nodes, the quorum, the server configuration and the audit devices.
 
 use std::collections::BTreeSet;
 
@@ -7,18 +7,18 @@ use serde_json::Value;
 use super::Finding;
 use super::checks::*;
 use super::facts::{Facts, Node};
-use super::word;
+use super::shell_quote;
 use crate::config::{Origin, Scheme};
 use crate::sys::{AuditDevice, HaNode, RaftServer};
 
-/// The newest release that this version of baokit was tested with, and the oldest.
+/// The newest and oldest OpenBao releases that this version of baokit was tested with.
 const NEWEST: [u32; 3] = [2, 7, 2];
 const OLDEST: [u32; 3] = [2, 6, 2];
 
-/// How many seconds clocks may differ.
-const SKEW: i64 = 5;
+/// The tolerated clock skew, in seconds.
+const MAX_CLOCK_SKEW: i64 = 5;
 
-/// When there are so many leases, something makes too many.
+/// The lease count above which something is probably leaking leases.
 const MANY_LEASES: u64 = 50_000;
 
 const DAY: i64 = 24 * 60 * 60;
@@ -35,12 +35,12 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// The cluster in one line.
+/// Summarizes the cluster in one line.
 pub(super) fn summary(facts: &Facts) -> String {
     let mut parts = Vec::new();
     if !facts.nodes.is_empty() {
         let answering = facts.nodes.iter().filter(|node| node.health.is_some()).count();
-        parts.push(format!("{answering} of {} nodes answer", facts.nodes.len()));
+        parts.push(format!("{answering} of {} nodes respond", facts.nodes.len()));
     }
     let versions: Vec<String> = versions_of(facts).into_iter().collect();
     if !versions.is_empty() {
@@ -57,12 +57,12 @@ fn node(node: &Node) -> Vec<Finding> {
     let mut found = Vec::new();
     match health {
         None if node.is_tls_refused => {
-            let fix = "look at the certificate: openssl s_client -connect HOST:PORT -showcerts\n\
+            let fix = "inspect the certificate: openssl s_client -connect HOST:PORT -showcerts\n\
                        then renew it, or give the client the right CA in OPENBAO_CACERT";
             found.push(TLS_REFUSED.found(format!("{url}: {error}"), fix));
         }
         None => {
-            let fix = "start it, or look into its log (journalctl -u openbao) and at the firewall";
+            let fix = "start it, or check its log (journalctl -u openbao) and the firewall";
             found.push(NODE_UNREACHABLE.found(format!("{url}: {error}"), fix));
         }
         Some(health) if !health.initialized => {
@@ -70,12 +70,12 @@ fn node(node: &Node) -> Vec<Finding> {
             found.push(NOT_INITIALIZED.found(format!("{url} is not initialised"), fix));
         }
         Some(health) if health.sealed => {
-            let fix = format!("bao operator unseal -address={url}   # once for each key that is needed");
+            let fix = format!("bao operator unseal -address={url}   # once for each required key share");
             found.push(NODE_SEALED.found(format!("{url} is sealed"), fix));
         }
         Some(_) => {}
     }
-    if clock_ahead.abs() > SKEW {
+    if clock_ahead.abs() > MAX_CLOCK_SKEW {
         let (seconds, side) = (clock_ahead.abs(), if *clock_ahead > 0 { "ahead of" } else { "behind" });
         let fix = "synchronise the clocks of both machines: timedatectl set-ntp true";
         found.push(CLOCK_SKEW.found(format!("the clock of {url} is {seconds} s {side} this machine's"), fix));
@@ -84,9 +84,9 @@ fn node(node: &Node) -> Vec<Finding> {
         && origin.scheme() == Scheme::Http
         && origin.socket().is_none()
     {
-        let fix = "give the listener tls_cert_file and tls_key_file, and use https:// in OPENBAO_URL and api_addr";
+        let fix = "set tls_cert_file and tls_key_file in the listener, and use https:// in OPENBAO_URL and api_addr";
         let finding = PLAIN_HTTP.found(format!("{url} is used without TLS"), fix);
-        found.push(if origin.is_loopback() { finding.noted() } else { finding });
+        found.push(if origin.is_loopback() { finding.into_note() } else { finding });
     }
     found
 }
@@ -104,22 +104,22 @@ fn leaders(facts: &Facts) -> Vec<Finding> {
     let clusters: BTreeSet<&String> = open().filter_map(|(_, health)| health.cluster_id.as_ref()).collect();
     if clusters.len() > 1 {
         let of = |(url, health): (&str, &crate::sys::Health)| {
-            format!("{url} belongs to {}", health.cluster_id.as_deref().unwrap_or("another one"))
+            format!("{url} belongs to {}", health.cluster_id.as_deref().unwrap_or("another cluster"))
         };
         let what = open().map(of).collect::<Vec<_>>().join(", ");
-        return vec![DIFFERENT_CLUSTERS.found(what, "name the nodes of one cluster in OPENBAO_URL")];
+        return vec![DIFFERENT_CLUSTERS.found(what, "list only the nodes of one cluster in OPENBAO_URL")];
     }
     let leaders: BTreeSet<&str> = facts.nodes.iter().filter_map(|node| node.leader.as_deref()).collect();
     if leaders.len() > 1 {
         let fix = "find the node that the others don't follow, and restart it: bao operator raft list-peers";
         return vec![
             TWO_LEADERS
-                .found(format!("{} say that they lead", leaders.into_iter().collect::<Vec<_>>().join(" and ")), fix),
+                .found(format!("{} each claim to be the leader", leaders.into_iter().collect::<Vec<_>>().join(" and ")), fix),
         ];
     }
     if facts.has_no_leader {
-        let fix = "wait some seconds if an election is under way. Otherwise start and unseal more nodes.\n\
-                   If most of them are lost for good: restore a snapshot into a new cluster";
+        let fix = "wait a few seconds if an election is in progress. Otherwise start and unseal more nodes.\n\
+                   If most of them are permanently lost: restore a snapshot into a new cluster";
         return vec![NO_LEADER.found("the cluster has no leader", fix)];
     }
     Vec::new()
@@ -130,7 +130,7 @@ fn versions_of(facts: &Facts) -> BTreeSet<String> {
     of_nodes.chain(facts.ha_nodes.iter().map(|node| node.version.clone())).filter(|it| !it.is_empty()).collect()
 }
 
-/// The numbers of a version such as `2.7.2` or `2.7.2-beta1`.
+/// Parses the numeric part of a version such as `2.7.2` or `2.7.2-beta1`.
 fn numbers(version: &str) -> Option<[u32; 3]> {
     let mut parts = version.trim_start_matches('v').split(['.', '-', '+']).map(|part| part.parse().ok());
     Some([parts.next()??, parts.next()??, parts.next()??])
@@ -150,17 +150,17 @@ fn versions(facts: &Facts) -> Vec<Finding> {
             "save a snapshot, then upgrade to {major}.{minor}.{patch} or later, standbys first and the leader last"
         );
         let finding = VERSION_OLD.found(format!("OpenBao {version} is not the newest release"), fix);
-        found.push(if numbers < OLDEST { finding } else { finding.noted() });
+        found.push(if numbers < OLDEST { finding } else { finding.into_note() });
     }
     found
 }
 
-/// A certificate is to be renewed when a quarter of its life is left, and at the latest 30 days before its end.
+/// Reports certificates with less than 30 days and less than a quarter of their lifetime left.
 fn certificates(facts: &Facts) -> impl Iterator<Item = Finding> {
     facts.certificates.iter().filter_map(|certificate| {
         let (left, life) = (certificate.end - facts.now, certificate.end - certificate.begin);
-        let what = format!("the certificate of {} ends in {} days", certificate.of, left.max(0) / DAY);
-        let fix = "renew it, then let OpenBao read it: systemctl reload openbao (SIGHUP)";
+        let what = format!("the certificate of {} expires in {} days", certificate.of, left.max(0) / DAY);
+        let fix = "renew it, then reload OpenBao: systemctl reload openbao (SIGHUP)";
         (left < (30 * DAY).min(life / 4)).then(|| CERTIFICATE_ENDS.found(what, fix))
     })
 }
@@ -169,20 +169,20 @@ fn members(facts: &Facts) -> Vec<Finding> {
     let Some(members) = &facts.members else { return Vec::new() };
     let mut found = Vec::new();
     for RaftServer { node_id, address, voter, .. } in &members.servers {
-        let id = word(node_id);
+        let id = shell_quote(node_id);
         let health = facts.autopilot.as_ref().and_then(|autopilot| autopilot.servers.get(node_id));
         if health.is_some_and(|health| !health.healthy) {
-            let fix = format!("start and unseal it. If it is gone for good: bao operator raft remove-peer {id}");
-            found.push(DEAD_PEER.found(format!("the member {node_id} ({address}) is not well"), fix));
+            let fix = format!("start and unseal it. If it is permanently lost: bao operator raft remove-peer {id}");
+            found.push(DEAD_PEER.found(format!("the member {node_id} ({address}) is unhealthy"), fix));
         } else if !voter {
-            let fix = format!("wait half a minute if the node is new. Otherwise: bao operator raft promote {id}");
-            found.push(NON_VOTER.found(format!("the member {node_id} ({address}) has no vote"), fix));
+            let fix = format!("wait 30 seconds if the node is new. Otherwise: bao operator raft promote {id}");
+            found.push(NON_VOTER.found(format!("the member {node_id} ({address}) is not a voter"), fix));
         }
     }
     let is_same = |node: &HaNode, server: &RaftServer| {
         node.cluster_address.rsplit("//").next().is_some_and(|address| address == server.address)
     };
-    let strangers: Vec<&HaNode> =
+    let non_members: Vec<&HaNode> =
         facts.ha_nodes.iter().filter(|node| !members.servers.iter().any(|server| is_same(node, server))).collect();
     // A node whose cluster_addr was changed is still a member under its old address.
     let is_alive = |server: &&RaftServer| {
@@ -190,16 +190,16 @@ fn members(facts: &Facts) -> Vec<Finding> {
         health.is_some_and(|health| health.healthy) && !facts.ha_nodes.iter().any(|node| is_same(node, server))
     };
     let renamed = members.servers.iter().filter(is_alive).count();
-    for node in strangers.iter().filter(|_| strangers.len() > renamed) {
-        let fix = "stop that node (systemctl disable --now openbao), and take it off load balancers and OPENBAO_URL.\n\
-                   To use it again: remove its data, start it, and let it join";
+    for node in non_members.iter().filter(|_| non_members.len() > renamed) {
+        let fix = "stop that node (systemctl disable --now openbao), and remove it from load balancers and OPENBAO_URL.\n\
+                   To use it again: remove its data, start it, and join it to the cluster";
         let what = format!("{} was removed from the cluster and still runs", node.api_address);
         found.push(REMOVED_NODE.found(what, fix));
     }
     found
 }
 
-/// How many voters there are, and how many of them may still fail. Autopilot's own number is some seconds old.
+/// Returns the voter count and the remaining failure tolerance. Autopilot's own figure lags by a few seconds.
 fn voters(facts: &Facts) -> Option<(usize, usize)> {
     let (members, health) = (facts.members.as_ref()?, &facts.autopilot.as_ref()?.servers);
     let voters = || members.servers.iter().filter(|server| server.voter);
@@ -239,9 +239,9 @@ fn server(facts: &Facts) -> Vec<Finding> {
             found.push(STORAGE_NOT_HA.found(format!("the storage is {storage}"), fix));
         }
         if seal.threshold == 1 && !seal.recovery_seal {
-            let fix = "give the key to several people: bao operator rotate-keys -init -key-shares=5 -key-threshold=3\n\
+            let fix = "split the key among several people: bao operator rotate-keys -init -key-shares=5 -key-threshold=3\n\
                        then enter the current key, and keep the new ones: bao operator rotate-keys -nonce=NONCE";
-            found.push(ONE_KEY_HOLDER.found("one share of the key unseals a node", fix));
+            found.push(ONE_KEY_HOLDER.found("a single key share unseals a node", fix));
         }
     }
     if let Some(configuration) = &facts.configuration {
@@ -272,18 +272,18 @@ fn server(facts: &Facts) -> Vec<Finding> {
         }
     }
     if facts.leases > MANY_LEASES {
-        let fix = "find who logs in that often (the audit log has the display names), and let it keep its token.\n\
-                   Give the tokens a shorter life: bao write auth/approle/role/ROLE token_ttl=20m";
+        let fix = "find the client that logs in so often (the audit log has display names), and have it reuse its token.\n\
+                   Shorten the token TTL: bao write auth/approle/role/ROLE token_ttl=20m";
         found.push(LEASES_PILE_UP.found(format!("there are {} leases", facts.leases), fix));
     }
     if facts.stuck_leases > 0 {
         let what = format!("{} leases can't be revoked", facts.stuck_leases);
-        let fix = "see why in the server's log, then: bao lease revoke -force -prefix PATH\n\
-                   and remove by hand what they stood for";
+        let fix = "find the cause in the server's log, then: bao lease revoke -force -prefix PATH\n\
+                   and delete their credentials manually";
         found.push(LEASES_STUCK.found(what, fix));
     }
     for (path, _) in facts.mounts.iter().filter(|(_, mount)| mount.kind == "kv" && !mount.is_kv2()) {
-        let fix = format!("bao kv enable-versioning {}", word(path));
+        let fix = format!("bao kv enable-versioning {}", shell_quote(path));
         found.push(KV_VERSION_1.found(format!("the engine at {path} is KV version 1"), fix));
     }
     found
@@ -306,20 +306,20 @@ fn audit(facts: &Facts) -> Vec<Finding> {
                   audit \"file\" \"second\" {\n  options {\n    file_path = \"/another/disk/openbao-audit.log\"\n  }\n}";
     let mut found = Vec::new();
     match working().count() {
-        0 => found.push(AUDIT_OFF.found("no audit device is on", stanza)),
+        0 => found.push(AUDIT_OFF.found("no audit device is enabled", stanza)),
         1 => {
-            let finding = AUDIT_ONE_DEVICE.found("there is one audit device", stanza);
-            // On one machine, the data is mostly on the same disk, and a second device would save nothing.
-            found.push(if facts.is_one_machine() { finding.noted() } else { finding });
+            let finding = AUDIT_ONE_DEVICE.found("there is only one audit device", stanza);
+            // On a single machine the data is usually on the same disk, so a second device wouldn't help.
+            found.push(if facts.is_one_machine() { finding.into_note() } else { finding });
         }
         _ if working().all(|(_, device)| device.kind == "file" && !path_of(device).eq_ignore_ascii_case("stdout")) => {
-            let fix = "put them on different disks, and let an alert watch those; or add a device of the type socket or syslog";
+            let fix = "put them on different disks, and alert on disk usage; or add a socket or syslog device";
             found.push(AUDIT_FILES_ONLY.found("all audit devices write to files", fix));
         }
         _ => {}
     }
     for (path, _) in working().filter(|(_, it)| it.options.get("log_raw").is_some_and(|raw| !is_false(raw))) {
-        let fix = "remove log_raw from the audit stanza under a new name of the device, and destroy the old log";
+        let fix = "remove log_raw from the audit stanza, rename the device, and destroy the old log";
         found.push(AUDIT_RAW.found(format!("the audit device {path} has log_raw"), fix));
     }
     found

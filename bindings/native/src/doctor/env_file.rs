@@ -1,4 +1,4 @@
-//! Reads a file of environment variables as Docker Compose and systemd do, and says where they would differ.
+//! Parses an env file like Docker Compose and systemd do, and reports lines on which they disagree.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,16 +7,16 @@ use zeroize::Zeroizing;
 use super::Finding;
 use super::checks::{SETTINGS_COMMENT, SETTINGS_LINE, SETTINGS_TWICE};
 
-/// The variables of a file.
+/// The parsed contents of an env file.
 #[derive(Debug, Default)]
 pub(super) struct Variables {
     pub values: BTreeMap<String, Zeroizing<String>>,
-    /// Those whose values come from elsewhere, as in `${OPENBAO_TOKEN}`.
-    pub open: BTreeSet<String>,
+    /// Variables whose values contain an unresolved reference, such as `${OPENBAO_TOKEN}`.
+    pub unresolved: BTreeSet<String>,
     pub findings: Vec<Finding>,
 }
 
-/// Reads the text of the file with this name. No finding repeats a value, or a line that isn't understood.
+/// Parses `text`, the content of the file `name`. Findings never quote a value or an unparsable line.
 pub(super) fn parse(name: &str, text: &str) -> Variables {
     let mut all = Variables::default();
     let mut lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
@@ -27,7 +27,7 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
         }
         let mut refuse = |reason: &str| {
             let what = format!("{name}, line {number}: {reason}");
-            all.findings.push(SETTINGS_LINE.found(what, "write NAME=value, one on each line"));
+            all.findings.push(SETTINGS_LINE.found(what, "write NAME=value, one per line"));
         };
         let assignment = line.strip_prefix("export ").unwrap_or(line);
         let Some((key, value)) = assignment.split_once('=') else {
@@ -39,7 +39,7 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
             refuse(if key.starts_with('-') {
                 "this is YAML, not NAME=value"
             } else {
-                "the text before the = is no name"
+                "the text before the = is not a valid name"
             });
             continue;
         }
@@ -52,7 +52,7 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
             value.push_str(line);
         }
         if !is_closed(&value) {
-            refuse("the quote at the beginning of the value isn't closed");
+            refuse("the value's opening quote isn't closed");
             break;
         }
         let end = match quote {
@@ -62,13 +62,13 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
         let (plain, rest) = value.split_at_checked(end).unwrap_or((&value, ""));
         if rest.trim_start().starts_with('#') {
             let what = format!("{name}, line {number}: {key} has a comment after its value");
-            all.findings.push(SETTINGS_COMMENT.found(what, "put the comment on a line of its own"));
+            all.findings.push(SETTINGS_COMMENT.found(what, "put the comment on its own line"));
         } else if !rest.trim().is_empty() {
             refuse("there is text after the closing quote");
             continue;
         }
         if quote != Some('\'') && plain.contains("${") {
-            all.open.insert(key.to_owned());
+            all.unresolved.insert(key.to_owned());
         }
         if all.values.insert(key.to_owned(), Zeroizing::new(plain.trim_end().to_owned())).is_some() {
             let what = format!("{name}, line {number}: {key} is set a second time");
@@ -78,7 +78,7 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
     all
 }
 
-/// Where a value that begins with a quote ends: after the next one that no backslash precedes.
+/// Returns the offset just past the closing quote, skipping escaped quotes.
 fn end_of(value: &str, quote: char) -> Option<usize> {
     let mut is_escaped = false;
     for (at, c) in value.char_indices().skip(1) {
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_read_as_people_save_them() {
+    fn parses_common_env_file_syntax() {
         let text = "\u{feff}# a comment\r\n; another\r\nA=1\r\nexport B = \"two words\"\r\n\r\nC='it''s'\nC='#3'\nD=\n\
                     E=\"line 1\nline 2\"\nF=a#b\nG=${HOME}/x\nH='${plain}'\nI=\"a\\\"b\"\n";
         let found = parse("x.env", text);
@@ -119,18 +119,18 @@ mod tests {
             ("I", "\"a\\\"b\""),
         ];
         assert_eq!(values, expected);
-        assert_eq!(found.open.iter().collect::<Vec<_>>(), ["G"]);
+        assert_eq!(found.unresolved.iter().collect::<Vec<_>>(), ["G"]);
         let codes: Vec<&str> = found.findings.iter().map(|finding| finding.what.as_str()).collect();
         assert_eq!(codes, ["x.env, line 6: there is text after the closing quote"]);
     }
 
     #[test]
-    fn a_line_that_no_program_takes_is_named_and_not_shown() {
+    fn invalid_line_is_reported_without_its_content() {
         for (line, reason) in [
             ("s.token-1", "there is no ="),
             ("OPENBAO_TOKEN: s.token-1", "YAML"),
             ("- OPENBAO_TOKEN=s.token-1", "YAML"),
-            ("a b=s.token-1", "no name"),
+            ("a b=s.token-1", "not a valid name"),
             ("A=\"s.token-1", "isn't closed"),
         ] {
             let found = parse("x.env", &format!("X=1\n{line}\n")).findings;

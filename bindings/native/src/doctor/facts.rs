@@ -1,4 +1,4 @@
-//! What is known of a cluster and its clients' settings, and the report that follows from it.
+//! Holds the data gathered about a cluster and its clients' settings, and builds the report from it.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,69 +15,69 @@ use crate::sys::{
 
 use super::certificate::Certificate;
 use super::checks::{SNAPSHOT_BROKEN, SNAPSHOT_NONE, SNAPSHOT_OLD};
-use super::settings::Examined;
-use super::{Finding, Report, Unchecked, access, cluster, settings, word};
+use super::settings::SettingsReport;
+use super::{Finding, Report, Unchecked, access, cluster, settings, shell_quote};
 
-/// What is known of a cluster and its clients' settings.
+/// The data gathered about a cluster and its clients' settings.
 #[derive(Default)]
 #[cfg_attr(test, derive(serde::Deserialize), serde(default, deny_unknown_fields))]
 pub struct Facts {
-    /// When they were gathered, in seconds since 1970.
+    /// When the data was gathered, in Unix time.
     pub(super) now: i64,
-    /// The nodes that the client was given.
+    /// The client's configured nodes.
     pub(super) nodes: Vec<Node>,
     pub(super) certificates: Vec<Certificate>,
-    /// A node said that there is no leader.
+    /// A node reported that there is no leader.
     pub(super) has_no_leader: bool,
     pub(super) seal: Option<SealStatus>,
     pub(super) members: Option<RaftConfiguration>,
     pub(super) autopilot: Option<AutopilotState>,
     pub(super) ha_nodes: Vec<HaNode>,
-    /// The configuration of the node that answered, without its secrets.
+    /// The sanitized configuration of the node that responded.
     pub(super) configuration: Option<serde_json::Value>,
     pub(super) audit: Option<BTreeMap<String, AuditDevice>>,
     pub(super) leases: u64,
     pub(super) stuck_leases: u64,
     pub(super) mounts: BTreeMap<String, Mount>,
     pub(super) auths: BTreeMap<String, Auth>,
-    /// The policies' names and texts.
+    /// The name and source of each policy.
     pub(super) policies: Vec<(String, String)>,
-    /// The names of all policies, also of those whose text was not read.
+    /// The names of all policies, including those that weren't read.
     pub(super) policy_names: Vec<String>,
     pub(super) tokens: Vec<Token>,
     /// The token roles that issued any of the tokens, by name.
     pub(super) token_roles: BTreeMap<String, TokenRole>,
     pub(super) roles: Vec<Role>,
-    /// Secret ids, each with the path of its role.
+    /// Secret IDs, each with the path of its role.
     pub(super) secret_ids: Vec<(String, SecretIdInfo)>,
     pub(super) snapshots: Option<Snapshots>,
     #[cfg_attr(test, serde(skip))]
-    pub(super) settings: Option<Examined>,
+    pub(super) settings: Option<SettingsReport>,
     #[cfg_attr(test, serde(skip))]
     pub(super) unchecked: Vec<Unchecked>,
     #[cfg_attr(test, serde(skip))]
     pub(super) left_out: Vec<String>,
 }
 
-/// Shows nothing: accessors are among the facts.
+/// Omits all fields, since they include token accessors.
 impl fmt::Debug for Facts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Facts").finish_non_exhaustive()
     }
 }
 
-/// A node, as it answered.
+/// The result of probing a node.
 #[derive(Debug, Default)]
 #[cfg_attr(test, derive(serde::Deserialize), serde(default))]
 pub(super) struct Node {
     pub url: String,
     pub health: Option<Health>,
-    /// The leader's address, if the node says that it leads. A load balancer passes on what a node says.
+    /// The leader address, if the node claims to be the leader. Differs from `url` behind a load balancer.
     pub leader: Option<String>,
-    /// Why it gave no health.
+    /// The error, if the health check failed.
     pub error: String,
     pub is_tls_refused: bool,
-    /// How many seconds its clock is ahead of this machine's, at least.
+    /// A lower bound on how far its clock is ahead of the local one, in seconds.
     pub clock_ahead: i64,
 }
 
@@ -90,7 +90,7 @@ pub(super) struct Auth {
     pub config: serde_json::Value,
 }
 
-/// A role of AppRole.
+/// An AppRole role.
 #[derive(Debug, Default, serde::Deserialize)]
 #[serde(default)]
 pub(super) struct Role {
@@ -109,7 +109,7 @@ pub(super) struct Role {
     pub token_type: String,
 }
 
-/// A role below `auth/token/roles`.
+/// A role under `auth/token/roles`.
 #[derive(Debug, Default, serde::Deserialize)]
 #[serde(default)]
 pub(super) struct TokenRole {
@@ -134,29 +134,29 @@ pub(super) struct Snapshots {
 #[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Snapshot {
     pub name: String,
-    /// When it was written, in seconds since 1970.
+    /// The modification time, in Unix time.
     pub time: i64,
     pub is_whole: bool,
 }
 
-/// How old the last snapshot may be: made every day, and some time to make it.
-const SNAPSHOT_AGE: i64 = 26 * 60 * 60;
+/// The maximum age of the newest snapshot: one day, plus two hours to take it.
+const MAX_SNAPSHOT_AGE: i64 = 26 * 60 * 60;
 
 pub(super) fn seconds_since_1970(time: SystemTime) -> i64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |time| i64::try_from(time.as_secs()).unwrap_or(i64::MAX))
 }
 
 impl Facts {
-    /// Nothing yet.
+    /// Creates an empty set of facts.
     #[must_use]
     pub fn new() -> Self {
         Self { now: seconds_since_1970(SystemTime::now()), ..Self::default() }
     }
 
-    /// Looks for the newest snapshot in a folder: a file `*.snap`. A folder that isn't there has none yet.
+    /// Finds the newest `*.snap` file in `folder`. A missing folder is treated as empty.
     ///
     /// # Errors
-    /// For a folder that can't be read.
+    /// Fails if the folder can't be read.
     pub fn add_snapshots(&mut self, folder: impl AsRef<Path>) -> io::Result<()> {
         let folder = folder.as_ref();
         let entries = match fs::read_dir(folder) {
@@ -177,30 +177,29 @@ impl Facts {
         Ok(())
     }
 
-    /// Reads the settings of CRUDService or the Secrets API from a file of environment variables, as Docker Compose and
-    /// systemd take it.
+    /// Reads the settings of CRUDService or the Secrets API from an env file for Docker Compose or systemd.
     ///
     /// # Errors
-    /// For a file that can't be read, is longer than 1 MiB, or isn't UTF-8.
+    /// Fails if the file is unreadable, larger than 1 MiB, or not UTF-8.
     pub fn add_env_file(&mut self, path: impl AsRef<Path>) -> io::Result<()> {
         self.settings = Some(settings::read(path.as_ref())?);
         Ok(())
     }
 
-    /// Whether all nodes are on this machine: to try it, not for production.
+    /// Returns `true` if all nodes are on loopback, which indicates a trial setup rather than production.
     pub(super) fn is_one_machine(&self) -> bool {
         let is_here = |node: &Node| Origin::parse(&node.url).is_ok_and(|url| url.is_loopback());
         !self.nodes.is_empty() && self.nodes.iter().all(is_here)
     }
 
-    /// Judges all that was gathered. Sends and reads nothing.
+    /// Runs all checks on the gathered facts. Does no I/O.
     #[must_use]
     pub fn report(&self) -> Report {
         let mut findings = cluster::findings(self);
         findings.extend(access::findings(self));
         findings.extend(self.snapshots.as_ref().and_then(|snapshots| snapshots.finding(self)));
         let (mut unchecked, mut left_out) = (self.unchecked.clone(), self.left_out.clone());
-        unchecked.extend(access::unread(self));
+        unchecked.extend(access::unparsable(self));
         if let Some(settings) = &self.settings {
             findings.extend(settings.findings.iter().cloned());
             findings.extend(settings::unknown_mounts(&settings.mounts, &self.mounts));
@@ -219,18 +218,18 @@ fn is_whole(path: &Path) -> io::Result<bool> {
 
 impl Snapshots {
     fn finding(&self, facts: &Facts) -> Option<Finding> {
-        let folder = word(&self.folder);
+        let folder = shell_quote(&self.folder);
         let save =
             format!("mkdir -p {folder} && bao operator raft snapshot save {folder}/$(date -u +%Y%m%dT%H%M%SZ).snap");
         let Some(newest) = &self.newest else {
             let finding = SNAPSHOT_NONE.found(format!("there is no snapshot in {} yet", self.folder), save);
-            return Some(if facts.is_one_machine() { finding.noted() } else { finding });
+            return Some(if facts.is_one_machine() { finding.into_note() } else { finding });
         };
         if !newest.is_whole {
-            return Some(SNAPSHOT_BROKEN.found(format!("{} is no snapshot, or was cut off", newest.name), save));
+            return Some(SNAPSHOT_BROKEN.found(format!("{} is not a snapshot, or is truncated", newest.name), save));
         }
         let age = facts.now - newest.time;
         let what = format!("the last snapshot is {} hours old: {}", age / 3600, newest.name);
-        (age > SNAPSHOT_AGE).then(|| SNAPSHOT_OLD.found(what, save))
+        (age > MAX_SNAPSHOT_AGE).then(|| SNAPSHOT_OLD.found(what, save))
     }
 }

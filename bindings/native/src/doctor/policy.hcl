@@ -1,4 +1,4 @@
-# Lets `doctor` read all that it checks. It can't read a secret, and changes nothing.
+# Grants the read access that `doctor` needs. It can't read secrets or change anything.
 path "sys/ha-status" { capabilities = ["read"] }
 path "sys/storage/raft/configuration" { capabilities = ["read"] }
 path "sys/storage/raft/autopilot/state" { capabilities = ["read"] }

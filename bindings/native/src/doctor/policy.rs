@@ -1,5 +1,4 @@
-//! Reads OpenBao's policies, and says what their paths match. They are written in HCL 1 or JSON; the libraries for Rust
-//! read HCL 2.
+//! Parses OpenBao policies and matches their paths. Policies are HCL 1 or JSON, and Rust's HCL crates parse HCL 2.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -13,11 +12,11 @@ pub(super) struct Rule {
     pub capabilities: Vec<String>,
 }
 
-/// The rules of a policy; none if it can't be read.
+/// Parses a policy into its rules, or returns `None` on a syntax error.
 pub(super) fn parse(text: &str) -> Option<Vec<Rule>> {
     let mut rules = if text.trim_start().starts_with('{') { parse_json(text) } else { parse_hcl(text) }?;
     for rule in &mut rules {
-        // OpenBao leaves out a slash at the beginning.
+        // OpenBao strips a leading slash.
         rule.path = rule.path.strip_prefix('/').unwrap_or(&rule.path).to_owned();
     }
     Some(rules)
@@ -25,7 +24,7 @@ pub(super) fn parse(text: &str) -> Option<Vec<Rule>> {
 
 fn parse_json(text: &str) -> Option<Vec<Rule>> {
     let document: Value = serde_json::from_str(text).ok()?;
-    // HCL allows a list of objects where there is one.
+    // HCL accepts a list of objects wherever it accepts one object.
     let objects = |value: &Value| value.as_array().cloned().unwrap_or_else(|| vec![value.clone()]);
     let mut rules = Vec::new();
     for paths in document.get("path").map(objects).unwrap_or_default() {
@@ -36,7 +35,7 @@ fn parse_json(text: &str) -> Option<Vec<Rule>> {
                 };
                 let capabilities = match (body.get("capabilities"), body.get("policy").and_then(Value::as_str)) {
                     (Some(list), _) => words(list)?,
-                    (None, old) => of_old_policy(old.unwrap_or_default()),
+                    (None, old) => legacy_capabilities(old.unwrap_or_default()),
                 };
                 rules.push(Rule { path: path.clone(), capabilities });
             }
@@ -48,7 +47,7 @@ fn parse_json(text: &str) -> Option<Vec<Rule>> {
 #[derive(Debug, PartialEq)]
 enum Token {
     Word(String),
-    Mark(char),
+    Punct(char),
 }
 
 fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
@@ -59,19 +58,19 @@ fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
             continue;
         }
         let Token::Word(path) = tokens.next()? else { return None };
-        tokens.next_if_eq(&Token::Mark('='));
-        if tokens.next()? != Token::Mark('{') {
+        tokens.next_if_eq(&Token::Punct('='));
+        if tokens.next()? != Token::Punct('{') {
             return None;
         }
         let (mut capabilities, mut depth) = (Vec::new(), 1);
         while depth > 0 {
             match tokens.next()? {
-                Token::Mark('{' | '[') => depth += 1,
-                Token::Mark('}' | ']') => depth -= 1,
-                Token::Word(key) if depth == 1 && tokens.next_if_eq(&Token::Mark('=')).is_some() => {
+                Token::Punct('{' | '[') => depth += 1,
+                Token::Punct('}' | ']') => depth -= 1,
+                Token::Word(key) if depth == 1 && tokens.next_if_eq(&Token::Punct('=')).is_some() => {
                     match (key.as_str(), tokens.peek()?) {
                         ("capabilities", _) => capabilities.extend(list(&mut tokens)?),
-                        ("policy", Token::Word(old)) => capabilities.extend(of_old_policy(old)),
+                        ("policy", Token::Word(old)) => capabilities.extend(legacy_capabilities(old)),
                         _ => {}
                     }
                 }
@@ -83,23 +82,23 @@ fn parse_hcl(text: &str) -> Option<Vec<Rule>> {
     Some(rules)
 }
 
-/// A list of words in brackets.
+/// Parses a bracketed list of strings.
 fn list(tokens: &mut impl Iterator<Item = Token>) -> Option<Vec<String>> {
-    if tokens.next()? != Token::Mark('[') {
+    if tokens.next()? != Token::Punct('[') {
         return None;
     }
     let mut words = Vec::new();
     loop {
         match tokens.next()? {
             Token::Word(word) => words.push(word),
-            Token::Mark(']') => return Some(words),
-            Token::Mark(_) => return None,
+            Token::Punct(']') => return Some(words),
+            Token::Punct(_) => return None,
         }
     }
 }
 
-/// The capabilities of `policy = "write"`, the notation before there were capabilities.
-fn of_old_policy(name: &str) -> Vec<String> {
+/// Expands the legacy syntax, such as `policy = "write"`, into capabilities.
+fn legacy_capabilities(name: &str) -> Vec<String> {
     let capabilities: &[&str] = match name {
         "read" => &["read", "list"],
         "write" => &["create", "read", "update", "delete", "list"],
@@ -109,7 +108,7 @@ fn of_old_policy(name: &str) -> Vec<String> {
     capabilities.iter().map(|it| (*it).to_owned()).collect()
 }
 
-/// Splits HCL into words, which may have been in quotes, and marks. Comments and commas are left out.
+/// Tokenizes HCL into words, quoted or not, and punctuation. Skips comments and commas.
 fn tokens(text: &str) -> Option<Vec<Token>> {
     let mut rest = text.trim_start_matches('\u{feff}').chars().peekable();
     let mut tokens = Vec::new();
@@ -139,7 +138,7 @@ fn tokens(text: &str) -> Option<Vec<Token>> {
                 }
                 tokens.push(Token::Word(word));
             }
-            '{' | '}' | '[' | ']' | '=' => tokens.push(Token::Mark(c)),
+            '{' | '}' | '[' | ']' | '=' => tokens.push(Token::Punct(c)),
             c if c.is_whitespace() || c == ',' => {}
             c => {
                 let mut word = String::from(c);
@@ -158,12 +157,12 @@ fn skip_line(rest: &mut Peekable<Chars<'_>>) {
 }
 
 impl Rule {
-    /// What stands before the `*` at the end, which matches anything; none without such a `*`.
+    /// Returns the path before a trailing `*` glob, or `None` if there is no glob.
     pub fn stem(&self) -> Option<&str> {
         self.path.strip_suffix('*')
     }
 
-    /// Returns `true` if the rule matches every path below `folder`.
+    /// Returns `true` if the rule matches every path under `folder`.
     pub fn covers(&self, folder: &str) -> bool {
         !self.path.contains("{{") && self.below(folder).is_some_and(|rest| rest.path == "*")
     }
@@ -182,12 +181,12 @@ impl Rule {
         Some(Self { path: rest.to_owned(), capabilities: self.capabilities.clone() })
     }
 
-    /// Whether the rule matches everything.
+    /// Returns `true` if the rule matches every path.
     pub fn covers_all(&self) -> bool {
         self.stem().is_some_and(|stem| stem.trim_matches(['+', '/']).is_empty())
     }
 
-    /// Whether the rule matches this path, or one below it.
+    /// Returns `true` if the rule matches `path` or a path under it.
     pub fn reaches(&self, path: &str) -> bool {
         let parts: Vec<&str> = self.stem().unwrap_or(&self.path).split('/').collect();
         for (at, part) in path.split('/').enumerate() {
@@ -204,7 +203,7 @@ impl Rule {
         self.capabilities.iter().any(|own| capabilities.contains(&own.as_str()))
     }
 
-    /// Whether it may change something.
+    /// Returns `true` if the rule grants any write capability.
     pub fn writes(&self) -> bool {
         self.has(&["create", "update", "delete", "patch"])
     }
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn policies_are_read_as_openbao_reads_them() {
+    fn parses_policies_like_openbao() {
         let text = "\u{feff}name = \"app\" # a comment with { \"\n// another\n/* path \"x\" { */\r\n\
             path \"secret/data/*\" { capabilities = [\"read\", \"list\",] }\n\
             path \"a\" {\n  min_wrapping_ttl = \"1s\"\n  allowed_parameters = { \"capabilities\" = [\"x\"] }\n\
@@ -241,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_matches_as_in_openbao() {
+    fn matches_paths_like_openbao() {
         for (path, reached, expected) in [
             ("secret/*", "secret/data", true),
             ("secret/d*", "secret/data", true),

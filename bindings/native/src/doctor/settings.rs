@@ -1,5 +1,4 @@
-//! Judges the settings of CRUDService and the Secrets API. What they may be is decided by the readers that the programs
-//! themselves use.
+//! Checks the settings of CRUDService and the Secrets API, using the same validation as the services themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -10,64 +9,64 @@ use zeroize::Zeroizing;
 
 use super::checks::*;
 use super::env_file::{self, Variables};
-use super::{Finding, word};
+use super::{Finding, shell_quote};
 use crate::service::Validation;
 use crate::sys::Mount;
 use crate::{Error, WarningCode};
 
 const MAX_FILE: u64 = 1024 * 1024;
 
-/// How many mounts a tenant should have at most.
+/// The recommended maximum number of mounts per tenant.
 const MANY_MOUNTS: usize = 3;
 
-/// What follows from a file of settings.
+/// The result of checking an env file.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Examined {
+pub(super) struct SettingsReport {
     pub findings: Vec<Finding>,
     pub left_out: Vec<String>,
     /// The mounts that the tenant may use.
     pub mounts: Vec<String>,
 }
 
-pub(super) fn read(path: &Path) -> io::Result<Examined> {
+pub(super) fn read(path: &Path) -> io::Result<SettingsReport> {
     let (name, mut bytes) = (path.display().to_string(), Zeroizing::new(Vec::new()));
     let file = File::open(path)?;
-    let is_open = is_open_to_others(&file)?;
+    let is_exposed = is_world_readable(&file)?;
     file.take(MAX_FILE + 1).read_to_end(&mut bytes)?;
     let wrong = |reason: &str| Err(io::Error::new(io::ErrorKind::InvalidData, reason));
     if bytes.len() as u64 > MAX_FILE {
-        return wrong("it is longer than 1 MiB, so it is no file of settings");
+        return wrong("it is longer than 1 MiB, too large for an env file");
     }
     let Ok(text) = std::str::from_utf8(&bytes) else { return wrong("it isn't UTF-8: save it as UTF-8") };
     let mut examined = examine(&name, text);
     let has_credential = ["TOKEN=", "SECRET_ID=", "SECRET=", "SALT="].iter().any(|key| text.contains(key));
-    if is_open && has_credential {
-        let fix = format!("chmod 600 {}", word(&name));
+    if is_exposed && has_credential {
+        let fix = format!("chmod 600 {}", shell_quote(&name));
         examined.findings.push(SETTINGS_FILE_OPEN.found(format!("others can read {name}"), fix));
     }
     Ok(examined)
 }
 
 #[cfg(unix)]
-fn is_open_to_others(file: &File) -> io::Result<bool> {
+fn is_world_readable(file: &File) -> io::Result<bool> {
     use std::os::unix::fs::PermissionsExt;
     Ok(file.metadata()?.permissions().mode() & 0o004 != 0)
 }
 
 #[cfg(not(unix))]
-fn is_open_to_others(_: &File) -> io::Result<bool> {
+fn is_world_readable(_: &File) -> io::Result<bool> {
     Ok(false)
 }
 
-pub(super) fn examine(name: &str, text: &str) -> Examined {
-    let Variables { values, open, findings } = env_file::parse(name, text);
-    let mut examined = Examined { findings, ..Examined::default() };
+pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
+    let Variables { values, unresolved, findings } = env_file::parse(name, text);
+    let mut examined = SettingsReport { findings, ..SettingsReport::default() };
     let validation = Validation::new(values.keys(), |key| values.get(key).map(|value| value.as_str().into()));
     for error in &validation.errors {
         // A path may follow the name of the variable.
         let key = error.subject().and_then(|subject| subject.split(' ').next()).unwrap_or("a setting");
-        if let Some(key) = unresolved_cause(key, error, &open) {
-            let left_out = format!("{key} in {name}, whose value comes from another place");
+        if let Some(key) = unresolved_cause(key, error, &unresolved) {
+            let left_out = format!("{key} in {name}, whose value refers to another variable");
             if !examined.left_out.contains(&left_out) {
                 examined.left_out.push(left_out);
             }
@@ -80,12 +79,12 @@ pub(super) fn examine(name: &str, text: &str) -> Examined {
         }
     }
     let is_set = |key: &str| values.get(key).is_some_and(|value| !value.is_empty());
-    let is_right = |key: &str| !validation.has_error(key);
-    let mut say = |check: Check, what: &str, fix: &str| {
+    let is_valid = |key: &str| !validation.has_error(key);
+    let mut report = |check: Check, what: &str, fix: &str| {
         examined.findings.push(check.found(format!("{name}: {what}"), fix));
     };
     for warning in validation.misspelled.iter().chain(&validation.rule_warnings) {
-        say(SETTINGS_UNUSUAL, warning, "remove or correct it");
+        report(SETTINGS_UNUSUAL, warning, "remove or correct it");
     }
     if let Some(client) = &validation.client {
         for warning in client.warnings() {
@@ -96,62 +95,62 @@ pub(super) fn examine(name: &str, text: &str) -> Examined {
                 WarningCode::PlainHttp => (PLAIN_HTTP, "use https:// in OPENBAO_URL"),
                 _ => (SETTINGS_UNUSUAL, "remove or correct it"),
             };
-            say(check, warning.text(), fix);
+            report(check, warning.text(), fix);
         }
         if client.describe().get("credential").is_some_and(|kind| kind == "token") {
-            say(TOKEN_IN_SETTINGS, "a token is set", "OPENBAO_ROLE_ID=…\nOPENBAO_SECRET_ID=…");
+            report(TOKEN_IN_SETTINGS, "a token is set", "OPENBAO_ROLE_ID=…\nOPENBAO_SECRET_ID=…");
         }
         let mounts = client.tenant().mounts();
-        if mounts.is_empty() && is_right("TENANT_ALLOWED_MOUNTS") {
-            say(MOUNTS_NONE, "TENANT_ALLOWED_MOUNTS is not set", "TENANT_ALLOWED_MOUNTS=secret");
+        if mounts.is_empty() && is_valid("TENANT_ALLOWED_MOUNTS") {
+            report(MOUNTS_NONE, "TENANT_ALLOWED_MOUNTS is not set", "TENANT_ALLOWED_MOUNTS=secret");
         }
         if mounts.len() > MANY_MOUNTS {
-            let what = format!("TENANT_ALLOWED_MOUNTS names {} mounts", mounts.len());
-            say(MOUNTS_MANY, &what, "leave out those that this tenant doesn't use");
+            let what = format!("TENANT_ALLOWED_MOUNTS lists {} mounts", mounts.len());
+            report(MOUNTS_MANY, &what, "remove those that this tenant doesn't use");
         }
         examined.mounts = mounts.iter().map(|mount| mount.decoded().to_string()).collect();
     }
     let Some(service) = &validation.enforced else { return examined };
-    let mut say = |check: Check, what: &str, fix: &str| {
+    let mut report = |check: Check, what: &str, fix: &str| {
         examined.findings.push(check.found(format!("{name}: {what}"), fix));
     };
-    if service.is_development() && is_right("ENVIRONMENT") {
+    if service.is_development() && is_valid("ENVIRONMENT") {
         let what = if is_set("ENVIRONMENT") { "ENVIRONMENT is dev or test" } else { "ENVIRONMENT is not set" };
-        say(DEVELOPMENT_MODE, what, "ENVIRONMENT=production");
+        report(DEVELOPMENT_MODE, what, "ENVIRONMENT=production");
     }
-    // An invalid value is replaced by one that switches authentication on.
+    // An invalid value is replaced by one that enables authentication.
     if !service.require_auth {
         let fix = "SECRETS_API_REQUIRE_AUTH=true\nOIDC_ISSUER=https://ISSUER";
-        say(AUTH_OFF, "SECRETS_API_REQUIRE_AUTH is off", fix);
+        report(AUTH_OFF, "SECRETS_API_REQUIRE_AUTH is off", fix);
     }
-    if !service.enforce_scopes && is_right("SECRETS_ENFORCE_SCOPES") {
-        say(SCOPES_OFF, "SECRETS_ENFORCE_SCOPES is off", "SECRETS_ENFORCE_SCOPES=true");
+    if !service.enforce_scopes && is_valid("SECRETS_ENFORCE_SCOPES") {
+        report(SCOPES_OFF, "SECRETS_ENFORCE_SCOPES is off", "SECRETS_ENFORCE_SCOPES=true");
     }
     if !is_set("SECRETS_AUDIENCE") {
-        say(
+        report(
             AUDIENCE_MISSING,
             "SECRETS_AUDIENCE is not set",
-            "SECRETS_AUDIENCE=crud.secrets   # as the issuer writes it into aud",
+            "SECRETS_AUDIENCE=crud.secrets   # must match the aud claim of the issuer's tokens",
         );
     }
-    if service.pdp.is_none() && is_right("ENABLE_AUTHORIZATION") && is_right("PDP_URL") {
-        say(AUTHORIZATION_OFF, "ENABLE_AUTHORIZATION is off", "ENABLE_AUTHORIZATION=true\nPDP_URL=https://PDP");
+    if service.pdp.is_none() && is_valid("ENABLE_AUTHORIZATION") && is_valid("PDP_URL") {
+        report(AUTHORIZATION_OFF, "ENABLE_AUTHORIZATION is off", "ENABLE_AUTHORIZATION=true\nPDP_URL=https://PDP");
     }
-    if service.salt.is_none() && is_right("TENANT_SALT") {
-        say(SALT_MISSING, "TENANT_SALT is not set", "TENANT_SALT=…   # openssl rand -hex 32, once for all instances");
+    if service.salt.is_none() && is_valid("TENANT_SALT") {
+        report(SALT_MISSING, "TENANT_SALT is not set", "TENANT_SALT=…   # openssl rand -hex 32, once for all instances");
     }
     examined
 }
 
 /// Returns the variable that may have caused an error only because its value is a reference, such as `${MOUNTS}`.
-fn unresolved_cause<'a>(key: &'a str, error: &Error, open: &BTreeSet<String>) -> Option<&'a str> {
+fn unresolved_cause<'a>(key: &'a str, error: &Error, unresolved: &BTreeSet<String>) -> Option<&'a str> {
     const OF_RULES: [&str; 3] = ["TENANT_ALLOWED_MOUNTS", "TENANT_ID", "FILE_ALLOWED_NAMES"];
     let is_about_prefix = key == "SECRETS_POLICY" && error.reason().is_some_and(|reason| reason.contains(": prefix: "));
     let dependencies = OF_RULES.into_iter().filter(|_| is_about_prefix);
-    std::iter::once(key).chain(dependencies).find(|key| open.contains(*key))
+    std::iter::once(key).chain(dependencies).find(|key| unresolved.contains(*key))
 }
 
-/// Mounts of the tenant that the cluster doesn't have, or whose engine isn't KVv2.
+/// Reports allowed mounts that don't exist in the cluster or aren't KVv2.
 pub(super) fn unknown_mounts(allowed: &[String], mounts: &BTreeMap<String, Mount>) -> Vec<Finding> {
     if mounts.is_empty() {
         return Vec::new();
@@ -160,8 +159,8 @@ pub(super) fn unknown_mounts(allowed: &[String], mounts: &BTreeMap<String, Mount
     let unknown = allowed.iter().filter(|name| !of(name).is_some_and(Mount::is_kv2));
     let found = unknown.map(|name| {
         let fix =
-            format!("correct TENANT_ALLOWED_MOUNTS, or make it: bao secrets enable -path={} -version=2 kv", word(name));
-        MOUNT_UNKNOWN.found(format!("TENANT_ALLOWED_MOUNTS names {name}, and no KVv2 engine is there"), fix)
+            format!("correct TENANT_ALLOWED_MOUNTS, or create the mount: bao secrets enable -path={} -version=2 kv", shell_quote(name));
+        MOUNT_UNKNOWN.found(format!("TENANT_ALLOWED_MOUNTS lists {name}, which is not a KVv2 mount"), fix)
     });
     found.collect()
 }

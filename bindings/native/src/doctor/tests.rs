@@ -1,4 +1,4 @@
-//! Each check finds its fault: in the facts of a healthy cluster one thing is changed at a time, or in good settings.
+//! Tests each check by changing one value at a time in a healthy cluster's facts or in valid settings.
 
 #![allow(clippy::string_slice, reason = "tests fail by panicking")]
 
@@ -11,7 +11,7 @@ use super::{CHECKS, Facts, Finding, Severity, policy, settings};
 const NOW: i64 = 1_800_000_000;
 const DAY: i64 = 24 * 60 * 60;
 
-/// A cluster of three nodes without a fault.
+/// Returns the facts of a healthy three-node cluster.
 fn healthy() -> Value {
     let nodes = (1..=3).map(|id| {
         let leader = (id == 1).then_some("https://bao-1.internal:8200");
@@ -71,7 +71,7 @@ fn token(policy: &str, ttl: i64, period: i64) -> Value {
         "expire_time": null, "ttl": ttl, "period": period, "explicit_max_ttl": 0, "num_uses": 0, "orphan": true})
 }
 
-/// Settings without a fault.
+/// Settings that produce no findings.
 const GOOD: &str = "\
 OPENBAO_URL=https://openbao.internal:8200
 OPENBAO_ROLE_ID=6d1f
@@ -87,7 +87,7 @@ ENABLE_AUTHORIZATION=true
 PDP_URL=https://pdp.internal
 ";
 
-/// A code, and the place in the facts that is changed to this value.
+/// Each case is the expected code, a JSON pointer into the facts, and the value to put there.
 fn faults() -> Vec<(&'static str, &'static str, Value)> {
     let policy = |path: &str, capabilities: &[&str]| {
         json!(["bad", format!("path \"{path}\" {{ capabilities = {capabilities:?} }}")])
@@ -163,7 +163,7 @@ fn faults() -> Vec<(&'static str, &'static str, Value)> {
     ]
 }
 
-/// A code, and a line of the good settings with what it becomes.
+/// Each case is the expected code, a fragment of [`GOOD`], and its replacement.
 const SETTINGS: [(&str, &str, &str); 25] = [
     ("SETTINGS_LINE", "OPENBAO_ROLE_ID=6d1f", "OPENBAO_ROLE_ID: 6d1f"),
     ("SETTINGS_REFUSED", "SECRETS_ENFORCE_SCOPES=true", "SECRETS_ENFORCE_SCOPES=ja"),
@@ -203,7 +203,7 @@ fn with_settings(text: &str) -> Vec<Finding> {
 }
 
 #[test]
-fn each_check_finds_its_fault_and_nothing_is_found_without_one() {
+fn each_check_fires_and_healthy_setup_has_no_findings() {
     assert_eq!(facts(healthy()).report().findings, []);
     assert_eq!(with_settings(GOOD), []);
     assert_eq!(
@@ -216,7 +216,7 @@ fn each_check_finds_its_fault_and_nothing_is_found_without_one() {
         )),
         []
     );
-    // What only a file in its folder shows is planted by the tests of ha-cluster.
+    // This check needs a real file, so ha-cluster's tests cover it.
     let mut covered = BTreeSet::from(["SETTINGS_FILE_OPEN"]);
     for (code, place, value) in faults() {
         let mut changed = healthy();
@@ -244,7 +244,7 @@ fn each_check_finds_its_fault_and_nothing_is_found_without_one() {
 }
 
 #[test]
-fn the_worst_comes_first_and_many_of_a_kind_are_cut() {
+fn report_sorts_by_severity_and_truncates_repeats() {
     let mut changed = healthy();
     let text = "path \"secret/app/*\" { capabilities = [\"read\"] }";
     changed["policies"] = (0..50).map(|id| json!([format!("p{id}"), text])).collect();
@@ -257,7 +257,7 @@ fn the_worst_comes_first_and_many_of_a_kind_are_cut() {
 }
 
 #[test]
-fn a_policy_that_is_not_understood_is_listed() {
+fn unparsable_policy_is_listed_as_unchecked() {
     let mut changed = healthy();
     changed["policies"] = json!([["o\u{1b}[2Jdd", "path \"a\" {"]]);
     let report = facts(changed).report();
@@ -265,7 +265,7 @@ fn a_policy_that_is_not_understood_is_listed() {
 }
 
 #[test]
-fn names_of_others_can_neither_deceive_a_terminal_nor_a_shell() {
+fn untrusted_names_are_escaped_for_terminal_and_shell() {
     let mut changed = healthy();
     let text = "path \"secret/app/*\" { capabilities = [\"read\"] }";
     changed["policies"] = json!([["a;reboot\u{1b}[2J", text]]);
@@ -273,9 +273,9 @@ fn names_of_others_can_neither_deceive_a_terminal_nor_a_shell() {
     assert!(report.contains("'a;reboot") && !report.contains('\u{1b}'), "{report}");
 }
 
-/// The table and the policy of `docs/doctor.md`. `WRITE_TABLES=1` writes them anew.
+/// Checks the table and the policy in `docs/doctor.md`. `WRITE_TABLES=1` regenerates them.
 #[test]
-fn the_page_lists_all_checks() {
+fn docs_list_all_checks() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/doctor.md");
     let page = std::fs::read_to_string(path).unwrap();
     let rows: String =

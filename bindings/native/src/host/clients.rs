@@ -1,5 +1,5 @@
-//! The HTTP clients of one host. A node needs its own if it is reached by a Unix socket, or if its certificate has
-//! another name than its URL.
+//! The host's HTTP clients. A node needs its own client if it uses a Unix socket, or if the TLS server name differs
+//! from the host in its URL.
 
 use baokit_core::config::{ClientCertificate, Origin, Proxy, Scheme, Tls};
 use baokit_core::http::CONNECT_TIMEOUT;
@@ -8,24 +8,24 @@ use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::{Client, ClientBuilder};
 use secrecy::ExposeSecret;
 
-use crate::tls::{self, FromFiles};
+use crate::tls::{self, Reloading};
 
-/// One client for all nodes, and one for each node that needs settings of its own.
+/// A shared client, plus one for each node that needs its own configuration.
 pub(super) struct HttpClients {
     common: Client,
-    of_nodes: Vec<(Origin, Client)>,
-    /// The name in the nodes' certificates, where it is not the host of the URL. The handshake asks for it (SNI).
+    per_node: Vec<(Origin, Client)>,
+    /// The name to send via SNI, if the nodes' certificates aren't issued for the host in the URL.
     server_name: Option<String>,
 }
 
 impl HttpClients {
-    /// The clients for these settings. They are made anew when the client's own certificate changes: an open connection
-    /// keeps the old one, and a log-in by an expired certificate fails.
-    pub fn of(settings: &Settings) -> Result<FromFiles<Self>> {
+    /// Builds the clients. They are rebuilt when the client certificate changes, because open connections keep the old
+    /// one and a login with an expired certificate fails.
+    pub fn of(settings: &Settings) -> Result<Reloading<Self>> {
         let (nodes, tls) = (settings.nodes().to_vec(), settings.tls().clone());
         let (proxy, pool_size) = (settings.proxy().cloned(), settings.pool_size());
         let own = settings.tls().client().map(|ClientCertificate { certificate, key }| [certificate, key]);
-        FromFiles::new(own.into_iter().flatten(), move || Self::new(&nodes, &tls, proxy.as_ref(), pool_size))
+        Reloading::new(own.into_iter().flatten(), move || Self::new(&nodes, &tls, proxy.as_ref(), pool_size))
     }
 
     fn new(nodes: &[Origin], tls: &Tls, proxy: Option<&Proxy>, pool_size: usize) -> Result<Self> {
@@ -36,11 +36,11 @@ impl HttpClients {
         let builder = || {
             let builder = Client::builder()
                 .tls_backend_preconfigured(tls.clone())
-                // Core follows redirects and repeats requests, by its own rules.
+                // The core handles redirects and retries.
                 .redirect(reqwest::redirect::Policy::none())
                 .retry(reqwest::retry::never())
                 .referer(false)
-                // The proxy of `HTTPS_PROXY` and the like is for all programs, and could see every token.
+                // Ignore `HTTPS_PROXY` and similar variables: a system-wide proxy could see every token.
                 .no_proxy()
                 .connect_timeout(CONNECT_TIMEOUT)
                 .pool_max_idle_per_host(pool_size)
@@ -50,24 +50,23 @@ impl HttpClients {
                 None => builder,
             }
         };
-        // Not through a proxy, which finds the node by the host of the URL. Not for an IP address, which SNI doesn't
-        // allow.
+        // A proxy needs the real host in the URL to reach the node, and SNI doesn't allow IP addresses.
         let works_as_sni = |name: &&str| proxy.is_none() && name.parse::<std::net::IpAddr>().is_err();
         let server_name = server_name.filter(works_as_sni);
-        let mut of_nodes = Vec::new();
+        let mut per_node = Vec::new();
         for node in nodes {
             if let Some(path) = node.socket() {
-                of_nodes.push((node.clone(), build(with_unix_socket(builder(), path)?)?));
+                per_node.push((node.clone(), build(with_unix_socket(builder(), path)?)?));
             } else if server_name.is_some() && node.scheme() == Scheme::Https {
-                of_nodes.push((node.clone(), build(builder().dns_resolver(NodeResolver::of(node)))?));
+                per_node.push((node.clone(), build(builder().dns_resolver(NodeResolver::of(node)))?));
             }
         }
-        Ok(Self { common: build(builder())?, of_nodes, server_name: server_name.map(str::to_owned) })
+        Ok(Self { common: build(builder())?, per_node, server_name: server_name.map(str::to_owned) })
     }
 
-    /// The client for this node, and the host to put into the URL in place of the node's.
+    /// Returns the client for `node`, and the host name to substitute in the URL, if any.
     pub fn for_node(&self, node: &Origin) -> (&Client, Option<&str>) {
-        match self.of_nodes.iter().find(|(own, _)| own == node) {
+        match self.per_node.iter().find(|(own, _)| own == node) {
             Some((_, client)) if node.socket().is_some() => (client, None),
             Some((_, client)) => (client, self.server_name.as_deref()),
             None => (&self.common, None),
@@ -80,7 +79,7 @@ fn build(builder: ClientBuilder) -> Result<Client> {
 }
 
 fn to_reqwest(proxy: &Proxy) -> Result<reqwest::Proxy> {
-    // The library's error could repeat the password.
+    // Discard reqwest's error, which could contain the password.
     reqwest::Proxy::all(proxy.url().expose_secret())
         .map_err(|_| Error::new(Code::InvalidSetting).about(format!("proxy {}", proxy.address())))
 }
@@ -95,7 +94,7 @@ fn with_unix_socket(_: ClientBuilder, path: &str) -> Result<ClientBuilder> {
     Err(Error::new(Code::InvalidSetting).about(format!("URL unix://{path}")).because("this system has no Unix sockets"))
 }
 
-/// Finds a node's addresses by its own host, whichever name the URL has.
+/// Resolves the node's real host, regardless of the name in the URL.
 struct NodeResolver(String);
 
 impl NodeResolver {

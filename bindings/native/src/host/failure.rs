@@ -1,4 +1,4 @@
-//! Why a request got no answer, as far as reqwest tells.
+//! Classifies reqwest errors.
 
 use std::error::Error as StdError;
 use std::{io, iter};
@@ -7,7 +7,7 @@ use baokit_core::http::{Failure, FailureKind};
 
 use crate::transfer::ReaderFailed;
 
-/// Converts an error of reqwest. Its kind says how far the request had come.
+/// Converts a reqwest error into a failure whose kind shows how far the request got.
 pub(super) fn failure(error: &reqwest::Error) -> Failure {
     if let Some(ReaderFailed(failure)) = causes(error).find_map(|cause| cause.downcast_ref()) {
         return failure.clone();
@@ -20,7 +20,7 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
     } else if error.is_connect() {
         FailureKind::Connect
     } else if reason == "invalid HTTP version parsed" {
-        // hyper's text for an answer that isn't HTTP, such as a TLS alert.
+        // hyper's message for a non-HTTP response, such as a TLS alert.
         FailureKind::NotHttp
     } else {
         FailureKind::AfterSend
@@ -28,19 +28,18 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
     Failure::new(kind, reason)
 }
 
-/// The kind of failure if the TLS handshake failed. With TLS 1.3, the server checks the client's certificate after the
-/// client has finished its handshake. So alerts about the certificate count as well; any other alert can come in the
-/// middle of an answer.
+/// Classifies a TLS handshake failure. In TLS 1.3, the server verifies the client certificate after the client has
+/// finished its handshake, so certificate alerts are included. Any other alert could arrive mid-response.
 fn tls_failure(error: &reqwest::Error, cause: &rustls::Error) -> Option<FailureKind> {
     use rustls::{Error, InvalidMessage};
     match cause {
         Error::InvalidMessage(InvalidMessage::InvalidContentType) if error.is_connect() => Some(FailureKind::NotTls),
-        _ if error.is_connect() || refuses_certificate(cause) => Some(FailureKind::Tls),
+        _ if error.is_connect() || is_certificate_alert(cause) => Some(FailureKind::Tls),
         _ => None,
     }
 }
 
-fn refuses_certificate(error: &rustls::Error) -> bool {
+fn is_certificate_alert(error: &rustls::Error) -> bool {
     use rustls::AlertDescription as Alert;
     let rustls::Error::AlertReceived(alert) = error else { return false };
     matches!(
@@ -56,7 +55,7 @@ fn refuses_certificate(error: &rustls::Error) -> bool {
     )
 }
 
-/// Finds rustls' error in an `io::Error`, whose `source` skips it. Such errors may be nested.
+/// Extracts a rustls error from possibly nested `io::Error`s, whose `source` skips the wrapped error.
 fn rustls_error<'a>(mut cause: &'a (dyn StdError + 'static)) -> Option<&'a rustls::Error> {
     while let Some(wrapper) = cause.downcast_ref::<io::Error>() {
         cause = wrapper.get_ref()?;
@@ -68,7 +67,7 @@ fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn StdError + 'stat
     iter::successors(error.source(), |error: &&(dyn StdError + 'static)| (*error).source())
 }
 
-/// What the operating system or the TLS library said; the layers above only repeat the address.
+/// Returns the root cause, from the OS or the TLS library. The outer errors only repeat the address.
 pub(crate) fn innermost(error: &reqwest::Error) -> String {
     causes(error).last().map_or_else(|| "the HTTP library gave no reason".to_owned(), ToString::to_string)
 }

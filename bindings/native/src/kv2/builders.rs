@@ -1,4 +1,4 @@
-//! Builders of requests: reads, writes, patches and changes of metadata. Awaiting one sends it.
+//! Request builders for KVv2 reads, writes, patches and metadata changes. Awaiting a builder sends its request.
 
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
@@ -9,7 +9,7 @@ use super::Kv2;
 
 type Boxed<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
 
-/// A read that is about to be awaited.
+/// A builder for [`Kv2::read`]. Await it to send the request.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -18,9 +18,9 @@ type Boxed<T> = Pin<Box<dyn Future<Output = Result<T>> + Send>>;
 /// # let client = baokit::Client::builder().url(server.url()).token(server.root_token()).build()?;
 /// # let kv2 = client.kv2("secret");
 /// # kv2.write("app/api", serde_json::json!({"token": "one"})).await?;
-/// kv2.read("app/api").version(1).await?; // that version
-/// kv2.read("app/api").min_version(1).await?; // it, or a later one
-/// kv2.read("app/api").strong().await?; // as the leader has it now
+/// kv2.read("app/api").version(1).await?; // exactly version 1
+/// kv2.read("app/api").min_version(1).await?; // version 1 or later
+/// kv2.read("app/api").strong().await?; // the leader's current version
 /// # Ok(())
 /// # }
 /// ```
@@ -34,19 +34,19 @@ pub struct Read {
 }
 
 impl Read {
-    /// Reads this version instead of the newest; versions count from 1.
+    /// Reads `version` instead of the newest. Versions start at 1.
     pub fn version(mut self, version: u64) -> Self {
         self.version = Some(version);
         self
     }
 
-    /// The newest version must be this one or a later one, 0 by default; see [`ReadOptions::min_version`].
+    /// Requires at least `version`, 0 by default. See [`ReadOptions::min_version`].
     pub fn min_version(mut self, version: u64) -> Self {
         self.options = self.options.min_version(version);
         self
     }
 
-    /// The answer must come from the leader as it is at this moment; see [`ReadOptions::strong`].
+    /// Requires an up-to-date response from the leader. See [`ReadOptions::strong`].
     pub fn strong(mut self) -> Self {
         self.options = self.options.strong();
         self
@@ -63,7 +63,7 @@ impl IntoFuture for Read {
     }
 }
 
-/// A write that is about to be awaited.
+/// A builder for [`Kv2::write`]. Await it to send the request.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -71,7 +71,7 @@ impl IntoFuture for Read {
 /// # let server = baokit_devserver::DevServer::start().await?;
 /// # let client = baokit::Client::builder().url(server.url()).token(server.root_token()).build()?;
 /// # let kv2 = client.kv2("secret");
-/// let written = kv2.write("app/api", serde_json::json!({"token": "one"})).cas(0).await?; // it is new
+/// let written = kv2.write("app/api", serde_json::json!({"token": "one"})).cas(0).await?; // create only
 /// let late = kv2.write("app/api", serde_json::json!({"token": "two"})).cas(0).await.unwrap_err();
 /// assert_eq!((written.version(), late.code()), (1, baokit::Code::CasConflict));
 /// # Ok(())
@@ -87,10 +87,10 @@ pub struct Write {
 }
 
 impl Write {
-    /// Writes only if this is the current version; 0 for a secret that was never written.
+    /// Enables check-and-set: writes only if `version` is the current version, or 0 for a new secret.
     ///
-    /// It also makes the write safe to repeat. Without it the write is sent once; where its answer is lost and a
-    /// read can't show that it was done, it is reported as [`Indeterminate`](crate::Code::Indeterminate).
+    /// This also makes the write safe to retry. Without it, the write is sent once, and fails with
+    /// [`Indeterminate`](crate::Code::Indeterminate) if the response is lost and a read can't confirm it.
     pub fn cas(mut self, version: u64) -> Self {
         self.cas = Some(version);
         self
@@ -107,7 +107,7 @@ impl IntoFuture for Write {
     }
 }
 
-/// A read of a secret's keys that is about to be awaited.
+/// A builder for [`Kv2::subkeys`]. Await it to send the request.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -129,13 +129,13 @@ pub struct Subkeys {
 }
 
 impl Subkeys {
-    /// Reads this version instead of the newest; versions count from 1.
+    /// Reads `version` instead of the newest. Versions start at 1.
     pub fn version(mut self, version: u64) -> Self {
         self.read = self.read.version(version);
         self
     }
 
-    /// How many levels of nested objects to list; 0, the default, means all.
+    /// Sets how many levels of nested objects to list. The default, 0, means unlimited.
     pub fn depth(mut self, levels: u64) -> Self {
         self.depth = levels;
         self
@@ -152,7 +152,7 @@ impl IntoFuture for Subkeys {
     }
 }
 
-/// A patch that is about to be awaited.
+/// A builder for [`Kv2::patch`]. Await it to send the request.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -176,8 +176,8 @@ pub struct Patch {
 }
 
 impl Patch {
-    /// Patches only if this is the current version, and does not start over: without it, it does so eight times at
-    /// most.
+    /// Enables check-and-set: patches only if `version` is the current version, and doesn't retry on a conflict.
+    /// Without it, the patch restarts up to eight times.
     pub fn cas(mut self, version: u64) -> Self {
         self.cas = Some(version);
         self
@@ -194,7 +194,7 @@ impl IntoFuture for Patch {
     }
 }
 
-/// A change of metadata that is about to be awaited.
+/// A builder for [`Kv2::write_metadata`] and [`Kv2::patch_metadata`]. Await it to send the request.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -205,7 +205,7 @@ impl IntoFuture for Patch {
 /// use baokit::MetadataChange;
 ///
 /// let change = MetadataChange::new().cas_required(true);
-/// kv2.write_metadata("app/api", change).cas(0).await?; // it has no metadata yet
+/// kv2.write_metadata("app/api", change).cas(0).await?; // only if there is no metadata yet
 /// let refused = kv2.write("app/api", serde_json::json!({})).await.unwrap_err();
 /// assert_eq!(refused.code(), baokit::Code::CasRequired);
 /// # Ok(())
@@ -222,8 +222,9 @@ pub struct WriteMetadata {
 }
 
 impl WriteMetadata {
-    /// Changes it only if this is the version of the metadata (0 where it was never written), and does not start
-    /// over. See [`Versions::metadata_version`](crate::Versions::metadata_version).
+    /// Enables check-and-set: applies the change only if `version` is the current metadata version (0 if never
+    /// written), and doesn't retry on a conflict. See
+    /// [`Versions::metadata_version`](crate::Versions::metadata_version).
     pub fn cas(mut self, version: u64) -> Self {
         self.cas = Some(version);
         self

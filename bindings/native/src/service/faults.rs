@@ -1,22 +1,22 @@
-//! All faults of settings at once.
+//! Collects all errors in the settings instead of stopping at the first.
 
 use std::collections::BTreeMap;
 
 use crate::{Code, Error, Result};
 
-/// Reads settings, and finds all that is wrong with them, where `from_lookup` alone ends at the first fault. They are
-/// read again with another value in place of each that is missing or refused, until no fault is left or no value will
-/// do. So don't use settings with faults.
+/// Calls `read` and collects all settings errors, whereas `from_lookup` stops at the first. Each missing or invalid
+/// value is replaced by a placeholder and the settings are read again, until they are valid or no placeholder fits.
+/// Don't use the returned settings if there are errors.
 pub fn with_faults<T>(
     lookup: impl Fn(&str) -> Option<String>,
     read: impl Fn(&dyn Fn(&str) -> Option<String>) -> Result<T>,
 ) -> (Option<T>, Vec<Error>) {
-    const OTHERS: [&str; 4] = ["https://localhost/stands-in", "1", "127.0.0.1", "stands-in-for-a-long-text"];
+    const PLACEHOLDERS: [&str; 4] = ["https://localhost/stands-in", "1", "127.0.0.1", "stands-in-for-a-long-text"];
     let (mut faults, mut tried) = (Vec::new(), BTreeMap::<String, usize>::new());
     loop {
         let error = match read(&|key: &str| match tried.get(key) {
             None => lookup(key),
-            Some(tries) => OTHERS.get(tries - 1).map(|other| (*other).to_owned()),
+            Some(tries) => PLACEHOLDERS.get(tries - 1).map(|other| (*other).to_owned()),
         }) {
             Ok(settings) => return (Some(settings), faults),
             Err(error) => error,
@@ -28,7 +28,7 @@ pub fn with_faults<T>(
         if *tries == 1 {
             faults.push(error);
         }
-        if *tries > OTHERS.len() || !is_setting {
+        if *tries > PLACEHOLDERS.len() || !is_setting {
             return (None, faults);
         }
     }

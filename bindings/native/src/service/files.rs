@@ -1,4 +1,4 @@
-//! `file:<store>:<name>`: secrets that an orchestrator puts into a folder, such as Docker's below `/run/secrets`.
+//! The `file:<store>:<name>` provider, for secrets that an orchestrator mounts as files, as in Docker's `/run/secrets`.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -15,20 +15,20 @@ use rustix::io::Errno;
 
 use super::{blocking, core_error, read_file, reason};
 
-/// The store of a pointer that names none.
+/// The default store, for pointers that don't specify one.
 const PRIMARY: &str = "primary";
-/// How often a symlink is resolved. Kubernetes deletes the old target when it updates a secret volume.
+/// Attempts to resolve a symlink. Kubernetes deletes the old target when it updates a secret volume.
 const ATTEMPTS: usize = 3;
 const NOT_REGULAR: &str = "it isn't a regular file";
 
-/// Serves file pointers, read-only and only those that the settings allow by name.
+/// A read-only provider for file pointers, restricted to an allowlist of names.
 ///
-/// - [`AllowedFiles`] says which files are allowed. All others are refused like a policy denial, whether the file
-///   exists or not.
-/// - A name is one segment in its store's folder. Symlinks are followed if they end inside that folder, as those of a
-///   Kubernetes secret volume do. Other symlinks, folders and pipes are refused.
-/// - A file has at most 1 MiB and is UTF-8. Its text is the value, without a byte-order mark. A file with a single line
-///   also loses its final `\n` or `\r\n`, which editors and `echo` add. It is read each time, and has no versions.
+/// - Files that aren't in [`AllowedFiles`] are denied by policy, whether or not they exist.
+/// - A name is a single path segment in its store's folder. Symlinks are followed if they resolve inside that folder,
+///   as in a Kubernetes secret volume. Other symlinks, folders and pipes are rejected.
+/// - A file must be UTF-8 and at most 1 MiB. The value is its content without a byte-order mark and, for a single line,
+///   without the trailing `\n` or `\r\n` that editors and `echo` add. Files are read on every access and aren't
+///   versioned.
 ///
 /// ```
 /// use baokit::service::FileStrategy;
@@ -50,14 +50,14 @@ pub struct FileStrategy {
 }
 
 impl FileStrategy {
-    /// With the folder `FILE_MOUNT_PATH` as the store `primary`, and the names of `FILE_ALLOWED_NAMES`.
+    /// Creates a provider with `FILE_MOUNT_PATH` as the `primary` store and `FILE_ALLOWED_NAMES` as the allowlist.
     #[must_use]
     pub fn new(settings: &Settings) -> Self {
         let folders = BTreeMap::from([(PRIMARY.to_owned(), PathBuf::from(&settings.file_folder))]);
         Self { folders: Arc::new(folders), allowed: Arc::new(settings.allowed_files.clone()) }
     }
 
-    /// Serves another store from this folder. Its names have to be allowed as `store:name`.
+    /// Adds a store backed by `folder`. Its files must be allowed as `store:name`.
     #[must_use]
     pub fn with_store(mut self, store: &str, folder: impl Into<PathBuf>) -> Self {
         Arc::make_mut(&mut self.folders).insert(store.to_owned(), folder.into());
@@ -132,7 +132,7 @@ fn open(folder: &Path, name: &str) -> Result<File> {
 
 /// Opens a resolved path one segment at a time, so that a symlink created after it was resolved can't leave the folder.
 fn open_without_symlinks(folder: &Path, relative: &Path) -> io::Result<File> {
-    // NONBLOCK, since a pipe would wait for a writer; NOCTTY, so that a terminal doesn't become the process's own.
+    // NONBLOCK, since a pipe would wait for a writer; NOCTTY, so that a terminal can't become the controlling one.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let mut opened = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
     for segment in relative {

@@ -1,4 +1,4 @@
-//! Policy enforcement in a native program: core's checks on the native host.
+//! Runs the policy enforcement of `baokit-service` on the native host.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,18 +20,18 @@ use super::yaml;
 use crate::client::Client;
 use crate::host::NativeHost;
 
-/// The keys of the file with the authority of the issuer's and the PDP's certificates.
-const BUNDLES: [&str; 2] = ["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"];
+/// The variables that set the CA bundle for the issuer and the PDP.
+const CA_BUNDLE_VARIABLES: [&str; 2] = ["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"];
 
-/// Checks every access to a secret: tenant, token, scope and policy. It records each decision in the audit. Clones
-/// share it.
+/// Checks tenant, token, scope and policy on every secret access, and records each decision in the audit log. Clones
+/// share their state.
 ///
 /// ```no_run
 /// # async fn example(uri: &str) -> Result<(), Box<dyn std::error::Error>> {
 /// use baokit::{Caller, Client, Enforcer};
 ///
 /// let enforcer = Enforcer::from_env(Client::from_env()?)?;
-/// let mut caller = Caller::anonymous(); // as the host has authenticated it
+/// let mut caller = Caller::anonymous(); // fill in the identity that your application authenticated
 /// caller.subject = Some("billing".to_owned());
 /// caller.scopes.insert("secrets.read".to_owned());
 /// let value = enforcer.get_credentials(uri, &caller).await?;
@@ -42,20 +42,20 @@ const BUNDLES: [&str; 2] = ["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"];
 pub struct Enforcer(pub(crate) Arc<baokit_service::Enforcer<NativeHost, AnyStore<NativeHost>>>);
 
 impl Enforcer {
-    /// An enforcer with the settings of the environment; [`settings`](crate::service::settings) lists all keys.
+    /// Creates an enforcer from environment variables, which are listed in [`settings`](crate::service::settings).
     ///
-    /// With `SECRETS_STORE=openbao+kv2://mount/prefix`, several processes share grants and used proofs there. This client reads
-    /// and writes them; see [`OpenBaoStore`](crate::service::policy::OpenBaoStore) for the policy that it needs. The mount must
-    /// not be one that callers may name. Without the setting, each process has its own store.
+    /// With `SECRETS_STORE=openbao+kv2://mount/prefix`, processes share grants and used DPoP proofs in that location,
+    /// through `client`. See [`OpenBaoStore`](crate::service::policy::OpenBaoStore) for the required policy. The mount
+    /// must not be accessible to callers. Without this setting, each process has its own store.
     ///
     /// # Errors
-    /// [`Code::MissingSetting`](crate::Code::MissingSetting), [`Code::InvalidSetting`](crate::Code::InvalidSetting);
-    /// each names the key.
+    /// [`Code::MissingSetting`](crate::Code::MissingSetting) or [`Code::InvalidSetting`](crate::Code::InvalidSetting),
+    /// with the name of the variable.
     pub fn from_env(client: Client) -> crate::Result<Self> {
         Self::builder_from_env(client)?.build()
     }
 
-    /// The settings of the environment, to be completed in code.
+    /// Returns a builder initialized from the environment.
     ///
     /// # Errors
     /// As [`Enforcer::from_env`].
@@ -63,7 +63,7 @@ impl Enforcer {
         Ok(Self::builder_from_lookup(client, Client::variable)?.check_spelling(variable_names(), &[]))
     }
 
-    /// The same with settings that come from elsewhere: `lookup` returns the value of a key.
+    /// Like [`Enforcer::builder_from_env`], but reads each variable through `lookup`.
     ///
     /// # Errors
     /// As [`Enforcer::from_env`].
@@ -74,7 +74,7 @@ impl Enforcer {
         Self::builder(client, Settings::from_lookup(&lookup)?).with_lookup(&lookup)
     }
 
-    /// An enforcer with these settings.
+    /// Returns a builder with the given settings.
     #[must_use]
     pub fn builder(client: Client, settings: Settings) -> EnforcerBuilder {
         EnforcerBuilder {
@@ -88,10 +88,10 @@ impl Enforcer {
         }
     }
 
-    /// Reads the file that `SECRETS_POLICY` names again. If its rules can't be used, the old ones stay.
+    /// Reloads the `SECRETS_POLICY` file. Keeps the old rules if the new ones are invalid.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting), which says what is wrong with the file or a rule.
+    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) if the file is unreadable or a rule is invalid.
     pub fn reload_rules(&self) -> crate::Result<()> {
         if let Some(policy) = &self.settings().policy {
             self.replace_rules(rules(policy)?.expose())?;
@@ -100,18 +100,18 @@ impl Enforcer {
         Ok(())
     }
 
-    /// The value behind a URI or a pointer, for a caller that the host has authenticated.
+    /// Resolves a URI or pointer to its value, for a caller that the application has already authenticated.
     ///
     /// # Errors
-    /// Those of the checks, in their order, and those of the provider.
+    /// The error of the first check that fails, or the provider's error.
     pub async fn get_credentials(&self, uri: impl AsRef<str>, caller: &Caller) -> Result<SecretValue> {
         self.0.get_credentials(uri.as_ref(), caller).await
     }
 
-    /// Checks a caller that the host has authenticated, and carries out what it asks for.
+    /// Authorizes and executes `operation`, for a caller that the application has already authenticated.
     ///
     /// # Errors
-    /// Those of the checks, in their order, and those of the provider.
+    /// The error of the first check that fails, or the provider's error.
     pub async fn run(&self, uri: impl AsRef<str>, caller: &Caller, operation: Operation) -> Result<Outcome> {
         let mut who = Who::known(caller.clone());
         let resource = self.0.admit(&who, uri.as_ref(), &operation)?;
@@ -133,12 +133,12 @@ impl fmt::Debug for Enforcer {
     }
 }
 
-/// What an [`Enforcer`] is made of.
+/// A builder for an [`Enforcer`].
 pub struct EnforcerBuilder {
     client: Client,
     other_clients: Vec<Client>,
     settings: Settings,
-    /// The connections to the issuer and the PDP.
+    /// Connection settings for the issuer and the PDP.
     issuer_and_pdp: SettingsBuilder,
     store: AnyStore<NativeHost>,
     strategies: Vec<(String, Arc<dyn Strategy>)>,
@@ -146,10 +146,10 @@ pub struct EnforcerBuilder {
 }
 
 impl EnforcerBuilder {
-    /// Reads the settings that belong to the host: the CA of the issuer and the PDP, and the store.
+    /// Reads the host-specific settings: the CA for the issuer and the PDP, and the store.
     pub(super) fn with_lookup(mut self, lookup: &dyn Fn(&str) -> Option<String>) -> crate::Result<Self> {
-        // The client's own settings are for OpenBao alone.
-        let bundle = |key: &str| if BUNDLES.contains(&key) { lookup(key) } else { None };
+        // All other client settings apply only to OpenBao.
+        let bundle = |key: &str| if CA_BUNDLE_VARIABLES.contains(&key) { lookup(key) } else { None };
         self.issuer_and_pdp = SettingsBuilder::from_lookup(Provider::OpenBao, bundle);
         self.store = AnyStore::from_lookup(&self.client.core, lookup)?;
         Ok(self)
@@ -163,60 +163,60 @@ impl EnforcerBuilder {
         self
     }
 
-    /// A client of another provider, for the URIs of that provider: `hashicorp+kv2`. Each provider has one.
+    /// Adds a client for another provider's URIs, such as `hashicorp+kv2`. Each provider can have only one client.
     #[must_use]
     pub fn client(mut self, client: Client) -> Self {
         self.other_clients.push(client);
         self
     }
 
-    /// The CA that signs the certificates of the issuer and the PDP; by default any CA of the system.
+    /// Sets the CA for the certificates of the issuer and the PDP. The default is the system's trust store.
     #[must_use]
     pub fn ca_pem(mut self, pem: impl Into<String>) -> Self {
         self.issuer_and_pdp = self.issuer_and_pdp.ca_pem(pem);
         self
     }
 
-    /// Keeps grants and used proofs in this memory. The default store remembers [`MemoryStore::CAPACITY`] proofs,
-    /// enough for a thousand requests a second with DPoP; more are refused.
+    /// Keeps grants and used DPoP proofs in `store`. The default store holds [`MemoryStore::CAPACITY`] proofs, enough
+    /// for 1000 DPoP requests per second; requests beyond that are rejected.
     #[must_use]
     pub fn memory_store(mut self, store: MemoryStore) -> Self {
         self.store = AnyStore::Memory(store);
         self
     }
 
-    /// Keeps grants and used proofs in OpenBao, for several processes; see [`OpenBaoStore`](crate::service::policy::OpenBaoStore).
+    /// Keeps grants and used DPoP proofs in OpenBao, so that processes can share them. See
+    /// [`OpenBaoStore`](crate::service::policy::OpenBaoStore).
     ///
     /// # Errors
-    /// [`Code::IllegalSegment`](crate::Code::IllegalSegment) and the others of mounts and paths;
-    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) for a mount that callers may name, on whichever server.
+    /// [`Code::IllegalSegment`](crate::Code::IllegalSegment) and other mount or path errors;
+    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) if `mount` is an allowed mount, even on another server.
     pub fn shared_store(mut self, client: &Client, mount: &str, prefix: &str) -> crate::Result<Self> {
         self.store = AnyStore::shared(&self.client.core, &client.core, mount, prefix)?;
         Ok(self)
     }
 
-    /// Adds a provider besides OpenBao: it serves the URIs of this name, or for `db` the pointers. Files and `yaml://`
-    /// are served if the settings name them.
+    /// Adds a provider for URIs with the scheme `name`, or for pointers if `name` is `db`. The file and `yaml://`
+    /// providers are added automatically if they are configured.
     #[must_use]
     pub fn provider(mut self, name: impl Into<String>, strategy: impl Strategy + 'static) -> Self {
         self.strategies.push((name.into(), Arc::new(strategy)));
         self
     }
 
-    /// Also sends the audit's events here.
+    /// Adds a sink for audit events.
     #[must_use]
     pub fn sink(mut self, sink: impl Sink + 'static) -> Self {
         self.sinks.push(Box::new(sink));
         self
     }
 
-    /// Makes the enforcer. Warnings about its settings and rules are logged.
+    /// Builds the enforcer, and logs warnings about its settings and rules.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) where the certificate of an authority can't be used, for two
-    /// clients of one provider, for a provider's name that no URI can have, and for rules of `SECRETS_POLICY` that are wrong
-    /// or about a mount that the tenant may not use;
-    /// [`Code::LocalIo`](crate::Code::LocalIo) on a system without randomness.
+    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) for an invalid CA certificate, two clients for one
+    /// provider, a provider name that isn't valid in a URI, or `SECRETS_POLICY` rules that are invalid or refer to a
+    /// mount outside the tenant's; [`Code::LocalIo`](crate::Code::LocalIo) if the system's random source fails.
     pub fn build(self) -> crate::Result<Enforcer> {
         log(self.settings.warnings());
         self.assemble().inspect(|enforcer| log(enforcer.rule_warnings()))
@@ -264,7 +264,7 @@ fn log(warnings: Vec<impl fmt::Display>) {
     }
 }
 
-/// The providers that the settings name, and those that the program has added or replaced.
+/// Builds the configured providers, then adds the application's `strategies`, which may replace them.
 fn providers(settings: &Settings, strategies: Vec<(String, Arc<dyn Strategy>)>) -> crate::Result<Providers> {
     let mut providers = Providers::default();
     #[cfg(unix)]
@@ -280,19 +280,18 @@ fn providers(settings: &Settings, strategies: Vec<(String, Arc<dyn Strategy>)>) 
     Ok(providers)
 }
 
-/// The rules of `SECRETS_POLICY`: a list in JSON, or a YAML file with one.
+/// Loads the rules from `SECRETS_POLICY`, which is either a JSON array or the path of a YAML file.
 fn rules(policy: &str) -> crate::Result<SecretValue> {
     let rules = if policy.starts_with('[') { yaml::parse(policy) } else { yaml::read(Path::new(policy)) };
     let invalid = |reason| crate::Error::new(crate::Code::InvalidSetting).about("SECRETS_POLICY").because(reason);
     rules.map_err(|reason| invalid(format!("the policy {reason}")))
 }
 
-/// The host for requests to the issuer and the PDP. It has its own settings, so that they never get the client
-/// certificate that is for OpenBao.
+/// Creates a separate host for the issuer and the PDP, so that they never receive the OpenBao client certificate.
 fn issuer_and_pdp(settings: &Settings, builder: SettingsBuilder) -> crate::Result<NativeHost> {
     let mut origins: Vec<_> = settings.origins().iter().map(ToString::to_string).collect();
     if origins.is_empty() {
-        // No request will be sent, but settings need a node.
+        // No request will be sent, but the settings require a node.
         origins.push("http://localhost".to_owned());
     }
     NativeHost::new(&builder.credential(Credential::None).urls(origins).build()?)

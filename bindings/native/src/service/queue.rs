@@ -1,4 +1,4 @@
-//! Records audit events on a thread of its own: a full disk, or an output that nobody reads, holds up no request.
+//! Records audit events on a dedicated thread, so that a full disk or a blocked pipe doesn't stall requests.
 
 use std::io;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 
 use baokit_service::audit::{Event, Sink, SinkFailed};
 
-/// How many events wait at most: about 8 MB.
+/// The maximum number of queued events, about 8 MB.
 const CAPACITY: usize = 8192;
-/// How long a sink may take for an event until the audit counts as failing.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// After which time a sink gets an event again that it could not record.
-const PAUSE: Duration = Duration::from_millis(200);
+/// How long the sink may spend on one event before auditing is reported as failing.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The delay before retrying an event that the sink failed to record.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// A queue before a slow sink, such as a file. Clones share it.
+/// A queue in front of a slow sink, such as a file. Clones share the queue.
 ///
-/// The sink gets an event again until it has recorded it, so that a disk which was full for a while costs none. When it
-/// takes longer than a second for one, or 8192 events wait, [`record`](Sink::record) reports a failure: the log says so, and
-/// `AUDIT_REQUIRED` refuses requests. Events beyond the 8192 are lost, and counted.
+/// Each event is retried until the sink records it, so a temporarily full disk loses nothing. If an event takes more
+/// than a second, or 8192 are queued, [`record`](Sink::record) fails: this is logged, and `AUDIT_REQUIRED` rejects
+/// requests. Events that don't fit in the queue are dropped and counted.
 ///
 /// ```
 /// use std::time::Duration;
@@ -30,10 +30,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 ///
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// let queue = AuditQueue::new(JsonLines::stderr())?;
-/// let random = [7; 32]; // of the system's source of randomness
+/// let random = [7; 32]; // use the system's random source in real code
 /// let audit = Audit::new(&Settings::from_lookup(|_| None)?, random).with_sink(queue.clone());
 /// # drop(audit);
-/// // Before the program ends:
+/// // Before exiting:
 /// assert_eq!(queue.finish(Duration::from_secs(5)), 0);
 /// # Ok(())
 /// # }
@@ -52,13 +52,13 @@ struct Progress {
 
 #[derive(Default)]
 struct State {
-    /// How many events are not recorded yet.
+    /// The number of events not yet recorded.
     waiting: usize,
-    /// How many came when too many waited.
+    /// The number of events dropped because the queue was full.
     lost: usize,
-    /// Since when the sink has had the first of them.
+    /// When the sink started on the current event.
     since: Option<Instant>,
-    /// Whether the log says that the audit fails.
+    /// Whether the current failure has been logged.
     is_reported: bool,
 }
 
@@ -69,20 +69,20 @@ impl Progress {
 }
 
 impl AuditQueue {
-    /// A queue before this sink.
+    /// Creates a queue in front of `sink`.
     ///
     /// # Errors
-    /// The system's, if it can't start a thread.
+    /// Fails if the thread can't be spawned.
     pub fn new(sink: impl Sink + 'static) -> io::Result<Self> {
         let (events, received) = sync_channel(CAPACITY);
         let progress = Arc::<Progress>::default();
-        let of_thread = progress.clone();
-        thread::Builder::new().name("baokit-audit".to_owned()).spawn(move || empty(&received, &sink, &of_thread))?;
+        let thread_progress = progress.clone();
+        thread::Builder::new().name("baokit-audit".to_owned()).spawn(move || drain(&received, &sink, &thread_progress))?;
         Ok(Self { events, progress })
     }
 
-    /// Waits until all events are recorded, but no longer than this. Returns how many are not, those that were lost earlier
-    /// included. Call it when no request runs any more, before the program ends.
+    /// Waits up to `limit` for the queue to drain. Returns the number of unrecorded events, including those dropped
+    /// earlier. Call it before exiting, once all requests have finished.
     #[must_use]
     pub fn finish(&self, limit: Duration) -> usize {
         let Progress { changed, .. } = &*self.progress;
@@ -92,22 +92,22 @@ impl AuditQueue {
     }
 }
 
-/// Hands the events to the sink, until the queue is dropped.
-fn empty(events: &Receiver<Event>, sink: &impl Sink, progress: &Arc<Progress>) {
+/// Passes events to the sink until the queue is dropped.
+fn drain(events: &Receiver<Event>, sink: &impl Sink, progress: &Arc<Progress>) {
     for event in events {
         progress.lock().since = Some(Instant::now());
         while sink.record(&event).is_err() && Arc::strong_count(progress) > 1 {
-            thread::sleep(PAUSE);
+            thread::sleep(RETRY_DELAY);
         }
         let mut state = progress.lock();
         state.waiting -= 1;
         state.since = None;
-        let is_well_again = state.waiting == 0 && std::mem::take(&mut state.is_reported);
+        let has_recovered = state.waiting == 0 && std::mem::take(&mut state.is_reported);
         let lost = state.lost;
         drop(state);
         progress.changed.notify_all();
-        if is_well_again {
-            tracing::info!(lost, "the audit is written again");
+        if has_recovered {
+            tracing::info!(lost, "the audit log has recovered");
         }
     }
 }
@@ -119,13 +119,13 @@ impl Sink for AuditQueue {
         let is_taken = self.events.try_send(event).is_ok();
         state.waiting += usize::from(is_taken);
         state.lost += usize::from(!is_taken);
-        if is_taken && state.since.is_none_or(|since| since.elapsed() < PATIENCE) {
+        if is_taken && state.since.is_none_or(|since| since.elapsed() < STALL_TIMEOUT) {
             return Ok(());
         }
         let (waiting, is_reported) = (state.waiting, std::mem::replace(&mut state.is_reported, true));
         drop(state);
         if !is_reported {
-            tracing::error!(waiting, "the audit can't be written: its events wait in memory, and some may be lost");
+            tracing::error!(waiting, "the audit log can't be written: events are queued in memory, and some may be lost");
         }
         Err(SinkFailed)
     }

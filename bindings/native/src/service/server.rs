@@ -32,9 +32,9 @@ pub struct ServerSettings {
     pub cache: Option<CacheConfig>,
     /// How long a connection may be idle, or take to send a request's headers.
     pub idle_timeout: Duration,
-    /// How long the server keeps accepting connections after a signal, while it reports that it isn't ready.
+    /// How long the server keeps accepting connections after a shutdown signal, while reporting that it isn't ready.
     pub shutdown_delay: Duration,
-    /// How long requests in flight then have to finish.
+    /// How long in-flight requests have to finish after that.
     pub shutdown_timeout: Duration,
     /// The TLS files, if TLS is on.
     pub tls: Option<TlsFiles>,
@@ -69,7 +69,7 @@ impl ServerSettings {
             max_requests: from.number("MAX_CONCURRENT_REQUESTS", 256, 1..=100_000),
             // Most proxies time out after 60 s, and their own response would not say what failed.
             request_timeout: from.seconds("REQUEST_TIMEOUT", 55, 1..=3600),
-            // A secret is served from memory for a second, and during an outage for as long as the setting says.
+            // Cache secrets for one second, and serve stale ones for up to `stale` during an outage.
             cache: (!stale.is_zero()).then(|| CacheConfig::new(Duration::from_secs(1)).stale_if_error(stale)),
             // Proxies keep connections for 60 to 90 s, and must not reuse one that is just being closed.
             idle_timeout: from.seconds("IDLE_TIMEOUT", 95, 1..=3600),
@@ -95,8 +95,8 @@ impl ServerSettings {
             (true, _) => return Ok(()),
             (false, true) if self.is_environment_set || self.bind.ip().is_loopback() => return Ok(()),
             (false, true) => {
-                "it is off, and other machines can reach the address in BIND: switch authentication on, or set \
-                 ENVIRONMENT=dev to serve everybody"
+                "it is off, and other machines can reach the address in BIND: enable authentication, or set \
+                 ENVIRONMENT=dev to allow anonymous access"
             }
             (false, false) => "it must be on unless ENVIRONMENT is dev or test",
         };
@@ -119,7 +119,7 @@ impl Reader<'_> {
     /// Returns a variable that is set and not empty, without surrounding quotes or a trailing newline.
     fn variable(&mut self, key: &'static str) -> Option<OsString> {
         self.variables.push(key);
-        // Some tools make a file's byte-order mark a part of its first variable's name.
+        // Some tools include the file's byte-order mark in the name of its first variable.
         let value = (self.lookup)(key).or_else(|| (self.lookup)(&format!("\u{feff}{key}")))?;
         let plain = match value.to_str().map(parse::plain) {
             Some(Ok(plain)) => plain.into(),

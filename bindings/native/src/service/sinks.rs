@@ -1,4 +1,4 @@
-//! Where a native program's audit goes: lines of JSON, or `tracing`.
+//! Audit sinks for JSON lines and `tracing`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Stderr, Stdout, Write};
@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use baokit_service::audit::{Effect, Event, Kind, KvVersion, Sink, SinkFailed};
 use tracing::Level;
 
-/// Each event as one line of JSON, written with one call, so that the lines of several processes do not mix in a
-/// file that is opened for appending.
+/// An audit sink that writes each event as one line of JSON. Each line is a single write, so several processes can
+/// append to the same file without interleaving.
 ///
-/// The request waits until its event is written, unless an [`AuditQueue`](super::AuditQueue) is put before it. A line
-/// that could not be written is lost, counted by the audit, and can't join the next one. Clones write to one place.
+/// Requests block on the write unless the sink is wrapped in an [`AuditQueue`](super::AuditQueue). A line that fails to
+/// be written is dropped and counted, and can't corrupt the next one. Clones share the writer.
 ///
 /// ```
 /// use baokit::service::JsonLines;
@@ -21,7 +21,7 @@ use tracing::Level;
 ///
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
 /// # let path = std::env::temp_dir().join(format!("baokit-audit-doc-{}.jsonl", std::process::id()));
-/// let random = [7; 32]; // of the system's source of randomness
+/// let random = [7; 32]; // use the system's random source in real code
 /// let audit = Audit::new(&Settings::from_lookup(|_| None)?, random)
 ///     .with_sink(JsonLines::append(&path)?)
 ///     .with_sink(JsonLines::stderr());
@@ -34,7 +34,7 @@ pub struct JsonLines<W>(Arc<Mutex<Lines<W>>>);
 
 struct Lines<W> {
     writer: W,
-    /// The last write failed and may have left a part of its line.
+    /// The last write failed and may have left a partial line.
     is_torn: bool,
 }
 
@@ -45,7 +45,7 @@ impl<W> Clone for JsonLines<W> {
 }
 
 impl<W: Write + Send> JsonLines<W> {
-    /// To any writer.
+    /// Creates a sink that writes to `writer`.
     pub fn new(writer: W) -> Self {
         Self(Arc::new(Mutex::new(Lines { writer, is_torn: false })))
     }
@@ -56,21 +56,21 @@ impl<W: Write + Send> JsonLines<W> {
 }
 
 impl JsonLines<File> {
-    /// Appends to a file. If it creates the file, only its owner can read it.
+    /// Appends to a file. A newly created file is readable only by its owner.
     ///
     /// # Errors
-    /// Those of opening it.
+    /// Fails if the file can't be opened.
     pub fn append(path: impl AsRef<Path>) -> io::Result<Self> {
         open(path.as_ref()).map(Self::new)
     }
 
-    /// Opens the file again, after another program such as logrotate has renamed the old one.
+    /// Reopens the file, for example after logrotate has renamed it.
     ///
     /// # Errors
-    /// Those of opening it. Then events still go to the old file.
+    /// Fails if the file can't be opened, in which case the old file stays in use.
     pub fn reopen(&self, path: impl AsRef<Path>) -> io::Result<()> {
         let writer = open(path.as_ref())?;
-        // `is_torn` stays as it is, since this may be the same file.
+        // Keep `is_torn`, since this may be the same file.
         self.lines().writer = writer;
         Ok(())
     }
@@ -85,7 +85,7 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 impl JsonLines<Stdout> {
-    /// To standard output.
+    /// Creates a sink that writes to standard output.
     #[must_use]
     pub fn stdout() -> Self {
         Self::new(io::stdout())
@@ -93,7 +93,7 @@ impl JsonLines<Stdout> {
 }
 
 impl JsonLines<Stderr> {
-    /// To standard error.
+    /// Creates a sink that writes to standard error.
     #[must_use]
     pub fn stderr() -> Self {
         Self::new(io::stderr())
@@ -103,11 +103,11 @@ impl JsonLines<Stderr> {
 impl<W: Write + Send> Sink for JsonLines<W> {
     fn record(&self, event: &Event) -> Result<(), SinkFailed> {
         let mut lines = self.lines();
-        // An empty line ends what a failed write may have begun.
+        // Terminate any partial line left by a failed write.
         let mut line = if lines.is_torn { b"\n".to_vec() } else { Vec::new() };
         serde_json::to_writer(&mut line, event).map_err(|_| SinkFailed)?;
         line.push(b'\n');
-        // Reset only when the line is written as a whole, since a writer may also panic.
+        // Set the flag before writing, in case the writer panics.
         let was_torn = std::mem::replace(&mut lines.is_torn, true);
         let written = lines.writer.write_all(&line).and_then(|()| lines.writer.flush());
         lines.is_torn = written.is_err();
@@ -121,24 +121,24 @@ impl<W: Write + Send> Sink for JsonLines<W> {
     }
 }
 
-/// Each event as an event of `tracing`, of the target `baokit::audit`: at the level `INFO` what was permitted and
-/// succeeded, at `WARN` the rest. Subscribers that export to OpenTelemetry pass the fields on as attributes.
+/// An audit sink that emits `tracing` events with the target `baokit::audit`: `INFO` for permitted operations that
+/// succeeded, `WARN` for everything else. OpenTelemetry subscribers export the fields as attributes.
 ///
-/// | attribute | field of the event |
+/// | attribute | event field |
 /// |---|---|
 /// | `event.name` | `event` |
 /// | `enduser.id` | `subject` |
 /// | `tenant.id` | `tenant_id` |
 /// | `secret.purpose`, `secret.effect`, `secret.ref`, `secret.salt_id` | `purpose`, `effect`, `resource_ref`, `salt_id` |
 /// | `secret.decision_id`, `secret.policy_version` | `decision_id`, `policy_version` |
-/// | `secret.version` | `kv_version`: `4`, `1,2`, or `3->4` of a change |
+/// | `secret.version` | `kv_version`: `4`, `1,2`, or `3->4` for an update |
 /// | `error.type` | `code` |
 /// | `system.id`, `workflow.run_id`, `workflow.node_id` | `system_id`, `workflow_run_id`, `node_id` |
 /// | `correlation.id`, `trace_id` | `correlation_id`, `trace_id` |
 /// | `token.jti`, `token.cnf.jkt`, `tls.client.thumbprint` | `token_jti`, `cnf_jkt`, `mtls_thumbprint` |
 /// | `secret.sampled`, `event.time` | `sampled`, `ts` |
 ///
-/// Unknown fields are left out.
+/// Fields without a value are omitted.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct TracingSink;
 

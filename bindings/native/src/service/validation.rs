@@ -15,16 +15,16 @@ use crate::{Client, Credential, Error, Provider, Result, Settings as ClientSetti
 
 /// The result of validating all settings of the Secrets API and the files that they name.
 ///
-/// The settings have placeholders for invalid values, so that one error doesn't hide the next. Use them only if there are
-/// no errors.
+/// Invalid values are replaced by placeholders, so that one error doesn't hide the next. Use the settings only if there
+/// are no errors.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Validation {
-    /// The settings of the server.
+    /// The server settings.
     pub server: ServerSettings,
-    /// The settings of the client.
+    /// The client settings.
     pub client: Option<ClientSettings>,
-    /// The settings of policy enforcement.
+    /// The policy enforcement settings.
     pub enforced: Option<Settings>,
     /// The errors that would stop the service. Their subject starts with the name of the variable.
     pub errors: Vec<Error>,

@@ -1,4 +1,4 @@
-//! `yaml://mount/path#fragment`: secrets in a file, for development only.
+//! The `yaml://mount/path#fragment` provider, which reads secrets from a file. For development only.
 
 mod syntax;
 mod typed;
@@ -15,17 +15,17 @@ use serde::de::DeserializeSeed;
 use serde_saphyr::with_deserializer_from_str_with_options;
 use zeroize::Zeroizing;
 
-use self::typed::AsTyped;
+use self::typed::RestoreLiterals;
 use super::{blocking, core_error, read_file, reason};
 use crate::host::open_regular;
 
-/// The most that aliases may add to a file, in the parser's events: about one for each value and key.
+/// Limit on alias expansion, in parser events: about one for each key and value.
 const MAX_ALIASED: usize = 10_000;
 
-/// Reads secrets from `YAML_VAULT_PATH`, in development. Writing, versions and lists are not supported (501).
+/// Reads secrets from `YAML_VAULT_PATH`, in development only. Writes, versions and lists are not supported (501).
 ///
-/// The outermost map has the mounts; each segment of the path names a key of the map below. A secret is a map, a
-/// fragment one of its keys:
+/// The top-level keys are mounts, and each path segment selects a nested key. A secret is a map, and the fragment
+/// selects one of its keys:
 ///
 /// ```yaml
 /// secret:
@@ -33,16 +33,16 @@ const MAX_ALIASED: usize = 10_000;
 ///     api: { token: hunter2 } # yaml://secret/app/api#token
 /// ```
 ///
-/// A number that JSON would write in another way, such as `0042` or `1.10`, is the text that was typed. Booleans
-/// are those of YAML 1.2, so `no` and `on` are strings. An unknown tag is an error.
+/// A number that JSON would format differently, such as `0042` or `1.10`, is kept as a string. Booleans follow
+/// YAML 1.2, so `no` and `on` are strings. An unknown tag is an error.
 ///
-/// The file has at most 1 MiB and is read each time. Duplicate keys, aliases that expand to too much, and nesting
-/// deeper than [`MAX_DEPTH`] are refused. Copies that the parser makes are not wiped.
+/// The file is limited to 1 MiB and is read on every access. Duplicate keys, excessive alias expansion and nesting
+/// deeper than [`MAX_DEPTH`] are rejected. The parser's internal copies aren't zeroized.
 #[derive(Clone, Debug)]
 pub struct YamlStrategy(Arc<Path>);
 
 impl YamlStrategy {
-    /// With the file of the settings.
+    /// Creates a provider for the file set in `YAML_VAULT_PATH`.
     ///
     /// ```
     /// use baokit::service::YamlStrategy;
@@ -57,12 +57,12 @@ impl YamlStrategy {
     /// ```
     ///
     /// # Errors
-    /// [`baokit_core::Code::InvalidSetting`] where `ENVIRONMENT` is neither `dev` nor `test`, and
+    /// [`baokit_core::Code::InvalidSetting`] if `ENVIRONMENT` is neither `dev` nor `test`, and
     /// [`baokit_core::Code::MissingSetting`] without `YAML_VAULT_PATH`.
     pub fn new(settings: &Settings) -> baokit_core::Result<Self> {
         let refused = |code| baokit_core::Error::new(code).about("YAML_VAULT_PATH");
         if !settings.is_development() {
-            let reason = "yaml works only where ENVIRONMENT is dev or test";
+            let reason = "yaml works only if ENVIRONMENT is dev or test";
             return Err(refused(baokit_core::Code::InvalidSetting).because(reason));
         }
         let file = settings.yaml_file.as_ref().ok_or_else(|| refused(baokit_core::Code::MissingSetting))?;
@@ -89,16 +89,16 @@ impl Strategy for YamlStrategy {
 fn document(path: &Path) -> Result<SecretValue> {
     let document = text(path).and_then(|text| {
         let mut document = parse(&text)?;
-        // A number with a tag (`!!int`) ends this early: those before it are as they were typed.
+        // A tagged number (`!!int`) aborts this pass, so only the literals before it are restored.
         let _ = with_deserializer_from_str_with_options(&text, options(), |yaml| {
-            AsTyped(document.expose_mut()).deserialize(yaml)
+            RestoreLiterals(document.expose_mut()).deserialize(yaml)
         });
         Ok(document)
     });
     document.map_err(|reason| Error::new(Code::ProviderFailed).because(format!("YAML_VAULT_PATH {reason}")))
 }
 
-/// The content of a YAML file, or what is wrong with it.
+/// Reads and parses a YAML file. The error describes the problem.
 pub(super) fn read(path: &Path) -> Result<SecretValue, String> {
     parse(&text(path)?)
 }
@@ -108,7 +108,7 @@ fn text(path: &Path) -> Result<Zeroizing<String>, String> {
     text.map_err(|error| format!("can't be read: {}", reason(&error)))
 }
 
-/// The same of a YAML text.
+/// Parses a YAML string. The error describes the problem.
 pub(super) fn parse(text: &str) -> Result<SecretValue, String> {
     if let Some((problem, line)) = syntax::find_misread(text) {
         return Err(format!("has {problem} (line {line})"));
@@ -125,7 +125,7 @@ fn options() -> serde_saphyr::Options {
     }
 }
 
-/// What is wrong, and where. The parser's own words may quote the file.
+/// Describes a parse error and its line. The parser's own message isn't used, since it may quote the file.
 fn cause(text: &str, error: &serde_saphyr::Error) -> String {
     let line = error.location().map_or(0, |place| place.line());
     let has_tab = |line: &str| line.trim_start_matches(' ').starts_with('\t') && !line.trim().is_empty();
@@ -136,7 +136,7 @@ fn cause(text: &str, error: &serde_saphyr::Error) -> String {
             ("a second document after ---, and only one is read", line)
         }
         (serde_saphyr::Error::DuplicateMappingKey { .. }, _) => ("the same key twice", line),
-        (_, Some((line, _))) => ("a tab in the indentation, where YAML takes only spaces", line),
+        (_, Some((line, _))) => ("a tab in the indentation, where YAML allows only spaces", line),
         _ => ("unexpected content; check the indentation, and quote values with special characters", line),
     };
     format!("has {what} (line {line})")

@@ -1,4 +1,4 @@
-//! Certificates and keys that are read again when their files change, so that they can be renewed while a client lives.
+//! Reloads certificates and keys when their files change, so that they can be renewed without a new client.
 
 use std::fmt;
 use std::fs;
@@ -9,31 +9,31 @@ use std::time::{Duration, Instant, SystemTime};
 use baokit_core::Result;
 use baokit_core::config::Pem;
 
-/// When files that can't be used are tried again, though they are the same: their permissions may have been mended, or
-/// another file that the value needs.
-const RETRY: Duration = Duration::from_secs(1);
+/// Retry interval after a failed reload. Even if the files look unchanged, their permissions or another required file
+/// may have been fixed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What was last read from files. Each handshake asks for it, so an open connection costs nothing.
-pub(crate) struct FromFiles<T> {
+/// A value that is reloaded when its files change. Each handshake checks them, so open connections cost nothing.
+pub(crate) struct Reloading<T> {
     paths: Vec<PathBuf>,
     read: Box<dyn Fn() -> Result<T> + Send + Sync>,
-    last: Mutex<Last<T>>,
+    last: Mutex<Loaded<T>>,
 }
 
-struct Last<T> {
-    /// The files as they were just before they were read.
-    files: Vec<Trace>,
-    /// When they were tried, if they couldn't be used.
+struct Loaded<T> {
+    /// The file stamps from just before the last load.
+    files: Vec<FileStamp>,
+    /// The time of the last load, if it failed.
     failed: Option<Instant>,
     value: Arc<T>,
 }
 
-/// Size and times of a file, none if it is missing. The time of its creation shows a file that was renamed to this name,
-/// even where size and date are the same.
-type Trace = Option<(u64, Option<SystemTime>, Option<SystemTime>)>;
+/// A file's size, modification time and creation time, or `None` if it is missing. The creation time detects a file
+/// that was renamed into place with the same size and modification time.
+type FileStamp = Option<(u64, Option<SystemTime>, Option<SystemTime>)>;
 
-impl<T> FromFiles<T> {
-    /// Reads the value for the first time. It is read again only if one of these is a file.
+impl<T> Reloading<T> {
+    /// Loads the initial value. It can be reloaded only if one of `sources` is a file.
     pub fn new<'a>(
         sources: impl IntoIterator<Item = &'a Pem>,
         read: impl Fn() -> Result<T> + Send + Sync + 'static,
@@ -43,57 +43,57 @@ impl<T> FromFiles<T> {
             Pem::Text(_) => None,
         };
         let paths: Vec<_> = sources.into_iter().filter_map(path).collect();
-        let (files, value) = (traces(&paths), Arc::new(read()?));
-        Ok(Self { paths, read: Box::new(read), last: Mutex::new(Last { files, failed: None, value }) })
+        let (files, value) = (stamps(&paths), Arc::new(read()?));
+        Ok(Self { paths, read: Box::new(read), last: Mutex::new(Loaded { files, failed: None, value }) })
     }
 
-    /// Whether the value can change.
+    /// Returns `true` if any source is a file.
     pub fn can_change(&self) -> bool {
         !self.paths.is_empty()
     }
 
-    /// The value of the files as they are. If they can't be used, the last good one stays, and a warning says so once.
+    /// Returns the value, reloading it if the files changed. On failure, warns once and keeps the last good value.
     pub fn current(&self) -> Arc<T> {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        let files = traces(&self.paths);
+        let files = stamps(&self.paths);
         let is_known = last.files == files;
-        if is_known && last.failed.is_none_or(|at| at.elapsed() < RETRY) {
+        if is_known && last.failed.is_none_or(|at| at.elapsed() < RETRY_INTERVAL) {
             return last.value.clone();
         }
         last.files = files;
         let read = (self.read)().map(|value| last.value = Arc::new(value));
         last.failed = read.is_err().then(Instant::now);
         let value = last.value.clone();
-        // A program's logger may wait for other threads.
+        // Unlock before logging: the application's logger may block on other threads.
         drop(last);
         match read {
-            Ok(()) => tracing::info!(files = ?self.paths, "certificates were read again"),
+            Ok(()) => tracing::info!(files = ?self.paths, "certificates reloaded"),
             Err(_) if is_known => {}
-            Err(error) => tracing::warn!("{error}; the certificates read before stay in use"),
+            Err(error) => tracing::warn!("{error}; the previously loaded certificates stay in use"),
         }
         value
     }
 }
 
-impl<T> fmt::Debug for FromFiles<T> {
+impl<T> fmt::Debug for Reloading<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("FromFiles").field("paths", &self.paths).finish_non_exhaustive()
+        f.debug_struct("Reloading").field("paths", &self.paths).finish_non_exhaustive()
     }
 }
 
-/// Those of the files, and of all files in a folder.
-fn traces(paths: &[PathBuf]) -> Vec<Trace> {
-    let mut traces = Vec::new();
+/// Returns the stamps of `paths`, including every entry of those that are directories.
+fn stamps(paths: &[PathBuf]) -> Vec<FileStamp> {
+    let mut stamps = Vec::new();
     for path in paths {
-        traces.push(trace(path));
+        stamps.push(stamp(path));
         if let Ok(entries) = fs::read_dir(path) {
-            traces.extend(entries.flatten().map(|entry| trace(&entry.path())));
+            stamps.extend(entries.flatten().map(|entry| stamp(&entry.path())));
         }
     }
-    traces
+    stamps
 }
 
-fn trace(path: &Path) -> Trace {
+fn stamp(path: &Path) -> FileStamp {
     let file = fs::metadata(path).ok()?;
     Some((file.len(), file.modified().ok(), file.created().ok()))
 }

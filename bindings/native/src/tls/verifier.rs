@@ -1,4 +1,4 @@
-//! Judges the certificate of a server: whether it is trusted, and has the right name and dates.
+//! Verifies a server certificate's chain, name and validity period.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,36 +11,36 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, SignatureScheme};
 
-use super::FromFiles;
+use super::Reloading;
 
-/// Who may sign the certificates of servers.
-pub(super) struct Authorities {
+/// The CAs that are trusted to sign server certificates.
+pub(super) struct TrustRoots {
     pub verifier: Arc<dyn ServerCertVerifier>,
-    /// The CA certificates of the settings. The server may also use one of them itself: a self-signed one would be
-    /// refused otherwise, because it claims to be a CA.
+    /// The configured CA certificates. A server may present one of them directly: webpki alone would reject a
+    /// self-signed certificate that is marked as a CA.
     pub user_certificates: Vec<CertificateDer<'static>>,
 }
 
-/// Verifies certificates by the client's settings. The signatures of a handshake are always checked.
+/// Verifies certificates according to the client's settings. Handshake signatures are always checked.
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     algorithms: WebPkiSupportedAlgorithms,
-    /// None with `VAULT_VERIFY_SSL=false`: any certificate will do.
-    authorities: Option<FromFiles<Authorities>>,
-    /// The name that the server's certificate must have, where it is not the host of the address.
+    /// `None` if `VAULT_VERIFY_SSL=false`, which accepts any certificate.
+    trust_roots: Option<Reloading<TrustRoots>>,
+    /// The expected server name, if it differs from the host in the URL.
     name: Option<ServerName<'static>>,
 }
 
 impl ServerVerifier {
     pub fn new(
         algorithms: WebPkiSupportedAlgorithms,
-        authorities: Option<FromFiles<Authorities>>,
+        trust_roots: Option<Reloading<TrustRoots>>,
         name: Option<&str>,
     ) -> Result<Self> {
         let illegal =
-            |_| Error::new(Code::InvalidSetting).about("the TLS server name").because("it isn't a legal name");
+            |_| Error::new(Code::InvalidSetting).about("the TLS server name").because("it isn't a valid host name or IP address");
         let name = name.map(|name| ServerName::try_from(name.to_owned())).transpose().map_err(illegal)?;
-        Ok(Self { algorithms, authorities, name })
+        Ok(Self { algorithms, trust_roots, name })
     }
 }
 
@@ -53,15 +53,15 @@ impl ServerCertVerifier for ServerVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let Some(authorities) = &self.authorities else { return Ok(ServerCertVerified::assertion()) };
-        let (authorities, name) = (authorities.current(), self.name.as_ref().unwrap_or(name));
-        let verify = |at| authorities.verifier.verify_server_cert(certificate, intermediates, name, ocsp, at);
+        let Some(trust_roots) = &self.trust_roots else { return Ok(ServerCertVerified::assertion()) };
+        let (trust_roots, name) = (trust_roots.current(), self.name.as_ref().unwrap_or(name));
+        let verify = |at| trust_roots.verifier.verify_server_cert(certificate, intermediates, name, ocsp, at);
         let result = verify(now);
-        if result.is_ok() || is_out_of_date(&result) || !authorities.user_certificates.contains(certificate) {
+        if result.is_ok() || is_out_of_date(&result) || !trust_roots.user_certificates.contains(certificate) {
             return result;
         }
-        // The certificate is one of the user's, but its dates must still be valid. If `authorities` calls it expired in
-        // the far future, it checks dates first, so its error for `now` wasn't about dates.
+        // The certificate is explicitly trusted, but must not be expired. If the verifier reports it as expired in the
+        // far future, it checks dates first, so its error for `now` wasn't about dates.
         if !is_out_of_date(&verify(UnixTime::since_unix_epoch(Duration::MAX))) {
             return result;
         }

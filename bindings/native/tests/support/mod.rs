@@ -1,5 +1,5 @@
-//! What the tests share: a server that answers with whatever bytes a test gives it, over plain TCP or TLS, and keeps
-//! every byte that it was sent; certificates; the log; programs in an environment of their own.
+//! Shared test helpers: a mock server that sends arbitrary bytes over TCP or TLS and records its requests, a test CA,
+//! log capture, and child processes.
 
 #![allow(dead_code, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -22,16 +22,16 @@ use tokio_rustls::rustls::pki_types::PrivateKeyDer;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 
 pub const URI: &str = "openbao+kv2://secret/app/api#token";
-/// What OpenBao answers to a read of [`URI`].
+/// OpenBao's response to a read of [`URI`].
 pub const SECRET: &str =
     r#"{"data":{"data":{"token":"v"},"metadata":{"version":1,"created_time":"2026-01-01T00:00:00Z"}}}"#;
 
-/// The settings of a client that may read [`URI`] at this address.
+/// Returns a builder for a client that can read [`URI`] from `url`.
 pub fn builder(url: &str) -> Builder {
     Client::builder().url(url).token("root").allowed_mounts(["secret"]).deadline(Duration::from_secs(10))
 }
 
-/// Keeps what is logged: the level, the source and the text of each event.
+/// A logger that records the level, target and message of each event.
 pub struct Capture(Mutex<Vec<String>>);
 
 pub static CAPTURE: Capture = Capture(Mutex::new(Vec::new()));
@@ -59,7 +59,7 @@ impl Log for Capture {
     fn flush(&self) {}
 }
 
-/// What a test of this program prints that runs in a process of its own, with these variables and no others.
+/// Runs the ignored test `test` in a child process with exactly `environment`, and returns its stdout.
 pub fn child(test: &str, environment: &[(&str, &str)]) -> String {
     let output = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", test, "--ignored", "--nocapture", "--test-threads=1"])
@@ -70,20 +70,20 @@ pub fn child(test: &str, environment: &[(&str, &str)]) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// What happens to a connection once a request has arrived.
+/// What the server does after receiving a request.
 #[derive(Clone)]
 pub enum Behaviour {
-    /// These bytes go back, then the connection is closed.
+    /// Sends these bytes and closes the connection.
     Bytes(Vec<u8>),
-    /// Nothing ever goes back.
+    /// Never responds.
     Silence,
-    /// The connection is closed at once.
+    /// Closes the connection immediately.
     Close,
-    /// Over TLS, a fatal alert goes back, as from a server that fails in the middle of its work.
+    /// Sends a fatal TLS alert, like a server that fails while processing the request.
     Alert,
 }
 
-/// A whole answer with a length that fits.
+/// Builds a complete response with the correct `Content-Length`.
 pub fn answer(status: u16, headers: &str, body: &[u8]) -> Behaviour {
     let head = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n{headers}\r\n", body.len());
     Behaviour::Bytes([head.as_bytes(), body].concat())
@@ -93,8 +93,8 @@ pub fn json(status: u16, body: &str) -> Behaviour {
     answer(status, "Content-Type: application/json\r\n", body.as_bytes())
 }
 
-/// The server of one test; it stops with this value.
-pub struct Hostile {
+/// A mock server that stops when dropped.
+pub struct MockServer {
     pub url: String,
     pub port: u16,
     seen: Arc<Mutex<Vec<String>>>,
@@ -102,7 +102,7 @@ pub struct Hostile {
     task: AbortHandle,
 }
 
-impl Hostile {
+impl MockServer {
     pub async fn start(behaviour: Behaviour) -> Self {
         Self::serve(behaviour, None).await
     }
@@ -113,21 +113,21 @@ impl Hostile {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let log = seen.clone();
         let gone = Arc::new(Notify::new());
-        let bell = gone.clone();
+        let on_close = gone.clone();
         let scheme = if tls.is_some() { "https" } else { "http" };
         let acceptor = tls.map(TlsAcceptor::from);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (behaviour, log, acceptor, bell) = (behaviour.clone(), log.clone(), acceptor.clone(), bell.clone());
+                let (behaviour, log, acceptor, on_close) = (behaviour.clone(), log.clone(), acceptor.clone(), on_close.clone());
                 tokio::spawn(async move {
                     match acceptor {
-                        None => converse(stream, behaviour, &log, &bell).await,
+                        None => handle_connection(stream, behaviour, &log, &on_close).await,
                         Some(acceptor) => {
                             let alerts = matches!(behaviour, Behaviour::Alert);
                             if let Ok(mut stream) = acceptor.accept(stream).await {
-                                converse(&mut stream, behaviour, &log, &bell).await;
+                                handle_connection(&mut stream, behaviour, &log, &on_close).await;
                                 if alerts {
-                                    // What is not TLS makes the server's half give up with an alert.
+                                    // Feed rustls an invalid record to make it emit an alert.
                                     let (mut tcp, mut tls) = stream.into_inner();
                                     let _ = tls.read_tls(&mut &b"\x17\x03\x03\x00\x10 not a TLS record"[..]);
                                     let _ = tls.process_new_packets();
@@ -144,24 +144,24 @@ impl Hostile {
         Self { url: format!("{scheme}://127.0.0.1:{port}"), port, seen, gone, task: task.abort_handle() }
     }
 
-    /// Ends when a client has closed a connection that this server was silent on.
+    /// Waits for a client to close a connection on which the server never responded.
     pub async fn client_gone(&self) {
         self.gone.notified().await;
     }
 
-    /// Head and body of every request, as they came.
+    /// Returns the raw head and body of each request received.
     pub fn seen(&self) -> Vec<String> {
         self.seen.lock().unwrap().clone()
     }
 }
 
-impl Drop for Hostile {
+impl Drop for MockServer {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-async fn converse(
+async fn handle_connection(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
     behaviour: Behaviour,
     log: &Mutex<Vec<String>>,
@@ -194,12 +194,12 @@ async fn converse(
     }
 }
 
-/// A private authority, and what it signed.
-pub struct Authority {
+/// A test CA.
+pub struct TestCa {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-impl Authority {
+impl TestCa {
     pub fn new() -> Self {
         let mut params = CertificateParams::new(Vec::new()).unwrap();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -210,30 +210,30 @@ impl Authority {
         self.issuer.pem()
     }
 
-    /// A certificate for this name and key.
+    /// Issues a certificate for `name` and `key`.
     pub fn certificate(&self, name: &str, key: &KeyPair) -> Certificate {
         CertificateParams::new(vec![name.to_owned()]).unwrap().signed_by(key, &self.issuer).unwrap()
     }
 
-    /// A certificate for this name, and its key, as PEM texts.
+    /// Issues a certificate for `name`, and returns it and its key as PEM.
     pub fn sign(&self, name: &str) -> (String, String) {
         let key = KeyPair::generate().unwrap();
         (self.certificate(name, &key).pem(), key.serialize_pem())
     }
 
-    /// A server that shows a certificate for this name, and asks for one of `clients` where given.
+    /// Configures a server with a certificate for `name`. If `clients` is set, requires a client certificate from it.
     pub fn server(&self, name: &str, clients: Option<&Self>) -> Arc<ServerConfig> {
         let key = KeyPair::generate().unwrap();
         tls_server(provider(), &self.certificate(name, &key), &key, clients)
     }
 }
 
-/// A server that shows this certificate, and asks for one of `clients` where given.
+/// Configures a server with `certificate`. If `clients` is set, requires a client certificate from it.
 pub fn tls_server(
     provider: CryptoProvider,
     certificate: &Certificate,
     key: &KeyPair,
-    clients: Option<&Authority>,
+    clients: Option<&TestCa>,
 ) -> Arc<ServerConfig> {
     let provider = Arc::new(provider);
     let builder = ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions().unwrap();
@@ -250,7 +250,7 @@ pub fn tls_server(
     Arc::new(builder.with_single_cert(vec![certificate.der().clone()], key).unwrap())
 }
 
-/// The provider whose feature is on.
+/// Returns the crypto provider selected by the crate's features.
 pub fn provider() -> CryptoProvider {
     #[cfg(feature = "aws-lc-rs")]
     let provider = tokio_rustls::rustls::crypto::aws_lc_rs::default_provider();

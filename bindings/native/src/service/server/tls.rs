@@ -1,4 +1,4 @@
-//! Loads the server's certificate and the CA of client certificates.
+//! Loads the server's certificate and the CA for client certificates.
 
 use std::fs::File;
 use std::io::Read;
@@ -15,7 +15,7 @@ use super::invalid;
 use crate::Result;
 use crate::service::MAX_FILE;
 
-/// The files of `TLS_CERT`, `TLS_KEY` and `TLS_CLIENT_CA`.
+/// The files set in `TLS_CERT`, `TLS_KEY` and `TLS_CLIENT_CA`.
 #[derive(Clone, Debug)]
 pub struct TlsFiles {
     pub(super) certificate: PathBuf,
@@ -45,7 +45,7 @@ impl TlsFiles {
             }
             None => builder.with_no_client_auth(),
         };
-        // The PEM parser's errors quote the file.
+        // Discard the PEM parser's error, which quotes the file.
         let key = PrivateKeyDer::from_pem_slice(&read("TLS_KEY", &self.key)?);
         let key = key.map_err(|_| invalid("TLS_KEY", "the file has no private key in PEM"))?;
         let config = builder.with_single_cert(certificates("TLS_CERT", &self.certificate)?, key);

@@ -3,7 +3,7 @@
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
 
-/// Returns the first such value's problem and line. Stops at a syntax error, which the deserializer reports.
+/// Returns the problem and line of the first such value. Stops at a syntax error, which the deserializer reports.
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
@@ -42,7 +42,7 @@ fn is_read_as_null(value: &str) -> bool {
     matches!(value, "" | "~") || value.eq_ignore_ascii_case("null")
 }
 
-/// Checks if the text after a key is `: #word`. With a space after the `#`, it is taken for a real comment.
+/// Checks if the text after a key is `: #word`. A `#` followed by a space is treated as a real comment.
 fn starts_with_tight_comment(after_key: &str) -> bool {
     let value = after_key.trim_start_matches(' ').strip_prefix(':').map(|value| value.trim_start_matches([' ', '\t']));
     value.and_then(|value| value.strip_prefix('#')).is_some_and(|rest| rest.starts_with(|c: char| !c.is_whitespace()))

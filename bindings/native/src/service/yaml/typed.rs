@@ -1,13 +1,13 @@
-//! Numbers and booleans of a YAML file as they were typed. `0042` and `1.10` look like numbers, and are a PIN and a version.
+//! Preserves the spelling of YAML scalars. `0042` and `1.10` parse as numbers, but may be a PIN and a version.
 
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-/// Reads the same text again, along the value that was made of it, and puts back what was typed for each number that JSON writes
-/// in another way.
-pub(super) struct AsTyped<'a>(pub &'a mut Value);
+/// A second pass over the YAML source that walks the parsed value, and restores the original string of each number
+/// that JSON would format differently.
+pub(super) struct RestoreLiterals<'a>(pub &'a mut Value);
 
-impl<'de> DeserializeSeed<'de> for AsTyped<'_> {
+impl<'de> DeserializeSeed<'de> for RestoreLiterals<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
@@ -34,17 +34,17 @@ impl<'de> DeserializeSeed<'de> for AsTyped<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for AsTyped<'_> {
+impl<'de> Visitor<'de> for RestoreLiterals<'_> {
     type Value = ();
 
     fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the same as before")
+        f.write_str("the same structure as in the first pass")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         while let Some(key) = map.next_key::<String>()? {
             match self.0.get_mut(&key) {
-                Some(value) => map.next_value_seed(AsTyped(value))?,
+                Some(value) => map.next_value_seed(RestoreLiterals(value))?,
                 None => drop(map.next_value::<IgnoredAny>()?),
             }
         }
@@ -53,7 +53,7 @@ impl<'de> Visitor<'de> for AsTyped<'_> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
         for value in self.0.as_array_mut().into_iter().flatten() {
-            list.next_element_seed(AsTyped(value))?;
+            list.next_element_seed(RestoreLiterals(value))?;
         }
         list.next_element::<IgnoredAny>().map(drop)
     }
