@@ -1,12 +1,12 @@
-//! All cases of all files: what a face is shown of each, and what it must come to.
+//! Loads the cases from all vector files, each split into the binding's input and the expected result.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::flow::{Answer, Call, Exchange, Expectation, File, Flow, Node, Step};
+use crate::flow::{Response, Call, Exchange, Expectation, File, Flow, Node, Step};
 
-/// The kinds, in the order of the table.
+/// The kinds of cases, in report order.
 pub(crate) const KINDS: [&str; 6] = ["uri", "pointer", "path", "tenant", "config", "flow"];
 
 const URI: &str = include_str!("../uri.json");
@@ -14,7 +14,7 @@ const POINTER: &str = include_str!("../pointer.json");
 const PATH: &str = include_str!("../path.json");
 const TENANT: &str = include_str!("../tenant.json");
 const CONFIG: &str = include_str!("../config.json");
-/// One file for each subject, and its defaults with it.
+/// The flow files: one for each topic, with its own defaults.
 const FLOWS: [(&str, &str); 5] = [
     ("calls", include_str!("../flows/calls.json")),
     ("kv2", include_str!("../flows/kv2.json")),
@@ -23,51 +23,51 @@ const FLOWS: [(&str, &str); 5] = [
     ("servers", include_str!("../flows/servers.json")),
 ];
 
-/// One case.
+/// A test case.
 pub(crate) struct Case {
     pub id: String,
     pub kind: &'static str,
     pub name: String,
     pub needs: Vec<String>,
-    /// What a face gets beside id, kind, name and needs.
-    shown: Map<String, Value>,
+    /// The input for the binding, in addition to `id`, `kind`, `name` and `needs`.
+    input: Map<String, Value>,
     pub expected: Expected,
 }
 
-/// What a case must come to.
+/// The expected result of a case.
 pub(crate) enum Expected {
-    /// As uri.json or pointer.json says.
+    /// An entry of uri.json or pointer.json.
     Parse(Value),
-    /// As config.json says.
+    /// An entry of config.json.
     Settings(Value),
-    /// As the flow says.
-    Play(Play),
+    /// A scenario that runs against mock nodes.
+    Scenario(Scenario),
 }
 
-/// A client, its calls and the requests that must be seen.
-pub(crate) struct Play {
+/// A client's configuration, its calls, and the requests that it is expected to send.
+pub(crate) struct Scenario {
     pub provider: &'static str,
-    /// Without the URL.
+    /// The client's environment, excluding the URL.
     pub env: BTreeMap<String, String>,
     pub nodes: usize,
     pub unreachable: Vec<usize>,
     pub any_order: bool,
-    /// The code with which making the client must fail.
+    /// The error code with which client creation must fail.
     pub refusal: Option<String>,
     pub steps: Vec<Step>,
     pub exchanges: Vec<Exchange>,
 }
 
 impl Case {
-    /// What a face gets.
-    pub fn shown(&self) -> Value {
-        let mut shown = self.shown.clone();
-        shown.extend(object(json!({"id": self.id, "kind": self.kind, "name": self.name, "needs": self.needs})));
-        Value::Object(shown)
+    /// Returns the case as it is sent to a binding.
+    pub fn input(&self) -> Value {
+        let mut input = self.input.clone();
+        input.extend(object(json!({"id": self.id, "kind": self.kind, "name": self.name, "needs": self.needs})));
+        Value::Object(input)
     }
 }
 
-/// Every case, or what is wrong with the files.
+/// Loads all cases, or describes the error in a vector file.
 pub(crate) fn load() -> Result<Vec<Case>, String> {
     let mut flows = Vec::new();
     for (file, text) in FLOWS {
@@ -76,8 +76,8 @@ pub(crate) fn load() -> Result<Vec<Case>, String> {
     }
     let defaults = flows.first().map(|(_, file)| file.defaults.env.clone()).unwrap_or_default();
     let mut cases = Vec::new();
-    for (kind, text, make) in [
-        ("uri", URI, uri as fn(&Value, &BTreeMap<String, String>) -> Made),
+    for (kind, text, parse) in [
+        ("uri", URI, uri as fn(&Value, &BTreeMap<String, String>) -> ParsedCase),
         ("pointer", POINTER, pointer),
         ("path", PATH, path),
         ("tenant", TENANT, tenant),
@@ -87,24 +87,24 @@ pub(crate) fn load() -> Result<Vec<Case>, String> {
         let list = document.get("cases").and_then(Value::as_array).ok_or_else(|| format!("{kind}.json: no cases"))?;
         for (index, raw) in list.iter().enumerate() {
             let name = raw.get("name").and_then(Value::as_str).unwrap_or_default().to_owned();
-            let (needs, shown, expected) =
-                make(raw, &defaults).map_err(|error| format!("{kind}.json: {name}: {error}"))?;
+            let (needs, input, expected) =
+                parse(raw, &defaults).map_err(|error| format!("{kind}.json: {name}: {error}"))?;
             let needs = needs.into_iter().map(str::to_owned).collect();
-            cases.push(Case { id: format!("{kind}-{index}"), kind, name, needs, shown: object(shown), expected });
+            cases.push(Case { id: format!("{kind}-{index}"), kind, name, needs, input: object(input), expected });
         }
     }
     for (file, flows) in flows {
         for (index, raw) in flows.cases.into_iter().enumerate() {
             let (name, needs) = (raw.name.clone(), raw.needs.clone());
-            let play = flow(raw, &flows.defaults.env).map_err(|error| format!("flows/{file}.json: {name}: {error}"))?;
-            let (shown, expected) = (object(play.shown()), Expected::Play(play));
-            cases.push(Case { id: format!("flow-{file}-{index}"), kind: "flow", name, needs, shown, expected });
+            let scenario = flow(raw, &flows.defaults.env).map_err(|error| format!("flows/{file}.json: {name}: {error}"))?;
+            let (input, expected) = (object(scenario.input()), Expected::Scenario(scenario));
+            cases.push(Case { id: format!("flow-{file}-{index}"), kind: "flow", name, needs, input, expected });
         }
     }
     Ok(cases)
 }
 
-type Made = Result<(Vec<&'static str>, Value, Expected), String>;
+type ParsedCase = Result<(Vec<&'static str>, Value, Expected), String>;
 
 fn object(value: Value) -> Map<String, Value> {
     if let Value::Object(map) = value { map } else { Map::new() }
@@ -118,25 +118,25 @@ fn code(case: &Value) -> Option<&str> {
     case.get("code").and_then(Value::as_str)
 }
 
-fn uri(case: &Value, _: &BTreeMap<String, String>) -> Made {
+fn uri(case: &Value, _: &BTreeMap<String, String>) -> ParsedCase {
     let kind = case.get("as").and_then(Value::as_str);
-    let shown = json!({
+    let input = json!({
         "input": text(case, "input")?,
         "legacy": case.get("legacy").and_then(Value::as_bool).unwrap_or_default(),
         "mount": case.get("mount"),
         "as": kind.unwrap_or("secret"),
     });
     let needs = if kind.is_some() { vec!["prefix"] } else { Vec::new() };
-    Ok((needs, shown, Expected::Parse(case.clone())))
+    Ok((needs, input, Expected::Parse(case.clone())))
 }
 
-fn pointer(case: &Value, _: &BTreeMap<String, String>) -> Made {
+fn pointer(case: &Value, _: &BTreeMap<String, String>) -> ParsedCase {
     let is_ref = case.get("ref").and_then(Value::as_bool).unwrap_or_default();
-    let shown = json!({"input": text(case, "input")?, "as": if is_ref { "ref" } else { "pointer" }});
-    Ok((if is_ref { vec!["ref"] } else { Vec::new() }, shown, Expected::Parse(case.clone())))
+    let input = json!({"input": text(case, "input")?, "as": if is_ref { "ref" } else { "pointer" }});
+    Ok((if is_ref { vec!["ref"] } else { Vec::new() }, input, Expected::Parse(case.clone())))
 }
 
-fn config(case: &Value, _: &BTreeMap<String, String>) -> Made {
+fn config(case: &Value, _: &BTreeMap<String, String>) -> ParsedCase {
     let provider = case.get("provider").and_then(Value::as_str);
     let expect = case.get("expect").cloned().unwrap_or_default();
     let has = |field: &str| expect.get(field).is_some_and(|value| !value.is_null());
@@ -153,18 +153,18 @@ fn config(case: &Value, _: &BTreeMap<String, String>) -> Made {
     {
         needs.push("verify_tls");
     }
-    let shown = json!({"env": case.get("env"), "provider": provider.unwrap_or("openbao+kv2")});
-    Ok((needs, shown, Expected::Settings(case.clone())))
+    let input = json!({"env": case.get("env"), "provider": provider.unwrap_or("openbao+kv2")});
+    Ok((needs, input, Expected::Settings(case.clone())))
 }
 
-/// The answer of a server that holds nothing.
-fn nothing(target: Option<String>) -> Exchange {
-    let answer = Some(Answer::json(404, json!({"errors": []})));
+/// Returns an exchange that responds to a `GET` with 404.
+fn not_found(target: Option<String>) -> Exchange {
+    let answer = Some(Response::json(404, json!({"errors": []})));
     Exchange { method: "GET".to_owned(), target, answer, ..Exchange::default() }
 }
 
-/// A path is shown to the server by a read, or refused before anything is sent.
-fn path(case: &Value, env: &BTreeMap<String, String>) -> Made {
+/// Builds a path case: a read that must either send the expected target or fail before sending.
+fn path(case: &Value, env: &BTreeMap<String, String>) -> ParsedCase {
     let input = || text(case, "input").map(str::to_owned);
     let wire = case.get("wire").and_then(Value::as_str);
     let at = |pattern: &str| wire.map(|wire| pattern.replace('*', wire));
@@ -183,57 +183,57 @@ fn path(case: &Value, env: &BTreeMap<String, String>) -> Made {
         kind => return Err(format!("unknown kind {kind}")),
     };
     let step = Step::new(call, Expectation::code(code(case).unwrap_or(absent)))?;
-    let exchanges = target.map(|target| nothing(Some(target))).into_iter().collect();
-    let play = Play { steps: vec![step], exchanges, ..Play::with(env.clone()) };
-    Ok((Vec::new(), play.shown(), Expected::Play(play)))
+    let exchanges = target.map(|target| not_found(Some(target))).into_iter().collect();
+    let scenario = Scenario { steps: vec![step], exchanges, ..Scenario::with(env.clone()) };
+    Ok((Vec::new(), scenario.input(), Expected::Scenario(scenario)))
 }
 
-/// The guard is asked by a read with the client that has these mounts.
-fn tenant(case: &Value, defaults: &BTreeMap<String, String>) -> Made {
+/// Builds a tenant case, which exercises the guard through a read with the case's allowed mounts.
+fn tenant(case: &Value, defaults: &BTreeMap<String, String>) -> ParsedCase {
     let tenant = text(case, "tenant")?;
     let mounts = case.get("mounts").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
-    let mut play = Play::with(defaults.clone());
-    play.env.insert("TENANT_ID".to_owned(), tenant.to_owned());
-    play.env.insert("TENANT_ALLOWED_MOUNTS".to_owned(), mounts.collect::<Vec<_>>().join(","));
+    let mut scenario = Scenario::with(defaults.clone());
+    scenario.env.insert("TENANT_ID".to_owned(), tenant.to_owned());
+    scenario.env.insert("TENANT_ALLOWED_MOUNTS".to_owned(), mounts.collect::<Vec<_>>().join(","));
     let uri = text(case, "input")?.to_owned();
     let mut needs = Vec::new();
     let is_prefix = case.get("as").is_some();
     let want = match code(case) {
         Some("INVALID_SETTING") => {
-            play.refusal = Some("INVALID_SETTING".to_owned());
+            scenario.refusal = Some("INVALID_SETTING".to_owned());
             Expectation::code("INVALID_SETTING")
         }
         Some(code) => Expectation::code(code),
         None if is_prefix => Expectation::Fields(Map::new()),
-        // No client of a server serves it, whatever the guard says.
+        // Clients never serve yaml://, even if the guard allows it.
         None if uri.starts_with("yaml:") => Expectation::code("UNSUPPORTED_ENGINE"),
         None => {
-            play.exchanges.push(nothing(None));
+            scenario.exchanges.push(not_found(None));
             Expectation::code("SECRET_NOT_FOUND")
         }
     };
     if uri.starts_with("hashicorp") {
-        play.provider = "hashicorp+kv2";
+        scenario.provider = "hashicorp+kv2";
         needs.push("provider");
-        if let Some(token) = play.env.remove("OPENBAO_TOKEN") {
-            play.env.insert("HASHICORP_TOKEN".to_owned(), token);
+        if let Some(token) = scenario.env.remove("OPENBAO_TOKEN") {
+            scenario.env.insert("HASHICORP_TOKEN".to_owned(), token);
         }
     }
     let call = if is_prefix { Call::AdmitPrefix { uri } } else { Call::Read { uri } };
     if is_prefix {
         needs.push("prefix");
     }
-    play.steps.push(Step::new(call, want)?);
-    let mut shown = play.shown();
-    // An empty id counts as unset in an environment, so it can only be given in code.
+    scenario.steps.push(Step::new(call, want)?);
+    let mut input = scenario.input();
+    // An empty environment variable is treated as unset, so an empty ID must be set in code.
     if tenant.is_empty() {
         needs.push("tenant_code");
-        shown = json!({"provider": play.provider, "steps": shown.get("steps"), "tenant": tenant});
+        input = json!({"provider": scenario.provider, "steps": input.get("steps"), "tenant": tenant});
     }
-    Ok((needs, shown, Expected::Play(play)))
+    Ok((needs, input, Expected::Scenario(scenario)))
 }
 
-fn flow(flow: Flow, defaults: &BTreeMap<String, String>) -> Result<Play, String> {
+fn flow(flow: Flow, defaults: &BTreeMap<String, String>) -> Result<Scenario, String> {
     let mut env = defaults.clone();
     for (key, value) in flow.env {
         match value {
@@ -251,13 +251,13 @@ fn flow(flow: Flow, defaults: &BTreeMap<String, String>) -> Result<Play, String>
     if flow.unreachable.iter().any(|node| *node >= flow.nodes) {
         return Err("unreachable: no such node".to_owned());
     }
-    Ok(Play {
+    Ok(Scenario {
         nodes: flow.nodes,
         unreachable: flow.unreachable,
         any_order: flow.any_order,
         steps,
         exchanges: flow.exchanges,
-        ..Play::with(env)
+        ..Scenario::with(env)
     })
 }
 
@@ -270,7 +270,7 @@ impl Exchange {
             return Err("an exchange without a target".to_owned());
         }
         if self.token.is_none() && !has_token {
-            return Err("an exchange without a token, where the environment has none".to_owned());
+            return Err("an exchange needs a token if the environment has none".to_owned());
         }
         if self.answer.is_none() && matches!(self.fault, None | Some(crate::flow::Fault::Truncate)) {
             return Err("an exchange without an answer".to_owned());
@@ -279,7 +279,7 @@ impl Exchange {
     }
 }
 
-impl Play {
+impl Scenario {
     fn with(env: BTreeMap<String, String>) -> Self {
         Self {
             provider: "openbao+kv2",
@@ -293,17 +293,17 @@ impl Play {
         }
     }
 
-    fn shown(&self) -> Value {
-        let steps: Vec<_> = self.steps.iter().map(|step| &step.shown).collect();
+    fn input(&self) -> Value {
+        let steps: Vec<_> = self.steps.iter().map(|step| &step.input).collect();
         json!({"provider": self.provider, "steps": steps})
     }
 
-    /// The key under which the client looks for its nodes.
+    /// Returns the environment variable for the node URLs.
     pub fn url_key(&self) -> &'static str {
         if self.provider == "hashicorp+kv2" { "HASHICORP_URL" } else { "OPENBAO_URL" }
     }
 
-    /// The token of the environment.
+    /// Returns the token from the environment.
     pub fn token(&self) -> Option<String> {
         self.env.get("OPENBAO_TOKEN").or_else(|| self.env.get("HASHICORP_TOKEN")).cloned()
     }

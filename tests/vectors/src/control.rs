@@ -1,4 +1,4 @@
-//! The control API: the suite over HTTP/1.1 on 127.0.0.1, for faces in other languages.
+//! The control API, which exposes the suite over HTTP/1.1 on 127.0.0.1 for bindings in other languages.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -13,10 +13,10 @@ use tokio::task::JoinSet;
 use crate::http::{Connection, Request};
 use crate::suite::{Misuse, Suite};
 
-/// Without a request for so long, nobody is there any more.
-const IDLE: Duration = Duration::from_secs(900);
-/// How long connections may take to end when the run is over.
-const FAREWELL: Duration = Duration::from_millis(500);
+/// The run is considered abandoned after this long without a request.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(900);
+/// How long connections have to close after the run ends.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The control API of one run.
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub struct Control {
 #[derive(Debug)]
 struct Shared {
     suite: Suite,
-    heard: Notify,
+    activity: Notify,
     ended: watch::Sender<bool>,
 }
 
@@ -36,30 +36,30 @@ impl Control {
     /// Binds a free port on 127.0.0.1.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Fails if the socket can't be bound.
     pub async fn bind(suite: Suite) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let (ended, _) = watch::channel(false);
-        Ok(Self { listener, shared: Arc::new(Shared { suite, heard: Notify::new(), ended }) })
+        Ok(Self { listener, shared: Arc::new(Shared { suite, activity: Notify::new(), ended }) })
     }
 
-    /// Where it listens.
+    /// Returns the listening address.
     ///
     /// # Errors
-    /// What the operating system says.
+    /// Fails if the OS can't report the address.
     pub fn address(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
 
-    /// Serves until `POST /end`, until `stop` is done, or until nobody has asked for a quarter of an hour.
+    /// Serves until `POST /end`, until `stop` completes, or until 15 minutes pass without a request.
     pub async fn serve(&self, stop: impl Future<Output = ()>) {
         let mut ended = self.shared.ended.subscribe();
         let mut connections = JoinSet::new();
         let over = async {
             tokio::select! {
                 () = stop => {}
-                () = idle(&self.shared.heard) => {}
-                // The sender lives as long as this does.
+                () = idle(&self.shared.activity) => {}
+                // Can't fail: `self` owns the sender.
                 _ = ended.wait_for(|ended| *ended) => {}
             }
         };
@@ -67,27 +67,27 @@ impl Control {
             () = over => {}
             () = accept(&self.listener, &self.shared, &mut connections) => {}
         }
-        // The one who ended the run still waits for its answer.
+        // Let the client that ended the run receive its response.
         self.shared.ended.send_replace(true);
-        let _ = tokio::time::timeout(FAREWELL, async { while connections.join_next().await.is_some() {} }).await;
+        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
     }
 
-    /// The run.
+    /// Returns the suite.
     #[must_use]
     pub fn suite(&self) -> &Suite {
         &self.shared.suite
     }
 }
 
-async fn idle(heard: &Notify) {
-    while tokio::time::timeout(IDLE, heard.notified()).await.is_ok() {}
+async fn idle(activity: &Notify) {
+    while tokio::time::timeout(IDLE_TIMEOUT, activity.notified()).await.is_ok() {}
 }
 
 async fn accept(listener: &TcpListener, shared: &Arc<Shared>, connections: &mut JoinSet<()>) {
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => { connections.spawn(converse(stream, shared.clone())); }
+                Ok((stream, _)) => { connections.spawn(handle_connection(stream, shared.clone())); }
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -95,7 +95,7 @@ async fn accept(listener: &TcpListener, shared: &Arc<Shared>, connections: &mut 
     }
 }
 
-async fn converse(stream: TcpStream, shared: Arc<Shared>) {
+async fn handle_connection(stream: TcpStream, shared: Arc<Shared>) {
     let mut ended = shared.ended.subscribe();
     let mut connection = Connection::new(stream);
     while !*ended.borrow() {
@@ -103,12 +103,12 @@ async fn converse(stream: TcpStream, shared: Arc<Shared>) {
             request = connection.read() => request,
             _ = ended.wait_for(|ended| *ended) => return,
         };
-        // A client that breaks off, or speaks no HTTP, is not answered.
+        // Drop the connection if the client disconnects or doesn't speak HTTP.
         let Ok(Some(request)) = request else { return };
-        shared.heard.notify_one();
+        shared.activity.notify_one();
         let (status, answer) = match answer(&shared, &request) {
             Ok(answer) => (200, answer),
-            Err(Refusal(status, text)) => (status, json!({"error": text})),
+            Err(HttpError(status, text)) => (status, json!({"error": text})),
         };
         if connection.write_json(status, &answer.to_string()).await.is_err() {
             return;
@@ -120,19 +120,19 @@ async fn converse(stream: TcpStream, shared: Arc<Shared>) {
     }
 }
 
-struct Refusal(u16, String);
+struct HttpError(u16, String);
 
-impl From<Misuse> for Refusal {
+impl From<Misuse> for HttpError {
     fn from(misuse: Misuse) -> Self {
         match misuse {
             Misuse::Unknown => Self(404, "there is no such case".to_owned()),
-            Misuse::Twice => Self(409, "the case was started or finished before".to_owned()),
+            Misuse::Twice => Self(409, "the case was already started or finished".to_owned()),
             Misuse::Malformed(text) => Self(400, text),
         }
     }
 }
 
-fn answer(shared: &Shared, request: &Request) -> Result<Value, Refusal> {
+fn answer(shared: &Shared, request: &Request) -> Result<Value, HttpError> {
     let suite = &shared.suite;
     let (path, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
     let names: Vec<_> = path.trim_start_matches('/').split('/').collect();
@@ -141,13 +141,13 @@ fn answer(shared: &Shared, request: &Request) -> Result<Value, Refusal> {
         ("POST", ["cases", id, "start"]) => Ok(suite.start(id)?),
         ("POST", ["cases", id, "finish"]) => {
             let outcome = serde_json::from_slice(&request.body)
-                .map_err(|error| Refusal(400, format!("the outcome is not JSON: {error}")))?;
+                .map_err(|error| HttpError(400, format!("the outcome is not JSON: {error}")))?;
             Ok(match suite.finish(id, outcome)? {
                 None => json!({"ok": true}),
                 Some(problem) => json!({"ok": false, "problem": problem}),
             })
         }
         ("GET", ["tally"]) | ("POST", ["end"]) => Ok(suite.tally()),
-        _ => Err(Refusal(404, "unknown: see tests/vectors/README.md".to_owned())),
+        _ => Err(HttpError(404, "unknown endpoint: see tests/vectors/README.md".to_owned())),
     }
 }

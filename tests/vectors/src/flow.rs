@@ -1,11 +1,11 @@
-//! What the files in flows/ say, as types. An unknown field is an error, so that a slip makes no flow weaker.
+//! The schema of the files in flows/. Unknown fields are errors, so that a typo can't silently weaken a flow.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value};
 
-/// The file.
+/// A flow file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct File {
@@ -15,14 +15,14 @@ pub(crate) struct File {
     pub cases: Vec<Flow>,
 }
 
-/// What holds for every flow that does not say otherwise.
+/// The defaults for all flows in a file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Defaults {
     pub env: BTreeMap<String, String>,
 }
 
-/// One client, its calls, and the requests that must be seen.
+/// One client, its calls, and the requests that it is expected to send.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Flow {
@@ -48,7 +48,7 @@ const fn one() -> usize {
     1
 }
 
-/// What a face calls; absent options are null in the document that it gets.
+/// An operation for the binding to call. Omitted options are serialized as null.
 #[derive(Deserialize, Serialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Call {
@@ -129,7 +129,7 @@ pub(crate) enum Call {
     },
 }
 
-/// What a call must come to.
+/// The expected result of a call.
 #[derive(Clone, Debug)]
 pub(crate) enum Expectation {
     /// An error with one of these codes, and with these fields.
@@ -138,9 +138,9 @@ pub(crate) enum Expectation {
     Fields(Map<String, Value>),
 }
 
-/// A step as it is judged; the face gets [`Step::shown`].
+/// A call and its expectations. The binding receives only [`Step::input`].
 pub(crate) struct Step {
-    pub shown: Value,
+    pub input: Value,
     pub parallel: usize,
     /// One for each of the parallel calls, in any order, or one for all of them.
     pub wants: Vec<Expectation>,
@@ -148,31 +148,31 @@ pub(crate) struct Step {
 
 impl Step {
     pub fn new(call: Call, want: Expectation) -> Result<Self, String> {
-        let shown = serde_json::to_value(call).map_err(|error| error.to_string())?;
-        Ok(Self { shown, parallel: 1, wants: vec![want] })
+        let input = serde_json::to_value(call).map_err(|error| error.to_string())?;
+        Ok(Self { input, parallel: 1, wants: vec![want] })
     }
 
     pub fn parse(step: Value) -> Result<Self, String> {
-        let Value::Object(mut step) = step else { return Err("a step is an object".to_owned()) };
+        let Value::Object(mut step) = step else { return Err("a step must be an object".to_owned()) };
         let parallel = match step.remove("parallel") {
             None => 1,
-            Some(count) => count.as_u64().and_then(|count| usize::try_from(count).ok()).ok_or("parallel: no number")?,
+            Some(count) => count.as_u64().and_then(|count| usize::try_from(count).ok()).ok_or("parallel: not a number")?,
         };
         let wants = match step.remove("want") {
             Some(Value::Array(wants)) if wants.len() == parallel => {
                 wants.into_iter().map(Expectation::parse).collect::<Result<_, _>>()?
             }
             Some(want) => vec![Expectation::parse(want)?],
-            None => return Err("a step wants something".to_owned()),
+            None => return Err("a step needs a `want` field".to_owned()),
         };
         let call: Call = serde_json::from_value(Value::Object(step)).map_err(|error| error.to_string())?;
-        let mut shown = serde_json::to_value(call).map_err(|error| error.to_string())?;
+        let mut input = serde_json::to_value(call).map_err(|error| error.to_string())?;
         if parallel != 1
-            && let Some(shown) = shown.as_object_mut()
+            && let Some(input) = input.as_object_mut()
         {
-            shown.insert("parallel".to_owned(), parallel.into());
+            input.insert("parallel".to_owned(), parallel.into());
         }
-        Ok(Self { shown, parallel, wants })
+        Ok(Self { input, parallel, wants })
     }
 }
 
@@ -182,7 +182,7 @@ impl Expectation {
     }
 
     fn parse(want: Value) -> Result<Self, String> {
-        let Value::Object(mut fields) = want else { return Err(format!("want: {want} is no object")) };
+        let Value::Object(mut fields) = want else { return Err(format!("want: {want} is not an object")) };
         match fields.remove("code") {
             None => Ok(Self::Fields(fields)),
             Some(Value::String(code)) => Ok(Self::Codes(vec![code], fields)),
@@ -194,31 +194,31 @@ impl Expectation {
     }
 }
 
-/// A request that must be seen, and what the server does about it.
+/// An expected request, and how the server handles it.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Exchange {
     #[serde(default)]
     pub node: Node,
     pub method: String,
-    /// None stands for any, which only the tenant's cases use.
+    /// `None` matches any target. Only the tenant cases use that.
     pub target: Option<String>,
-    /// Absent: the token of the environment. Null: no token.
+    /// If absent, the environment's token is expected. If null, no token is.
     #[serde(default, deserialize_with = "present")]
     pub token: Option<Option<String>>,
     pub namespace: Option<String>,
-    /// Whether the answer must be asked for wrapped.
+    /// Whether the request must ask for response wrapping.
     #[serde(default)]
     pub wrap: bool,
-    /// How far a state must be asked for.
+    /// The expected `X-Vault-Index` header.
     pub index: Option<String>,
-    /// Other headers, or another value than follows from the fields above. Null: the header must be absent.
+    /// Additional headers, or overrides for those implied by the fields above. Null means that it must be absent.
     #[serde(default)]
     pub headers: BTreeMap<String, Option<String>>,
     pub body: Option<Value>,
     #[serde(default)]
     pub times: Times,
-    pub answer: Option<Answer>,
+    pub answer: Option<Response>,
     pub fault: Option<Fault>,
 }
 
@@ -226,7 +226,7 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<S
     Option::deserialize(deserializer).map(Some)
 }
 
-/// Which node must be asked.
+/// The node that must receive the request.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(untagged)]
 pub(crate) enum Node {
@@ -246,7 +246,7 @@ pub(crate) enum Any {
     Any,
 }
 
-/// How often a request must be seen.
+/// How many times a request is expected.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(untagged, deny_unknown_fields)]
 pub(crate) enum Times {
@@ -271,10 +271,10 @@ impl Times {
     }
 }
 
-/// What the server answers.
+/// A scripted response.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     pub status: u16,
     #[serde(default)]
     pub headers: BTreeMap<String, String>,
@@ -290,13 +290,13 @@ pub(crate) struct Answer {
     pub until_close: bool,
 }
 
-impl Answer {
-    /// An answer in JSON.
+impl Response {
+    /// Creates a JSON response.
     pub fn json(status: u16, json: Value) -> Self {
         Self { status, json: Some(json), ..Self::default() }
     }
 
-    /// The body and its type, where there is one.
+    /// Returns the body and its content type, if any.
     pub fn body(&self) -> Option<(Vec<u8>, &str)> {
         let (bytes, kind) = match (&self.json, &self.text, &self.repeat) {
             (Some(json), ..) => (json.to_string().into_bytes(), "application/json"),
@@ -308,7 +308,7 @@ impl Answer {
     }
 }
 
-/// What the server does wrong.
+/// A failure for the server to inject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Fault {

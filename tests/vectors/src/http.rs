@@ -1,6 +1,6 @@
-//! Just enough HTTP/1.1, by hand: requests byte for byte as they came, and answers that may be wrong.
+//! A minimal HTTP/1.1 server connection that preserves requests byte for byte and can send malformed responses.
 //!
-//! It reads requests with `Content-Length` only, which is what every client here sends.
+//! Request bodies must use `Content-Length`, as all clients under test do.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 const MAX_HEAD: usize = 64 * 1024;
 const MAX_BODY: usize = 48 * 1024 * 1024;
 
-/// A request as it came over the wire.
+/// A request as it was received.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub method: String,
@@ -21,7 +21,7 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// A header by its name in lower case.
+    /// Looks up a header by its lowercase name.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
@@ -42,7 +42,7 @@ impl Request {
     }
 }
 
-/// One connection, with what was read of it beyond the last request.
+/// A connection, and any bytes read past the last request.
 pub(crate) struct Connection {
     stream: TcpStream,
     buffer: Vec<u8>,
@@ -50,43 +50,43 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub fn new(stream: TcpStream) -> Self {
-        // Answers are small and go out at once; where that fails, they go out a little later.
+        // Best effort: without TCP_NODELAY, small responses are only slightly delayed.
         let _ = stream.set_nodelay(true);
         Self { stream, buffer: Vec::new() }
     }
 
-    /// The next request; none where the client has closed the connection before one.
+    /// Reads the next request, or returns `None` if the client closed the connection between requests.
     pub async fn read(&mut self) -> io::Result<Option<Request>> {
         let end = loop {
             if let Some(end) = self.buffer.windows(4).position(|window| window == b"\r\n\r\n") {
                 break end;
             }
             if self.buffer.len() > MAX_HEAD {
-                return Err(malformed("a head that is too long"));
+                return Err(malformed("the head is too long"));
             }
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
-                return if self.buffer.is_empty() { Ok(None) } else { Err(malformed("half a head")) };
+                return if self.buffer.is_empty() { Ok(None) } else { Err(malformed("the head is truncated")) };
             }
         };
         let mut rest = self.buffer.split_off(end);
         let head = std::mem::take(&mut self.buffer);
         let rest = rest.split_off(4);
-        let head = String::from_utf8(head).map_err(|_| malformed("a head that is not UTF-8"))?;
-        let mut request = Request::parse(&head).ok_or_else(|| malformed("a head that is not HTTP/1.1"))?;
+        let head = String::from_utf8(head).map_err(|_| malformed("the head is not UTF-8"))?;
+        let mut request = Request::parse(&head).ok_or_else(|| malformed("the head is not HTTP/1.1"))?;
         if request.header("transfer-encoding").is_some() {
-            return Err(malformed("a body without a length"));
+            return Err(malformed("Transfer-Encoding is not supported"));
         }
         let length = match request.header("content-length") {
-            Some(length) => length.parse().map_err(|_| malformed("a length that is no number"))?,
+            Some(length) => length.parse().map_err(|_| malformed("Content-Length is not a number"))?,
             None => 0,
         };
         if length > MAX_BODY {
-            return Err(malformed("a body that is too long"));
+            return Err(malformed("the body is too long"));
         }
         self.buffer = rest;
         while self.buffer.len() < length {
             if self.stream.read_buf(&mut self.buffer).await? == 0 {
-                return Err(malformed("half a body"));
+                return Err(malformed("the body is truncated"));
             }
         }
         let rest = self.buffer.split_off(length);
@@ -98,26 +98,26 @@ impl Connection {
         self.stream.write_all(bytes).await
     }
 
-    /// A whole answer in JSON, on a connection that stays open.
+    /// Sends a JSON response and keeps the connection open.
     pub async fn write_json(&mut self, status: u16, body: &str) -> io::Result<()> {
         let head =
             format!("HTTP/1.1 {status} \r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n", body.len());
         self.write(&[head.as_bytes(), body.as_bytes()].concat()).await
     }
 
-    /// Ends the connection in order.
+    /// Closes the connection gracefully.
     pub async fn finish(mut self) {
-        // The other side may be gone already.
+        // The peer may have disconnected already.
         let _ = self.stream.shutdown().await;
     }
 
-    /// Ends the connection with a reset.
+    /// Closes the connection with a TCP reset.
     pub fn reset(self) {
-        // Where it can't be had, closing with a request unanswered serves as well.
+        // If this fails, closing without a response is close enough.
         let _ = self.stream.set_zero_linger();
     }
 
-    /// Waits until the client closes the connection, and forgets what it still sends.
+    /// Discards incoming data until the client closes the connection.
     pub async fn until_closed(mut self) {
         let mut bytes = [0; 4096];
         while let Ok(1..) = self.stream.read(&mut bytes).await {}
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_is_taken_apart_without_changing_a_byte_of_the_target() {
+    fn parse_preserves_request_target() {
         let request = Request::parse("GET /v1/a%20b?x=1 HTTP/1.1\r\nHost: h\r\nX-Vault-Token:  t ").unwrap();
         assert_eq!((request.method.as_str(), request.target.as_str()), ("GET", "/v1/a%20b?x=1"));
         assert_eq!(request.header("x-vault-token"), Some("t"));

@@ -1,7 +1,7 @@
-//! The vectors that every face of baokit is held to, and the server that plays them.
+//! The test vectors that every baokit binding must pass, and the server that runs them.
 //!
-//! README.md beside the files says what is in them and how a face runs them. [`Suite`] is one face's
-//! run; [`control`] puts it behind a socket.
+//! This crate's README.md describes the file formats and how a binding runs them. [`Suite`] is one binding's test run,
+//! and [`control`] exposes it over HTTP.
 
 mod cases;
 pub mod control;

@@ -1,4 +1,4 @@
-//! The nodes of one case: sockets on 127.0.0.1 that do what its script says.
+//! The mock nodes of one case: listeners on 127.0.0.1 that follow its script.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,25 +8,25 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::cases::Play;
-use crate::flow::{Answer, Exchange, Fault};
+use crate::cases::Scenario;
+use crate::flow::{Response, Exchange, Fault};
 use crate::http::Connection;
 use crate::script::Script;
 
-/// Most requests on one connection.
-const MOST_REQUESTS: usize = 10_000;
-/// How long a connection is held open after all of a short answer with a long length was sent.
+/// The maximum number of requests per connection.
+const MAX_REQUESTS: usize = 10_000;
+/// How long to keep a connection open after sending fewer bytes than `Content-Length` announced.
 const HOLD: Duration = Duration::from_secs(60);
-/// Not HTTP, whoever reads it.
+/// Bytes that no parser accepts as HTTP.
 const GARBAGE: &[u8] = b"\x15\x03\x01\x00\x02this is not HTTP\r\n\r\n";
-/// The node that no client knows.
+/// The placeholder for a node that the client isn't configured with.
 const STRANGER: &str = "{stranger}";
 
-/// A running case; dropping it closes every socket.
-pub(crate) struct Stage {
+/// The servers of a running case. Dropping it closes all sockets.
+pub(crate) struct MockCluster {
     script: Arc<Shared>,
     tasks: Vec<AbortHandle>,
-    /// Bound and not listening, so that a connection is refused and no other program takes the port.
+    /// Bound but not listening, so that connections are refused and no other process takes the port.
     _unreachable: Vec<TcpSocket>,
 }
 
@@ -34,8 +34,8 @@ struct Shared {
     script: Mutex<Script>,
     origins: Vec<String>,
     stranger: String,
-    /// Connections are not used again where one may break: a client may repeat what it sent on an old one.
-    one_each: bool,
+    /// Disables keep-alive in cases with faults, since a client may resend a request that fails on a reused connection.
+    no_keep_alive: bool,
 }
 
 impl Shared {
@@ -44,7 +44,7 @@ impl Shared {
     }
 }
 
-impl Drop for Stage {
+impl Drop for MockCluster {
     fn drop(&mut self) {
         self.tasks.iter().for_each(AbortHandle::abort);
     }
@@ -60,27 +60,27 @@ fn origin(socket: &TcpSocket) -> io::Result<String> {
     Ok(format!("http://{}", socket.local_addr()?))
 }
 
-impl Stage {
-    /// Binds fresh ports and plays; has to run on tokio.
-    pub fn start(play: &Play) -> io::Result<Self> {
-        let sockets = (0..play.nodes).map(|_| bind()).collect::<io::Result<Vec<_>>>()?;
+impl MockCluster {
+    /// Binds free ports and starts serving. Must be called within a tokio runtime.
+    pub fn start(scenario: &Scenario) -> io::Result<Self> {
+        let sockets = (0..scenario.nodes).map(|_| bind()).collect::<io::Result<Vec<_>>>()?;
         let stranger = bind()?;
         let shared = Arc::new(Shared {
-            script: Mutex::new(Script::new(&play.exchanges, play.any_order, play.token())),
+            script: Mutex::new(Script::new(&scenario.exchanges, scenario.any_order, scenario.token())),
             origins: sockets.iter().map(origin).collect::<io::Result<_>>()?,
             stranger: origin(&stranger)?,
-            one_each: play.exchanges.iter().any(|exchange| exchange.fault.is_some()),
+            no_keep_alive: scenario.exchanges.iter().any(|exchange| exchange.fault.is_some()),
         });
-        let mut stage = Self { script: shared.clone(), tasks: Vec::new(), _unreachable: Vec::new() };
+        let mut cluster = Self { script: shared.clone(), tasks: Vec::new(), _unreachable: Vec::new() };
         for (node, socket) in sockets.into_iter().enumerate() {
-            if play.unreachable.contains(&node) {
-                stage._unreachable.push(socket);
+            if scenario.unreachable.contains(&node) {
+                cluster._unreachable.push(socket);
             } else {
-                stage.serve(Some(node), socket)?;
+                cluster.serve(Some(node), socket)?;
             }
         }
-        stage.serve(None, stranger)?;
-        Ok(stage)
+        cluster.serve(None, stranger)?;
+        Ok(cluster)
     }
 
     fn serve(&mut self, node: Option<usize>, socket: TcpSocket) -> io::Result<()> {
@@ -89,30 +89,30 @@ impl Stage {
         Ok(())
     }
 
-    /// What the client's settings name.
+    /// Returns the node URLs, separated by commas.
     pub fn urls(&self) -> String {
         self.script.origins.join(",")
     }
 
-    /// A setting's value with the origins that it names.
+    /// Replaces the node placeholders in a setting's value by their origins.
     pub fn resolve(&self, value: &str) -> String {
         resolve(value, &self.script)
     }
 
-    /// What was wrong with the requests.
+    /// Returns the mismatches between expected and received requests.
     pub fn verdict(&self) -> Vec<String> {
         self.script.lock().verdict()
     }
 }
 
 async fn accept(listener: TcpListener, node: Option<usize>, shared: Arc<Shared>) {
-    // The connections end with this task.
+    // Dropping the set aborts all connections together with this task.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => { connections.spawn(converse(stream, node, shared.clone())); }
-                // Out of file descriptors, most likely; it passes.
+                Ok((stream, _)) => { connections.spawn(handle_connection(stream, node, shared.clone())); }
+                // Probably out of file descriptors, which is temporary.
                 Err(_) => tokio::time::sleep(Duration::from_millis(10)).await,
             },
             Some(_) = connections.join_next() => {}
@@ -120,23 +120,23 @@ async fn accept(listener: TcpListener, node: Option<usize>, shared: Arc<Shared>)
     }
 }
 
-async fn converse(stream: TcpStream, node: Option<usize>, shared: Arc<Shared>) {
+async fn handle_connection(stream: TcpStream, node: Option<usize>, shared: Arc<Shared>) {
     let mut connection = Connection::new(stream);
-    for _ in 0..MOST_REQUESTS {
+    for _ in 0..MAX_REQUESTS {
         let request = match connection.read().await {
             Ok(Some(request)) => request,
             Ok(None) => return,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-                return shared.lock().problem(format!("a request that can't be read: {error}"));
+                return shared.lock().problem(format!("malformed request: {error}"));
             }
-            // The client broke off.
+            // The client disconnected.
             Err(_) => return,
         };
         let Some(node) = node else {
-            return shared.lock().problem(format!("the stranger was sent {} {}", request.method, request.target));
+            return shared.lock().problem(format!("an unconfigured node received {} {}", request.method, request.target));
         };
         let Some(exchange) = shared.lock().arrive(node, &request) else {
-            // Something that no operation takes for success, and none sends again.
+            // No operation treats a 400 as success or retries it.
             let refusal = r#"{"errors":["an unexpected request"]}"#;
             let _ = connection.write_json(400, refusal).await;
             return connection.finish().await;
@@ -148,7 +148,7 @@ async fn converse(stream: TcpStream, node: Option<usize>, shared: Arc<Shared>) {
     }
 }
 
-/// Does what the exchange says; gives the connection back where it stays open.
+/// Sends the exchange's response or injects its fault. Returns the connection if it stays open.
 async fn perform(mut connection: Connection, exchange: &Exchange, shared: &Shared) -> Option<Connection> {
     match exchange.fault {
         Some(Fault::Close) => return None,
@@ -156,7 +156,7 @@ async fn perform(mut connection: Connection, exchange: &Exchange, shared: &Share
             connection.reset();
             return None;
         }
-        // The stage ends it.
+        // Hangs until the cluster is dropped.
         Some(Fault::Silence) => std::future::pending().await,
         Some(Fault::Garbage) => {
             let _ = connection.write(GARBAGE).await;
@@ -170,20 +170,20 @@ async fn perform(mut connection: Connection, exchange: &Exchange, shared: &Share
     if exchange.fault == Some(Fault::Truncate) {
         body.truncate(body.len() / 2);
     }
-    // Where the client has gone already, there is nothing to be done about it.
+    // A write error means that the client has disconnected, which isn't a failure.
     let written = connection.write(&[head.as_bytes(), &body].concat()).await;
     if answer.announce.is_some() {
         let _ = tokio::time::timeout(HOLD, connection.until_closed()).await;
         return None;
     }
-    if shared.one_each || answer.until_close || written.is_err() || exchange.fault.is_some() {
+    if shared.no_keep_alive || answer.until_close || written.is_err() || exchange.fault.is_some() {
         connection.finish().await;
         return None;
     }
     Some(connection)
 }
 
-fn compose(answer: &Answer, shared: &Shared) -> (String, Vec<u8>) {
+fn compose(answer: &Response, shared: &Shared) -> (String, Vec<u8>) {
     let mut head = format!("HTTP/1.1 {} \r\n", answer.status);
     for (name, value) in &answer.headers {
         head.push_str(&format!("{name}: {}\r\n", resolve(value, shared)));
@@ -192,19 +192,19 @@ fn compose(answer: &Answer, shared: &Shared) -> (String, Vec<u8>) {
     if !kind.is_empty() {
         head.push_str(&format!("Content-Type: {kind}\r\n"));
     }
-    // An answer of status 204 has no body, and so no length.
+    // A 204 response has no body and no `Content-Length`.
     if answer.status != 204 && !answer.until_close {
         let length = answer.announce.unwrap_or(body.len() as u64);
         head.push_str(&format!("Content-Length: {length}\r\n"));
     }
-    if shared.one_each || answer.until_close {
+    if shared.no_keep_alive || answer.until_close {
         head.push_str("Connection: close\r\n");
     }
     head.push_str("\r\n");
     (head, body)
 }
 
-/// A text with the origins that it names.
+/// Replaces `{nodeN}` and `{stranger}` by their origins.
 fn resolve(value: &str, shared: &Shared) -> String {
     let value = value.replace(STRANGER, &shared.stranger);
     shared

@@ -1,4 +1,4 @@
-//! The requests that must be seen, and those that came: pure bookkeeping, no sockets.
+//! Matches received requests against the expected ones. Does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -8,14 +8,14 @@ use crate::flow::{Exchange, Node};
 use crate::http::Request;
 use crate::judge::same;
 
-/// What becomes of one flow.
+/// The progress of one flow.
 #[derive(Debug)]
 pub(crate) struct Script {
     expected: Vec<Expected>,
     any_order: bool,
-    /// The first exchange that may still be seen, where the order counts.
+    /// The index of the first exchange that can still match, if order matters.
     cursor: usize,
-    /// The token that exchanges mean where they name none.
+    /// The default token for exchanges that don't specify one.
     token: Option<String>,
     seen: usize,
     problems: Vec<String>,
@@ -43,7 +43,7 @@ impl Script {
         Self { expected, any_order, cursor: 0, token, seen: 0, problems: Vec::new() }
     }
 
-    /// A request has arrived: what to do about it, or none where it must not have come.
+    /// Returns the exchange that matches `request`. Otherwise records a problem and returns `None`.
     pub fn arrive(&mut self, node: usize, request: &Request) -> Option<Exchange> {
         if let Some(mount) = self.mount(request) {
             return Some(mount);
@@ -66,12 +66,12 @@ impl Script {
                 break;
             }
         }
-        let reason = reason.unwrap_or_else(|| "nothing more was to come".to_owned());
+        let reason = reason.unwrap_or_else(|| "no more requests expected".to_owned());
         self.problem(format!("request {} to node {node}, {} {}: {reason}", self.seen, request.method, request.target));
         None
     }
 
-    /// The answer about a mount, where the flow does not list such a request: it is KVv2.
+    /// Responds to a mount lookup with KVv2, unless the flow scripts mount lookups itself.
     fn mount(&self, request: &Request) -> Option<Exchange> {
         const MOUNTS: &str = "/v1/sys/internal/ui/mounts/";
         let mount = request.target.strip_prefix(MOUNTS).filter(|_| request.method == "GET")?;
@@ -79,7 +79,7 @@ impl Script {
         if targets.any(|target| target.starts_with(MOUNTS)) {
             return None;
         }
-        // It may be asked about a mount, or about a path below it.
+        // The lookup may be for the mount or for a path under it.
         let mount = mount.split_once("/data/").map_or(mount, |(mount, _)| mount);
         let data = json!({"path": format!("{mount}/"), "type": "kv", "options": {"version": "2"}});
         let answer = json!({"method": "GET", "answer": {"status": 200, "json": {"data": data}}});
@@ -87,24 +87,24 @@ impl Script {
     }
 
     pub fn problem(&mut self, problem: String) {
-        // The first few tell the story.
+        // The first few are enough to diagnose a failure.
         if self.problems.len() < 8 {
             self.problems.push(problem);
         }
     }
 
-    /// What was wrong with the requests, if anything.
+    /// Returns the unexpected and the missing requests.
     pub fn verdict(&self) -> Vec<String> {
         let missing = self.expected.iter().filter(|expected| !expected.is_satisfied()).map(|expected| {
             let Exchange { method, target, .. } = &expected.exchange;
             let (least, _) = expected.exchange.times.range();
-            format!("{method} {} came {} times instead of {least}", target.as_deref().unwrap_or("…"), expected.seen)
+            format!("{method} {} was received {} times, expected {least}", target.as_deref().unwrap_or("…"), expected.seen)
         });
         self.problems.iter().cloned().chain(missing).collect()
     }
 }
 
-/// In what a request differs from the one that must be seen.
+/// Describes the first difference between `request` and the expected exchange.
 fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: &Request) -> Option<String> {
     let unlike = |what: &str, want: &str, got: &str| (want != got).then(|| format!("{what} {want:?} expected"));
     if let Node::Index(index) = exchange.node
@@ -112,7 +112,7 @@ fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: 
     {
         return Some(format!("node {index} expected"));
     }
-    // What follows from the fields, unless `headers` says otherwise.
+    // The headers implied by the exchange's fields. Its `headers` can override them.
     let token = exchange.token.as_ref().map_or(default, Option::as_deref);
     let mut headers = BTreeMap::from([
         ("x-vault-token".to_owned(), token),
@@ -126,7 +126,7 @@ fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: 
         .or_else(|| exchange.target.as_ref().and_then(|target| unlike("target", target, &request.target)))
         .or_else(|| headers.iter().find_map(|(name, want)| header(request, name, *want)))
         .or_else(|| {
-            // How long it is kept is the client's choice.
+            // Only check that the header is present: the client chooses the TTL.
             let is_wrapped = request.header("x-vault-wrap-ttl").is_some();
             (is_wrapped != exchange.wrap).then(|| format!("x-vault-wrap-ttl: {} expected", exchange.wrap))
         })
@@ -135,7 +135,7 @@ fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: 
 
 fn header(request: &Request, name: &str, want: Option<&str>) -> Option<String> {
     let got = request.header(name);
-    (got != want).then(|| format!("{name} {want:?} expected, {got:?} came"))
+    (got != want).then(|| format!("{name}: expected {want:?}, got {got:?}"))
 }
 
 fn body(want: Option<&Value>, request: &Request) -> Option<String> {
@@ -144,7 +144,7 @@ fn body(want: Option<&Value>, request: &Request) -> Option<String> {
     };
     let got: Option<Value> = serde_json::from_slice(&request.body).ok();
     if !got.as_ref().is_some_and(|got| same(want, got)) {
-        return Some(format!("body {want} expected, {} came", String::from_utf8_lossy(&request.body)));
+        return Some(format!("body: expected {want}, got {}", String::from_utf8_lossy(&request.body)));
     }
     let kind = if request.method == "PATCH" { "application/merge-patch+json" } else { "application/json" };
     header(request, "content-type", Some(kind))
@@ -163,8 +163,8 @@ mod tests {
         Request::parse(&format!("GET {target} HTTP/1.1\r\nX-Vault-Request: true{headers}")).unwrap()
     }
 
-    /// How many of these requests, all with the right token, are out of place, and what is wrong in the end.
-    fn play(exchanges: &[(&str, Value)], any_order: bool, targets: &[&str]) -> (usize, usize) {
+    /// Sends `targets` with a valid token. Returns the number of unexpected requests and the total number of problems.
+    fn replay(exchanges: &[(&str, Value)], any_order: bool, targets: &[&str]) -> (usize, usize) {
         let exchanges: Vec<_> = exchanges.iter().map(|(target, times)| exchange(target, times.clone())).collect();
         let mut script = Script::new(&exchanges, any_order, Some("t".to_owned()));
         let wrong =
@@ -173,23 +173,23 @@ mod tests {
     }
 
     #[test]
-    fn requests_come_in_order_as_often_as_they_must_and_no_others_do() {
+    fn script_enforces_request_order_and_counts() {
         let script = [("/a", json!(1)), ("/b", json!(2)), ("/c", json!("any")), ("/d", json!({"at_least": 1}))];
-        assert_eq!(play(&script, false, &["/a", "/b", "/b", "/d", "/d", "/d"]), (0, 0));
-        assert_eq!(play(&script, false, &["/a", "/b", "/b", "/c", "/d"]), (0, 0));
-        assert_eq!(play(&script, false, &["/a", "/b", "/d"]), (1, 3), "one is early, and then two are missing");
-        assert_eq!(play(&script, false, &["/b"]).0, 1);
-        assert_eq!(play(&script, false, &["/a", "/a"]).0, 1);
-        assert_eq!(play(&script, false, &["/a", "/b", "/b", "/d", "/c"]).0, 1);
-        assert_eq!(play(&script, false, &[]), (0, 3));
-        assert_eq!(play(&[], false, &["/a"]), (1, 1));
-        assert_eq!(play(&script, true, &["/d", "/b", "/c", "/a", "/b"]), (0, 0));
-        assert_eq!(play(&script, true, &["/d", "/b", "/a", "/a"]), (1, 2));
-        assert_eq!(play(&[("/a", json!({"at_most": 1}))], false, &["/a", "/a"]).0, 1);
+        assert_eq!(replay(&script, false, &["/a", "/b", "/b", "/d", "/d", "/d"]), (0, 0));
+        assert_eq!(replay(&script, false, &["/a", "/b", "/b", "/c", "/d"]), (0, 0));
+        assert_eq!(replay(&script, false, &["/a", "/b", "/d"]), (1, 3), "one is early, and then two are missing");
+        assert_eq!(replay(&script, false, &["/b"]).0, 1);
+        assert_eq!(replay(&script, false, &["/a", "/a"]).0, 1);
+        assert_eq!(replay(&script, false, &["/a", "/b", "/b", "/d", "/c"]).0, 1);
+        assert_eq!(replay(&script, false, &[]), (0, 3));
+        assert_eq!(replay(&[], false, &["/a"]), (1, 1));
+        assert_eq!(replay(&script, true, &["/d", "/b", "/c", "/a", "/b"]), (0, 0));
+        assert_eq!(replay(&script, true, &["/d", "/b", "/a", "/a"]), (1, 2));
+        assert_eq!(replay(&[("/a", json!({"at_most": 1}))], false, &["/a", "/a"]).0, 1);
     }
 
     #[test]
-    fn a_mount_is_kv2_unless_the_flow_says_what_is_answered() {
+    fn mount_lookup_defaults_to_kv2_unless_scripted() {
         let target = "/v1/sys/internal/ui/mounts/secret";
         let about = request(target, "");
         let answer = Script::new(&[], false, None).arrive(0, &about).unwrap().answer.unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_is_compared_with_everything_that_it_carries() {
+    fn matching_compares_node_method_target_headers_and_body() {
         let accepts = |exchange: Value, node: usize, request: &Request| {
             let exchange: Exchange = serde_json::from_value(exchange).unwrap();
             Script::new(&[exchange], false, Some("t".to_owned())).arrive(node, request).is_some()

@@ -1,43 +1,42 @@
-//! All cases, what has become of each, and the tally.
+//! Tracks the state of each case and summarizes the results.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Map, Value, json};
 
-use crate::cases::{Case, Expected, KINDS, Play, load};
+use crate::cases::{Case, Expected, KINDS, Scenario, load};
 use crate::flow::Expectation;
-use crate::judge::{Outcome, judge, judge_parse, judge_settings, judge_steps};
-use crate::play::Stage;
+use crate::judge::{Outcome, check, check_parse, check_settings, check_steps};
+use crate::play::MockCluster;
 
-/// One face's run through all cases. It is the flow server without its socket: a Rust test calls it
-/// directly, every other face through the control API.
+/// One binding's run of all cases. Rust tests call it directly; other bindings use the control API.
 ///
-/// Its servers run on tokio, so [`Suite::start`] has to be called there.
+/// [`Suite::start`] must be called within a tokio runtime.
 pub struct Suite {
     face: String,
     cases: Vec<Case>,
     states: Mutex<Vec<State>>,
 }
 
-/// What is counted of each kind of case.
+/// The counters reported for each kind of case.
 const COUNTS: [&str; 5] = ["cases", "passed", "failed", "skipped", "missing"];
 
 enum State {
     Open,
-    Running(Stage),
+    Running(MockCluster),
     Passed,
     Skipped(String),
     Failed(String),
 }
 
-/// Why a call to the suite made no sense.
+/// An invalid call to the suite.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Misuse {
     /// There is no such case.
     Unknown,
-    /// The case was started or finished before.
+    /// The case was already started or finished.
     Twice,
-    /// The outcome has another shape, or the case could not be started.
+    /// The outcome is malformed, or the case could not be started.
     Malformed(String),
 }
 
@@ -48,20 +47,20 @@ impl std::fmt::Debug for Suite {
 }
 
 impl Suite {
-    /// All cases, for the face of this name.
+    /// Loads all cases for the binding named `face`.
     ///
     /// # Errors
-    /// A text that says what is wrong with the files.
+    /// Fails with a description if a vector file is invalid.
     pub fn load(face: impl Into<String>) -> Result<Self, String> {
         let cases = load()?;
         let states = Mutex::new(cases.iter().map(|_| State::Open).collect());
         Ok(Self { face: face.into(), cases, states })
     }
 
-    /// What a face is shown of the cases, of one kind where one is named.
+    /// Returns the inputs of all cases, optionally filtered by `kind`.
     #[must_use]
     pub fn cases(&self, kind: Option<&str>) -> Vec<Value> {
-        self.cases.iter().filter(|case| kind.is_none_or(|kind| kind == case.kind)).map(Case::shown).collect()
+        self.cases.iter().filter(|case| kind.is_none_or(|kind| kind == case.kind)).map(Case::input).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<State>> {
@@ -72,10 +71,10 @@ impl Suite {
         self.cases.iter().enumerate().find(|(_, case)| case.id == id).ok_or(Misuse::Unknown)
     }
 
-    /// Starts a case's servers; the answer holds the environment of the client.
+    /// Starts a case's servers and returns the environment for its client.
     ///
     /// # Errors
-    /// [`Misuse`], which also tells that no port was to be had.
+    /// [`Misuse`] for an unknown or already started case, or if no port could be bound.
     pub fn start(&self, id: &str) -> Result<Value, Misuse> {
         let (index, case) = self.find(id)?;
         let mut states = self.lock();
@@ -86,30 +85,30 @@ impl Suite {
         match &case.expected {
             Expected::Parse(_) => Ok(json!({"env": {}})),
             Expected::Settings(raw) => Ok(json!({"env": raw.get("env")})),
-            Expected::Play(play) => {
-                let stage = Stage::start(play).map_err(|error| Misuse::Malformed(error.to_string()))?;
-                let mut env = play.env.clone();
-                env.values_mut().for_each(|value| *value = stage.resolve(value));
-                env.entry(play.url_key().to_owned()).or_insert_with(|| stage.urls());
-                *state = State::Running(stage);
+            Expected::Scenario(scenario) => {
+                let cluster = MockCluster::start(scenario).map_err(|error| Misuse::Malformed(error.to_string()))?;
+                let mut env = scenario.env.clone();
+                env.values_mut().for_each(|value| *value = cluster.resolve(value));
+                env.entry(scenario.url_key().to_owned()).or_insert_with(|| cluster.urls());
+                *state = State::Running(cluster);
                 Ok(json!({"env": env}))
             }
         }
     }
 
-    /// Takes in what a face got, and says what is wrong with it, if anything.
+    /// Records a binding's outcome. Returns a description of the mismatch, if any.
     ///
     /// # Errors
-    /// [`Misuse`], for an outcome that is none; the case stays open then.
+    /// [`Misuse`] for an unknown or finished case, or for a malformed outcome, which leaves the case open.
     pub fn finish(&self, id: &str, outcome: Value) -> Result<Option<String>, Misuse> {
         let (index, case) = self.find(id)?;
         let outcome = Outcome::parse(outcome).map_err(Misuse::Malformed)?;
         let mut states = self.lock();
         let state = states.get_mut(index).ok_or(Misuse::Unknown)?;
-        let stage = match state {
+        let cluster = match state {
             State::Open => None,
             State::Running(_) => match std::mem::replace(state, State::Open) {
-                State::Running(stage) => Some(stage),
+                State::Running(cluster) => Some(cluster),
                 _ => None,
             },
             State::Passed | State::Skipped(_) | State::Failed(_) => return Err(Misuse::Twice),
@@ -120,7 +119,7 @@ impl Suite {
             *state = State::Skipped(need.clone());
             return Ok(None);
         }
-        let verdict = verdict(case, outcome, stage.as_ref());
+        let verdict = verdict(case, outcome, cluster.as_ref());
         *state = match &verdict {
             Ok(()) => State::Passed,
             Err(problem) => State::Failed(problem.clone()),
@@ -128,7 +127,7 @@ impl Suite {
         Ok(verdict.err())
     }
 
-    /// How many cases of each kind passed, and what went wrong with the others.
+    /// Returns the counts for each kind, and the details of failed and skipped cases.
     #[must_use]
     pub fn tally(&self) -> Value {
         let states = self.lock();
@@ -137,7 +136,7 @@ impl Suite {
             let mut counts = COUNTS.map(|name| (name.to_owned(), 0_u64));
             for (case, state) in self.cases.iter().zip(states.iter()).filter(|(case, _)| case.kind == kind) {
                 let entry = |field: &str, text: &str| json!({"id": case.id, "name": case.name, field: text});
-                let became = match state {
+                let status = match state {
                     State::Passed => "passed",
                     State::Skipped(need) => {
                         skipped.push(entry("need", need));
@@ -152,7 +151,7 @@ impl Suite {
                         "missing"
                     }
                 };
-                let of_case = counts.iter_mut().filter(|(name, _)| name == "cases" || name == became);
+                let of_case = counts.iter_mut().filter(|(name, _)| name == "cases" || name == status);
                 of_case.for_each(|(_, count)| *count += 1);
             }
             let counts: Map<_, _> = counts.into_iter().map(|(name, count)| (name, count.into())).collect();
@@ -161,13 +160,13 @@ impl Suite {
         json!({"face": self.face, "kinds": kinds, "failures": failures, "skipped": skipped})
     }
 
-    /// Whether every case was finished, and none failed.
+    /// Returns `true` if every case passed or was skipped.
     #[must_use]
     pub fn is_good(&self) -> bool {
         self.lock().iter().all(|state| matches!(state, State::Passed | State::Skipped(_)))
     }
 
-    /// The tally as a table for people.
+    /// Formats the counts as a table.
     #[must_use]
     pub fn table(&self) -> String {
         let tally = self.tally();
@@ -179,26 +178,26 @@ impl Suite {
     }
 }
 
-fn verdict(case: &Case, outcome: Outcome, stage: Option<&Stage>) -> Result<(), String> {
+fn verdict(case: &Case, outcome: Outcome, cluster: Option<&MockCluster>) -> Result<(), String> {
     match &case.expected {
-        Expected::Parse(raw) => judge_parse(raw, &outcome.single()?),
-        Expected::Settings(raw) => judge_settings(raw, &outcome.single()?),
-        Expected::Play(play) => {
-            let stage = stage.ok_or("it was not started")?;
-            // What was seen comes first: it explains the result.
-            let mut problems = stage.verdict();
-            problems.extend(judge_play(play, outcome).err());
+        Expected::Parse(raw) => check_parse(raw, &outcome.single()?),
+        Expected::Settings(raw) => check_settings(raw, &outcome.single()?),
+        Expected::Scenario(scenario) => {
+            let cluster = cluster.ok_or("it was not started")?;
+            // List request mismatches first, since they usually explain a wrong result.
+            let mut problems = cluster.verdict();
+            problems.extend(check_scenario(scenario, outcome).err());
             if problems.is_empty() { Ok(()) } else { Err(problems.join("; ")) }
         }
     }
 }
 
-fn judge_play(play: &Play, outcome: Outcome) -> Result<(), String> {
-    match (outcome, &play.refusal) {
-        (Outcome::Results(results), None) => judge_steps(&play.steps, &results),
-        (Outcome::Error(error), Some(code)) => judge(&Expectation::code(code), &error),
-        (Outcome::Error(error), None) => Err(format!("the client could not be made: {error}")),
-        (Outcome::Results(_), Some(code)) => Err(format!("the client was made, {code} expected")),
-        (Outcome::Skipped(need), _) => Err(format!("skipped for want of {need:?}, which the case does not need")),
+fn check_scenario(scenario: &Scenario, outcome: Outcome) -> Result<(), String> {
+    match (outcome, &scenario.refusal) {
+        (Outcome::Results(results), None) => check_steps(&scenario.steps, &results),
+        (Outcome::Error(error), Some(code)) => check(&Expectation::code(code), &error),
+        (Outcome::Error(error), None) => Err(format!("creating the client failed: {error}")),
+        (Outcome::Results(_), Some(code)) => Err(format!("expected {code}, but the client was created")),
+        (Outcome::Skipped(need), _) => Err(format!("skipped for lack of {need:?}, which the case does not need")),
     }
 }

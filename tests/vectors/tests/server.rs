@@ -1,4 +1,4 @@
-//! The flow server judges: a face that does nothing passes nothing, and one that does right passes.
+//! Tests the flow server itself: a binding that does nothing must fail, and a correct one must pass.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -17,13 +17,13 @@ fn finish(suite: &Suite, case: &Value, result: &Value) -> Option<String> {
 }
 
 #[tokio::test]
-async fn a_face_that_does_nothing_passes_nothing() {
+async fn no_op_binding_fails_all_cases() {
     let tenants: Value = serde_json::from_str(include_str!("../tenant.json")).unwrap();
     let tenants = tenants["cases"].as_array().unwrap();
     for result in [json!({"code": "FOREIGN"}), json!({}), json!(null)] {
         let suite = Suite::load("idle").unwrap();
         for case in suite.cases(None) {
-            // To be admitted, and nothing more, is a result without fields.
+            // An admitted prefix is the only case whose expected result is empty.
             let is_admitted = tenants.iter().any(|known| known["name"] == case["name"] && known["admitted"] == true);
             let admitted = case["steps"][0]["op"] == "admit_prefix" && is_admitted && result == json!({});
             assert_eq!(finish(&suite, &case, &result).is_none(), admitted, "{case}");
@@ -33,7 +33,7 @@ async fn a_face_that_does_nothing_passes_nothing() {
 }
 
 #[tokio::test]
-async fn only_a_need_of_the_case_is_a_reason_to_skip() {
+async fn case_can_be_skipped_only_for_declared_need() {
     let suite = Suite::load("lazy").unwrap();
     let cases = suite.cases(None);
     for case in &cases {
@@ -46,7 +46,7 @@ async fn only_a_need_of_the_case_is_a_reason_to_skip() {
 }
 
 #[tokio::test]
-async fn misuse_is_told_apart() {
+async fn invalid_calls_return_distinct_errors() {
     let suite = Suite::load("wrong").unwrap();
     assert_eq!(suite.start("uri-99999").unwrap_err(), Misuse::Unknown);
     suite.start("flow-calls-0").unwrap();
@@ -57,9 +57,9 @@ async fn misuse_is_told_apart() {
     assert_eq!(suite.finish("flow-calls-1", json!({"results": [{}]})).unwrap().unwrap(), "it was not started");
 }
 
-/// Every name is used once, and every need is one that README.md explains.
+/// Case names must be unique, and README.md must document every need and operation.
 #[test]
-fn names_and_needs_are_in_order() {
+fn names_are_unique_and_needs_are_documented() {
     let readme = include_str!("../README.md");
     let mut names = std::collections::HashSet::new();
     for case in Suite::load("reader").unwrap().cases(None) {
@@ -73,17 +73,17 @@ fn names_and_needs_are_in_order() {
     }
 }
 
-/// The program, stopped with this value.
-struct Program(Child, String);
+/// A flow-server process that is killed on drop.
+struct FlowServer(Child, String);
 
-impl Drop for Program {
+impl Drop for FlowServer {
     fn drop(&mut self) {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
-impl Program {
+impl FlowServer {
     fn start(arguments: &[&str]) -> Self {
         let mut child = Command::new(env!("CARGO_BIN_EXE_flow-server"))
             .args(arguments)
@@ -97,12 +97,12 @@ impl Program {
         Self(child, line.trim().strip_prefix("listening http://").unwrap().to_owned())
     }
 
-    fn ask(&self, method: &str, target: &str, body: &Value) -> (u16, Value) {
-        ask(&self.1, method, target, &[], &body.to_string())
+    fn request(&self, method: &str, target: &str, body: &Value) -> (u16, Value) {
+        request(&self.1, method, target, &[], &body.to_string())
     }
 }
 
-fn ask(address: &str, method: &str, target: &str, headers: &[&str], body: &str) -> (u16, Value) {
+fn request(address: &str, method: &str, target: &str, headers: &[&str], body: &str) -> (u16, Value) {
     let mut stream = TcpStream::connect(address).unwrap();
     let headers = headers.iter().map(|header| format!("{header}\r\n")).collect::<String>();
     write!(stream, "{method} {target} HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {}\r\n\r\n{body}", body.len())
@@ -127,29 +127,29 @@ fn ask(address: &str, method: &str, target: &str, headers: &[&str], body: &str) 
 }
 
 #[test]
-fn the_control_api_runs_a_case_and_writes_the_report() {
+fn control_api_runs_case_and_writes_report() {
     let report = std::env::temp_dir().join(format!("flow-server-{}.json", std::process::id()));
-    let mut program = Program::start(&["--face", "by hand", "--report", report.to_str().unwrap()]);
+    let mut program = FlowServer::start(&["--face", "by hand", "--report", report.to_str().unwrap()]);
     let nothing = Value::Null;
-    let (status, answer) = program.ask("GET", "/cases?kind=flow", &nothing);
+    let (status, answer) = program.request("GET", "/cases?kind=flow", &nothing);
     let cases = answer["cases"].as_array().unwrap();
     let case = cases.iter().find(|case| case["name"] == "read one key").unwrap();
     assert_eq!((status, case["steps"][0]["op"].as_str()), (200, Some("read")));
     let id = case["id"].as_str().unwrap();
-    let (_, started) = program.ask("POST", &format!("/cases/{id}/start"), &nothing);
+    let (_, started) = program.request("POST", &format!("/cases/{id}/start"), &nothing);
     let node = started["env"]["OPENBAO_URL"].as_str().unwrap().strip_prefix("http://").unwrap();
     let headers = ["X-Vault-Token: flow-token", "X-Vault-Request: true"];
-    let (status, secret) = ask(node, "GET", "/v1/secret/data/app/api", &headers, "");
+    let (status, secret) = request(node, "GET", "/v1/secret/data/app/api", &headers, "");
     assert_eq!((status, &secret["data"]["data"]["token"]), (200, &json!("v")));
     let result = json!({"value": "v", "version": 3, "created_time": "2026-01-01T00:00:00Z", "custom_metadata": {}});
-    let (_, verdict) = program.ask("POST", &format!("/cases/{id}/finish"), &json!({"results": [result]}));
+    let (_, verdict) = program.request("POST", &format!("/cases/{id}/finish"), &json!({"results": [result]}));
     assert_eq!(verdict, json!({"ok": true}));
 
-    assert_eq!(program.ask("POST", "/cases/none/start", &nothing).0, 404);
-    assert_eq!(program.ask("POST", &format!("/cases/{id}/start"), &nothing).0, 409);
-    assert_eq!(program.ask("POST", "/cases/uri-0/finish", &json!({"result": 1})).0, 400);
-    assert_eq!(program.ask("GET", "/elsewhere", &nothing).0, 404);
-    let (_, tally) = program.ask("POST", "/end", &nothing);
+    assert_eq!(program.request("POST", "/cases/none/start", &nothing).0, 404);
+    assert_eq!(program.request("POST", &format!("/cases/{id}/start"), &nothing).0, 409);
+    assert_eq!(program.request("POST", "/cases/uri-0/finish", &json!({"result": 1})).0, 400);
+    assert_eq!(program.request("GET", "/elsewhere", &nothing).0, 404);
+    let (_, tally) = program.request("POST", "/end", &nothing);
     assert_eq!(tally["kinds"]["flow"]["passed"], 1);
     assert_eq!(program.0.wait().unwrap().code(), Some(1), "the other cases are missing");
     let written: Value = serde_json::from_str(&std::fs::read_to_string(&report).unwrap()).unwrap();
@@ -158,8 +158,8 @@ fn the_control_api_runs_a_case_and_writes_the_report() {
 }
 
 #[test]
-fn a_program_that_watches_its_stdin_ends_with_it() {
-    let mut program = Program::start(&["--watch-stdin"]);
+fn watch_stdin_exits_when_stdin_closes() {
+    let mut program = FlowServer::start(&["--watch-stdin"]);
     drop(program.0.stdin.take());
     assert_eq!(program.0.wait().unwrap().code(), Some(1));
 }

@@ -1,4 +1,4 @@
-//! The flow server as a program: one run of one face over the control API, then the report.
+//! The flow server binary: serves the control API for one binding's run, then writes the report.
 
 use std::process::ExitCode;
 
@@ -7,17 +7,17 @@ use baokit_vectors::control::Control;
 use tokio::io::AsyncReadExt;
 
 const HELP: &str = "\
-Plays the vectors of tests/vectors to a face of baokit and keeps the tally.
+Runs the vectors in tests/vectors against a baokit binding and reports the results.
 
 usage: flow-server [--face NAME] [--report FILE] [--watch-stdin]
 
-  --face NAME      the name in the table and the report; `face` if not given
-  --report FILE    where the tally goes as JSON when the run is over
-  --watch-stdin    ends the run when stdin is closed, so that it does not outlive who started it
-  --help           this text
+  --face NAME      the binding's name in the table and the report (default: `face`)
+  --report FILE    write the results to FILE as JSON when the run ends
+  --watch-stdin    end the run when stdin closes, so that the server doesn't outlive its parent
+  --help           print this help
 
-The first line on stdout is `listening http://127.0.0.1:PORT`. The run ends with POST /end, SIGTERM,
-or a quarter of an hour without a request; the exit status is 0 if every case passed or was skipped.";
+The first line on stdout is `listening http://127.0.0.1:PORT`. The run ends on POST /end, on SIGTERM,
+or after 15 minutes without a request. The exit status is 0 if every case passed or was skipped.";
 
 #[derive(Default)]
 struct Options {
@@ -39,23 +39,23 @@ fn main() -> ExitCode {
             "--watch-stdin" => options.watch_stdin = true,
             "--face" => match value() {
                 Some(face) => options.face = Some(face),
-                None => return wrong("--face needs a value"),
+                None => return fail("--face needs a value"),
             },
             "--report" => match value() {
                 Some(file) => options.report = Some(file),
-                None => return wrong("--report needs a value"),
+                None => return fail("--report needs a value"),
             },
-            other => return wrong(&format!("unknown argument {other:?}")),
+            other => return fail(&format!("unknown argument {other:?}")),
         }
     }
     match run(options) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
-        Err(text) => wrong(&text),
+        Err(text) => fail(&text),
     }
 }
 
-fn wrong(text: &str) -> ExitCode {
+fn fail(text: &str) -> ExitCode {
     eprintln!("flow-server: {text}");
     ExitCode::from(2)
 }
@@ -76,12 +76,12 @@ fn run(options: Options) -> Result<bool, String> {
         }
         Ok(suite.is_good())
     });
-    // A read of stdin that is still under way can't be cancelled.
+    // Don't wait for a pending read of stdin, which can't be cancelled.
     runtime.shutdown_background();
     good
 }
 
-/// Done when somebody wants the run to end.
+/// Completes on SIGTERM or, with `watch_stdin`, when stdin closes.
 async fn stop(watch_stdin: bool) {
     tokio::select! {
         () = terminated() => {}
@@ -96,7 +96,7 @@ async fn terminated() {
         Ok(mut signal) => {
             signal.recv().await;
         }
-        // Without it, the program just ends without a report.
+        // Without a handler, SIGTERM kills the process and no report is written.
         Err(_) => std::future::pending().await,
     }
 }
