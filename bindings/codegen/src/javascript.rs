@@ -35,7 +35,7 @@ pub fn declarations(core: &Core) -> impl Iterator<Item = (String, String)> {
 }
 
 fn interface(record: &Record) -> String {
-    // Such a result is an instance of the class `Versions`.
+    // A result with `custom_metadata` is an instance of the `Versions` class.
     let modifier = if record.custom_metadata().is_some() { "readonly " } else { "" };
     let fields = each(&record.fields, |field| {
         let (docs, name) = (block_comment(&field.docs, "  "), field.name.to_lower_camel_case());

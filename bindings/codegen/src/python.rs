@@ -74,7 +74,7 @@ fn class(record: &Record) -> String {
             Type::Integer(_) => " = 0",
             _ => " = None",
         };
-        // These fields hide methods of `tuple`.
+        // These fields shadow methods of `tuple`.
         let ignore = if ["count", "index"].contains(&&*field.name) { "  # type: ignore[assignment]" } else { "" };
         text += &format!("\n    {}: {}{default}{ignore}\n", field.name, python_type(&field.kind));
         text += &docstring(&field.docs);

@@ -1,5 +1,4 @@
-//! Reads through the cache: without a request and without a slot under the concurrency limit, or else with one request for
-//! all who want the same.
+//! Cached reads. A hit needs neither a request nor a concurrency slot, and concurrent misses share one request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,37 +15,37 @@ use crate::session::cache::{CacheMetrics, CachedSecret, Lookup, Partition, Query
 use crate::uri::SecretUri;
 use crate::uri::tenant::TenantUriRef;
 
-/// How long a read may take that has something to fall back on.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The time limit of a read that can fall back on a stale entry.
+const FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What a read demands of the cache.
+/// The cache-related part of [`ReadOptions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Demands {
+pub(super) struct CacheOptions {
     partition: Option<Partition>,
     max_age: Duration,
 }
 
-impl Demands {
+impl CacheOptions {
     pub const NONE: Self = Self { partition: None, max_age: Duration::MAX };
 }
 
-impl Default for Demands {
+impl Default for CacheOptions {
     fn default() -> Self {
         Self::NONE
     }
 }
 
 impl ReadOptions {
-    /// On whose behalf the secret is read: it comes from the cluster, or from what was read on the same
-    /// behalf. By default that of the client itself. See [`Partition`].
+    /// Sets the cache partition, which identifies on whose behalf the secret is read. Only entries read in the same
+    /// partition are served from the cache. The default is the client's own partition. See [`Partition`].
     #[must_use]
     pub const fn partition(mut self, partition: Partition) -> Self {
         self.cached.partition = Some(partition);
         self
     }
 
-    /// What comes from the cache was asked for so long ago at most, even where the cluster can't be had. Without it
-    /// the times of [`CacheConfig`](crate::config::CacheConfig) hold.
+    /// Limits the age of a cached result, measured from when it was requested. The limit holds even if the cluster is
+    /// unavailable. By default, only the limits of [`CacheConfig`](crate::config::CacheConfig) apply.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -63,14 +62,14 @@ impl ReadOptions {
 }
 
 impl<H: Host> Client<H> {
-    /// Reads the counters of the cache; all are zero if it is off. It sends nothing.
+    /// Returns the cache's counters, without sending a request. All are zero if the cache is disabled.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
     /// # run(async {
     /// # let client = server();
     /// let metrics = client.cache_metrics();
-    /// println!("{} of {} reads were answered by the cache", metrics.hits, metrics.hits + metrics.misses);
+    /// println!("{} of {} reads were cache hits", metrics.hits, metrics.hits + metrics.misses);
     /// # Ok(())
     /// # });
     /// ```
@@ -79,7 +78,7 @@ impl<H: Host> Client<H> {
         self.shared.with(|session| session.cache.metrics())
     }
 
-    /// Reads from the cache, or for it.
+    /// Reads from the cache, and fills it on a miss.
     pub(super) async fn read_cached(&self, uri: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
         let uri = uri.uri();
         let pin = uri.version().map_or(0, u64::from);
@@ -94,7 +93,7 @@ impl<H: Host> Client<H> {
         };
         let mut at = self.host.now();
         let deadline = at.monotonic.saturating_add(self.timeout);
-        let mut is_patient = false;
+        let mut uses_full_deadline = false;
         loop {
             let lookup = self.shared.with(|session| {
                 if !session.rules.is_active(Rule::CacheIsPartitioned) {
@@ -105,7 +104,7 @@ impl<H: Host> Client<H> {
             let now = at.monotonic;
             let outcome = match lookup {
                 None => {
-                    self.turn_cache_on()?;
+                    self.enable_cache()?;
                     None
                 }
                 Some(Lookup::Hit(secret)) => Some(Ok(secret)),
@@ -113,7 +112,7 @@ impl<H: Host> Client<H> {
                     let left = deadline.saturating_sub(now);
                     if left.is_zero() {
                         let error = Error::new(Code::DeadlineExceeded).about(uri.to_string());
-                        return Err(error.because("it waited for another read of the secret, which took too long"));
+                        return Err(error.because("timed out waiting for a concurrent read of the secret"));
                     }
                     waiter.wait(&self.host, limit.min(left)).await;
                     waiter.answer(deadline).filter(|answer| match answer {
@@ -122,12 +121,12 @@ impl<H: Host> Client<H> {
                     })
                 }
                 Some(Lookup::Read(read)) => {
-                    let is_hasty = read.has_fallback && !is_patient;
-                    let by = if is_hasty { deadline.min(now.saturating_add(PATIENCE)) } else { deadline };
-                    match self.read_for_all(uri, options, &query, read, by).await {
-                        // What there was to fall back on was purged meanwhile, or is too old for this error.
+                    let is_time_limited = read.has_fallback && !uses_full_deadline;
+                    let by = if is_time_limited { deadline.min(now.saturating_add(FALLBACK_TIMEOUT)) } else { deadline };
+                    match self.read_shared(uri, options, &query, read, by).await {
+                        // The fallback entry was purged in the meantime, or is too old to serve after this error.
                         Err(error) if error.is_retryable() && by < deadline => {
-                            is_patient = true;
+                            uses_full_deadline = true;
                             None
                         }
                         result => Some(result),
@@ -144,8 +143,8 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// With the first read: a client can be made where the system has no randomness, and the read says so.
-    fn turn_cache_on(&self) -> Result<()> {
+    /// Runs on the first read, so that a system without randomness fails the read and not the client's construction.
+    fn enable_cache(&self) -> Result<()> {
         let Some(config) = self.settings.cache() else {
             return Err(Error::new(Code::Internal).because("a read went through a cache that is off"));
         };
@@ -155,8 +154,8 @@ impl<H: Host> Client<H> {
         Ok(())
     }
 
-    /// Reads for all who want the same.
-    async fn read_for_all(
+    /// Performs the read that concurrent callers share, and caches its result.
+    async fn read_shared(
         &self,
         uri: &SecretUri,
         options: ReadOptions,
@@ -164,11 +163,11 @@ impl<H: Host> Client<H> {
         read: SharedRead,
         deadline: Duration,
     ) -> Result<Arc<CachedSecret>> {
-        let reading = Reading { shared: &self.shared, read };
+        let guard = SharedReadGuard { shared: &self.shared, read };
         let mut operation = self.begin_by(deadline);
-        operation.shared_read = Some(reading.read.requester.waiter());
+        operation.shared_read = Some(guard.read.requester.waiter());
         let entered = operation.enter().await;
-        // An answer is as old as the first request that could have brought it.
+        // Measure the entry's age from the earliest request that could have returned it.
         let fetched = self.host.now().monotonic;
         let result = match entered {
             Ok(()) => operation.read_secret(uri, options).await,
@@ -183,28 +182,28 @@ impl<H: Host> Client<H> {
                 let jitter = u64::from_ne_bytes(jitter);
                 self.shared.with(|session| {
                     let last_seen = session.seen.get(query.path);
-                    session.cache.put(&reading.read, &secret, last_seen, (fetched, now), jitter);
+                    session.cache.put(&guard.read, &secret, last_seen, (fetched, now), jitter);
                 });
                 Ok(secret)
             }
             Err(error) => {
-                // A refusal holds for all; who has more time than this read had may try on.
+                // A permanent error applies to all waiters. After a transient one, those with a later deadline retry.
                 let until =
                     if error.is_retryable() { deadline.saturating_add(grace(self.timeout)) } else { Duration::MAX };
-                let served = self.shared.with(|session| session.cache.fail(&reading.read, query, &error, until, now));
+                let served = self.shared.with(|session| session.cache.fail(&guard.read, query, &error, until, now));
                 served.ok_or(error)
             }
         }
     }
 }
 
-/// A read for all who want the same. It is given up when its caller drops the future.
-struct Reading<'a> {
+/// Abandons a shared read when its caller drops the future.
+struct SharedReadGuard<'a> {
     shared: &'a SharedSession,
     read: SharedRead,
 }
 
-impl Drop for Reading<'_> {
+impl Drop for SharedReadGuard<'_> {
     fn drop(&mut self) {
         self.shared.with(|session| session.cache.give_up(&self.read));
     }

@@ -33,13 +33,13 @@ pub struct Change {
     pub old_version: u64,
     /// The new version.
     pub new_version: u64,
-    /// What was created because there was nothing to replace; none if a value was replaced, and always for a patch.
+    /// What was created because there was nothing to replace. Absent if a value was replaced, and for any patch.
     ///
-    /// After a rotation it is worth a look: where a key was misspelt, its old value is still in force.
+    /// Check this after a rotation: if the key was misspelt, the old value is still in use.
     pub created: Option<Created>,
 }
 
-/// What a write or rotation created because there was nothing to replace. Its text is `key` or `secret`.
+/// What a write or rotation created because there was nothing to replace. Displays as `key` or `secret`.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -47,7 +47,7 @@ pub struct Change {
 /// # let client = server();
 /// # client.write("openbao+kv2://secret/app#password", "one").await?;
 /// let change = client.rotate("openbao+kv2://secret/app#pasword", "two").await?;
-/// assert_eq!(change.created.map(|created| created.as_str()), Some("key")); // and "one" is still in force
+/// assert_eq!(change.created.map(|created| created.as_str()), Some("key")); // "one" is still in use
 /// # Ok(())
 /// # });
 /// ```
@@ -62,14 +62,14 @@ pub enum Created {
 }
 
 impl Created {
-    /// What writing to this URI creates where this is held.
+    /// Returns what a write to `uri` would create, given the newest version `held`.
     pub(super) fn by(uri: &SecretUri, held: &VersionState) -> Option<Self> {
         let VersionState::Data(secret) = held else { return Some(Self::Secret) };
         let fragment = uri.fragment()?;
         secret.value.expose().get(&*fragment).is_none().then_some(Self::Key)
     }
 
-    /// `key` or `secret`.
+    /// Returns `key` or `secret`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -86,7 +86,7 @@ impl fmt::Display for Created {
 }
 
 impl<H: Host> Client<H> {
-    /// Warns the operator of a rotation that replaced nothing.
+    /// Warns if a rotation created a value instead of replacing one.
     pub(super) fn warn_of_creation(&self, uri: &SecretUri, created: Option<Created>) {
         let warn = |uri| self.host.notice(&Notice::RotationCreated { uri: self.shared.name(uri) });
         match created {
@@ -97,8 +97,8 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// Refuses a secret or key that is not there, and names the key that is spelt most like it.
-pub(super) fn require_there(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
+/// Fails if the secret or key doesn't exist. For a missing key, the error suggests the most similar one.
+pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
     let secret = require_data(held, Address::of(uri), uri, None)?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
     // The data may be null, which has no key.
@@ -121,10 +121,10 @@ pub(super) fn under_fragment(uri: &SecretUri, mut value: SecretValue) -> SecretV
     }
 }
 
-/// The data of the new version, which follows the one that is held.
+/// Builds the data of the version that follows `held`.
 ///
-/// With a fragment, only that key changes; a secret that is absent, deleted or destroyed counts as empty. Without one, the
-/// value is the whole secret, and was checked to be an object.
+/// With a fragment, only that key changes, and a missing, deleted or destroyed secret is treated as empty. Without one,
+/// `value` is the whole secret, and the caller has checked that it is an object.
 pub(super) fn new_data(uri: &SecretUri, held: VersionState, value: &SecretValue) -> Result<SecretValue> {
     let value = value.expose();
     let Some(fragment) = uri.fragment() else {
@@ -141,7 +141,7 @@ pub(super) fn new_data(uri: &SecretUri, held: VersionState, value: &SecretValue)
         },
         VersionState::Deleted { .. } | VersionState::Destroyed { .. } | VersionState::Nothing => Map::new(),
     };
-    // The old value is wiped by its own drop.
+    // Dropping the old value as a `SecretValue` wipes it.
     drop(data.insert(fragment.into_owned(), value.clone()).map(SecretValue::from));
     Ok(SecretValue::from(data))
 }

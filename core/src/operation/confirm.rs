@@ -1,16 +1,15 @@
-//! Whether a change was carried out, if its answer was lost or may be wrong.
+//! Determines whether a change was applied when its response was lost or may be wrong.
 //!
-//! A write that names the version it follows (`cas`) may be sent again, since it is carried out once at most. The second
-//! try may be rejected as a version mismatch because the first one succeeded, and a lagging standby or a deposed leader
-//! rejects a right `cas` too. So a mismatch is believed only after a leader read. If that proves nothing, the outcome is
-//! [`Code::Indeterminate`].
+//! A write with `cas` is applied at most once, so it is safe to retry. But the retry may fail with a version mismatch
+//! because the first attempt succeeded, and a lagging standby or a deposed leader also rejects a correct `cas`. So a
+//! mismatch is trusted only after a leader read. If that is inconclusive, the result is [`Code::Indeterminate`].
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use serde_json::Value;
 
-use super::change::{Created, require_there};
+use super::change::{Created, require_existing};
 use super::{Change, Operation, ReadOptions};
 use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteAnswer, Written};
 use crate::call::size::require_readable;
@@ -22,22 +21,22 @@ use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
 
-/// How often a write starts over because another writer came first.
+/// The maximum number of attempts of a write that conflicts with other writers.
 pub(super) const WRITE_ROUNDS: u32 = 8;
 
-/// What the newest version is replaced for.
+/// Why the newest version is replaced, which determines how conflicts are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The last writer wins: where another one comes first, it starts over.
+    /// The last writer wins: a conflict restarts the write.
     Write,
-    /// Another writer is a conflict.
+    /// A conflict is an error.
     Rotate,
-    /// The same, and nothing may be created.
+    /// Like `Rotate`, and the key or secret must already exist.
     RotateExisting,
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Reads the newest version of a secret, makes new data of it, and writes that as the version that follows.
+    /// Read-modify-write: passes the newest version to `make`, and writes the result as the next version.
     pub(super) async fn replace_newest(
         &self,
         uri: &SecretUri,
@@ -47,22 +46,22 @@ impl<H: Host> Operation<'_, H> {
         let at = Address::of(uri);
         let mut round = 1;
         loop {
-            let (mut held, run) = self.read_version(at, None, ReadOptions::new()).await.map_err(needs_read)?;
+            let (mut held, run) = self.read_version(at, None, ReadOptions::new()).await.map_err(explain_denied_read)?;
             if purpose == Purpose::RotateExisting {
-                held = require_there(uri, held).map_err(|error| self.with_node(&run, error))?;
+                held = require_existing(uri, held).map_err(|error| self.with_node(&run, error))?;
             }
             let (base, created) = (held.observation(), Created::by(uri, &held));
             match self.write(at, &make(held)?, Some(base)).await {
                 Ok(written) => {
                     return Ok(Change { old_version: base.version, new_version: written.version(), created });
                 }
-                Err(error) if purpose == Purpose::Write => start_over(error, &mut round)?,
+                Err(error) if purpose == Purpose::Write => retry_on_conflict(error, &mut round)?,
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// Writes the version that follows `base`; without a base the next one, whatever is there.
+    /// Writes the version after `base`, or writes unconditionally if `base` is `None`.
     pub(super) async fn write(
         &self,
         at: Address<'_>,
@@ -71,7 +70,7 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<Written> {
         let call = kv2::write_call(at, data, base.map(|base| base.version))?;
         self.check_mount(at).await?;
-        match (self.make_version(at, &call, data, base).await, base) {
+        match (self.write_version(at, &call, data, base).await, base) {
             (Err(error), Some(base)) if base.version > 0 && error.has_reason(&Reason::TooManyStrings) => {
                 self.write_as_patch(at, data, base, error).await
             }
@@ -79,8 +78,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Sends a write or patch that makes a version with this data, and finds out whether it did.
-    pub(super) async fn make_version(
+    /// Sends a write or patch that should store `data` as a new version, and confirms the outcome.
+    pub(super) async fn write_version(
         &self,
         at: Address<'_>,
         call: &Call<WriteAnswer>,
@@ -90,7 +89,7 @@ impl<H: Host> Operation<'_, H> {
         require_readable(data.expose(), call.spec.path())?;
         let key = &at.key();
         let _changes = self.changes(at);
-        let Some(mut base) = base else { return self.make_unguarded(at, key, call, data).await };
+        let Some(mut base) = base else { return self.write_unguarded(at, key, call, data).await };
         let cas = base.version;
         base.created = base.created.or_else(|| self.session(|session| session.seen.created(key, cas)));
         let mut in_doubt = false;
@@ -107,7 +106,7 @@ impl<H: Host> Operation<'_, H> {
                 }
             };
             let Some(written) = written else {
-                self.leave_lagging_node(&run, key, in_doubt).await?;
+                self.avoid_lagging_node(&run, key, in_doubt).await?;
                 continue;
             };
             let version = written.version();
@@ -120,9 +119,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Sends a write without `cas`, once. If its answer is lost, it counts as carried out where the data is in a version
-    /// newer than all that were seen before.
-    async fn make_unguarded(
+    /// Sends a write without `cas`, and never retries it. If the response is lost, the write is considered applied if
+    /// the leader has `data` in a version newer than any seen before.
+    async fn write_unguarded(
         &self,
         at: Address<'_>,
         key: &str,
@@ -134,7 +133,7 @@ impl<H: Host> Operation<'_, H> {
             Ok((WriteAnswer::Version(written), _)) => written,
             Ok((WriteAnswer::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
-                // An equal version that was there before is not its work.
+                // An older version with equal data doesn't prove that this write was applied.
                 Ok(VersionState::Data(secret))
                     if before.version > 0
                         && secret.version > before.version
@@ -150,17 +149,17 @@ impl<H: Host> Operation<'_, H> {
         Ok(written)
     }
 
-    /// Sends a change that names the version it follows. `in_doubt` tells whether a try of it may have been carried out
-    /// without an answer, before and after this one.
+    /// Sends a check-and-set change. `in_doubt` tracks, across calls, whether an attempt may have been applied without
+    /// a response.
     pub(super) async fn send_guarded<T>(&self, call: &Call<T>, in_doubt: &mut bool) -> Result<(T, CallSummary)> {
         let (answer, run) = self.send_to(call.spec.clone(), self.node, self.deadline, *in_doubt).await?;
         *in_doubt = run.in_doubt;
         self.name_node_on_error(call.parse(answer), run)
     }
 
-    /// Avoids a node that rejected a right version as a mismatch, and gives it a moment to catch up. It is an error where
-    /// no time is left for another try.
-    pub(super) async fn leave_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
+    /// Marks a node that rejected a correct version as suspect, and waits briefly for it to catch up. Fails if there is
+    /// no time left to retry.
+    pub(super) async fn avoid_lagging_node(&self, run: &CallSummary, path: &str, in_doubt: bool) -> Result<()> {
         self.suspect(run);
         if self.pause().await {
             return Ok(());
@@ -170,13 +169,13 @@ impl<H: Host> Operation<'_, H> {
         Err(if in_doubt { error.into_indeterminate() } else { error })
     }
 
-    /// The error of a change whose outcome can't be known.
+    /// Returns the error for a change whose outcome is unknown.
     pub(super) fn unknown(&self, run: &CallSummary, path: &str, reason: impl Into<Cow<'static, str>>) -> Error {
         self.with_node(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
     }
 
-    /// Asks the leader whether a write that a node rejected as a mismatch has made its version all the same, by an earlier
-    /// try. None if nobody has written since `base`: the node was wrong.
+    /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded. Returns `None`
+    /// if nothing was written since `base`, which means that the mismatch was spurious.
     async fn find_written(
         &self,
         at: Address<'_>,
@@ -191,7 +190,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let cas = base.version;
         let newest = match self.version_at_leader(at, None).await {
-            // Who may write and not read has to take the server's word.
+            // Without read permission, the mismatch can't be verified.
             Err(error) if error.code() == Code::PermissionDenied && !in_doubt => return Err(mismatch),
             Err(error) if in_doubt => return Err(error.into_indeterminate()),
             newest => newest?,
@@ -216,8 +215,8 @@ impl<H: Host> Operation<'_, H> {
             if is_stored_as(data.expose(), secret.value.expose()) {
                 return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
             }
-            // Another value follows `cas`. The time of version `cas` tells whether this is still the same secret. A new
-            // secret has no such version, and an old version may be pruned.
+            // The version after `cas` has a different value. The creation time of version `cas` shows whether this is
+            // still the same secret. That version doesn't exist for a new secret, and may have been pruned.
             let mut created = None;
             if base.created.is_some() {
                 let held = self.version_at_leader(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
@@ -229,7 +228,7 @@ impl<H: Host> Operation<'_, H> {
             if created != base.created {
                 break 'unknown "the secret was recreated in the meantime";
             }
-            // If a snapshot was restored since the first leader read, the same `cas` is the newest again.
+            // A snapshot restored since the first leader read can make `cas` the newest version again.
             let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?.version();
             match newest.cmp(&cas) {
                 Ordering::Equal => return Ok(None),
@@ -240,8 +239,8 @@ impl<H: Host> Operation<'_, H> {
         Err(mismatch.because(reason).into_indeterminate())
     }
 
-    /// Records the version that an acknowledged write has made. It counts as much as a leader read: if a higher version was
-    /// seen before the write was sent, the secret was made anew since.
+    /// Records the version created by an acknowledged write. This is as authoritative as a leader read: if a higher
+    /// version was seen before the write was sent, the secret has been recreated.
     fn record_written(&self, at: Address<'_>, key: &str, written: &Written, seen_revision: u64) {
         let seen = Observation::of(written.version(), written.created_time(), None);
         let fell = self.session(|session| {
@@ -253,13 +252,13 @@ impl<H: Host> Operation<'_, H> {
         self.report_regression(key, fell, seen.version);
     }
 
-    /// Reads a version as the leader has it, the newest where none is named.
+    /// Reads `version` from the leader, or the newest version if it is `None`.
     pub(super) async fn version_at_leader(&self, at: Address<'_>, version: Option<u64>) -> Result<VersionState> {
         Ok(self.read_version(at, version, ReadOptions::new().strong()).await?.0)
     }
 
-    /// Undeletes these versions. A lost answer counts as a success if all are there, and one that was seen deleted is
-    /// among them: it was undeleted, by this client or by another.
+    /// Undeletes `versions`. If the response is lost, succeeds if all of them are live and at least one was seen
+    /// deleted earlier, since this client or another must then have undeleted it.
     pub(super) async fn undelete(&self, at: Address<'_>, versions: &[u64]) -> Result<()> {
         let before = self.session(|session| session.last_seen(&at.key()).0);
         match self.change_versions(at, VersionChange::Undelete, versions, None).await {
@@ -277,11 +276,11 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Deletes, undeletes or destroys these versions, or deletes the newest where none is named. `created` is the hash
-    /// of the time at which the last of them was written, if that is known: another time means a recreated secret.
+    /// Deletes, undeletes or destroys `versions`, or deletes the newest version if the list is empty. `created` is the
+    /// hash of the last version's creation time, if known. A different time means that the secret was recreated.
     ///
-    /// A lagging node acknowledges the change of a version that it does not know, and does nothing. Where the servers
-    /// don't say how far they are, a leader read shows whether it was done.
+    /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. If the server
+    /// doesn't report its index, a leader read verifies the change.
     pub(super) async fn change_versions(
         &self,
         at: Address<'_>,
@@ -303,7 +302,7 @@ impl<H: Host> Operation<'_, H> {
             return Ok(());
         }
         loop {
-            let Some(held) = trust_if_unreadable(self.find_undone(at, change, versions).await)? else { return Ok(()) };
+            let Some(held) = trust_if_unreadable(self.find_unapplied(at, change, versions).await)? else { return Ok(()) };
             let version = held.version();
             if created.is_some() {
                 let newest = match versions.last() {
@@ -318,7 +317,7 @@ impl<H: Host> Operation<'_, H> {
             }
             if versions.is_empty()
                 && version != before
-                && self.may_be_done(at, version).await.map_err(Error::into_indeterminate)?
+                && self.may_have_deleted_previous(at, version).await.map_err(Error::into_indeterminate)?
             {
                 return Err(self.unknown(
                     &run,
@@ -333,16 +332,16 @@ impl<H: Host> Operation<'_, H> {
             if !self.pause().await {
                 return Err(self.unknown(&run, key, "a lagging node reported success, but nothing was changed"));
             }
-            // By its number, so that nothing newer is deleted.
+            // Retry by version number, so that a newer version is never deleted.
             let newest = [version];
             let call = kv2::change_versions(at, change, if versions.is_empty() { &newest } else { versions })?;
             run = self.send(&call).await.map_err(Error::into_indeterminate)?.1;
         }
     }
 
-    /// One of these versions, or the newest where none is named, that the change has still to be made to. What is destroyed
-    /// or not there counts as done.
-    async fn find_undone(
+    /// Returns one of `versions` (or the newest version, if the list is empty) that the change hasn't been applied to.
+    /// Destroyed and missing versions need no change.
+    async fn find_unapplied(
         &self,
         at: Address<'_>,
         change: VersionChange,
@@ -359,32 +358,32 @@ impl<H: Host> Operation<'_, H> {
         Ok(None)
     }
 
-    /// Whether a deletion of the newest version, which is this one now, may have hit the one before it.
-    async fn may_be_done(&self, at: Address<'_>, version: u64) -> Result<bool> {
+    /// Returns `true` if a request to delete the newest version may have deleted the one before `version`.
+    async fn may_have_deleted_previous(&self, at: Address<'_>, version: u64) -> Result<bool> {
         let before = version.checked_sub(1).filter(|before| *before > 0);
         let Some(before) = before else { return Ok(false) };
         Ok(!matches!(self.version_at_leader(at, Some(before)).await?, VersionState::Data(_)))
     }
 }
 
-/// What a leader read shows of a change that was acknowledged; none if it was made. Who may change a secret and not read it
-/// has to take the server's word.
-pub(super) fn trust_if_unreadable<T>(undone: Result<Option<T>>) -> Result<Option<T>> {
-    match undone {
+/// Interprets the leader read that verifies an acknowledged change; `None` means that it was applied. If the token
+/// lacks read permission, the acknowledgement is trusted.
+pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
+    match unapplied {
         Err(error) if error.code() == Code::PermissionDenied => Ok(None),
-        undone => undone.map_err(Error::into_indeterminate),
+        unapplied => unapplied.map_err(Error::into_indeterminate),
     }
 }
 
-/// Begins another round because another writer came first. Every other error ends the operation, and so does the last
-/// round.
-pub(super) fn start_over(error: Error, round: &mut u32) -> Result<()> {
+/// Advances `round` after a conflict with another writer. Returns the error if it isn't a conflict, or if this was the
+/// last round.
+pub(super) fn retry_on_conflict(error: Error, round: &mut u32) -> Result<()> {
     if error.code() != Code::CasConflict && !error.has_reason(&Reason::OtherValueStored) {
         return Err(error);
     }
     if *round == WRITE_ROUNDS {
         let node = error.node().map(str::to_owned);
-        let error = error.because(format!("other writers came first {WRITE_ROUNDS} times in a row"));
+        let error = error.because(format!("the write conflicted with other writers {WRITE_ROUNDS} times in a row"));
         return Err(match node {
             Some(node) => error.at(node, WRITE_ROUNDS),
             None => error,
@@ -394,8 +393,8 @@ pub(super) fn start_over(error: Error, round: &mut u32) -> Result<()> {
     Ok(())
 }
 
-/// Names the capability that a change lacks if the read before it is refused.
-fn needs_read(error: Error) -> Error {
+/// Explains which capability is missing if the read before a write is denied.
+fn explain_denied_read(error: Error) -> Error {
     match error.code() {
         Code::PermissionDenied => error
             .because("the token's policies lack the capability read, and the newest version is read before a write"),
@@ -403,7 +402,7 @@ fn needs_read(error: Error) -> Error {
     }
 }
 
-/// Whether OpenBao stores both values alike: its numbers are `float64`.
+/// Returns `true` if the values are equal as OpenBao stores them, with all numbers as `float64`.
 pub(super) fn is_stored_as(written: &Value, stored: &Value) -> bool {
     match (written, stored) {
         (Value::Number(written), Value::Number(stored)) => written.as_f64() == stored.as_f64(),
@@ -425,7 +424,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn values_are_compared_as_openbao_stores_them() {
+    fn numbers_compare_as_float64() {
         let same = [(json!(1), json!(1.0)), (json!({"a": [1, "x"]}), json!({"a": [1.0, "x"]}))];
         assert!(same.iter().all(|(written, stored)| is_stored_as(written, stored)));
         assert!(is_stored_as(&json!(9_007_199_254_740_993_u64), &json!(9_007_199_254_740_992_u64)));

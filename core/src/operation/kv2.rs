@@ -1,5 +1,5 @@
-//! The same engine below the URI level, for code that names mount and path itself. The tenant guard
-//! judges URIs, which come from outside; a mount that stands in a program's own code is its choice.
+//! KVv2 operations that take a mount and a path instead of a URI. They skip the tenant guard: URIs may come from
+//! untrusted input, but a mount named in the application's code is its own choice.
 
 use super::list::{Pages, Scan};
 use super::read::require_data;
@@ -16,10 +16,10 @@ use crate::secret::{Secret, SecretValue};
 use crate::uri::MAX_VERSION;
 use crate::uri::path::{Mount, SecretPath};
 
-/// Calls that name mount and path, for programs in other languages. Rust programs call them through `Kv2` of the crate
-/// `baokit`, which documents their errors and has examples.
+/// Operations by mount and path, for the language bindings. In Rust, use `Kv2` of the `baokit` crate, which documents
+/// their errors and has examples.
 impl<H: Host> Client<H> {
-    /// Reads the newest version of a secret, or the version that is given. End point: `GET mount/data/path`.
+    /// Reads the given version of a secret, or the newest one. Endpoint: `GET mount/data/path`.
     pub async fn kv2_read(
         &self,
         mount: &str,
@@ -32,7 +32,7 @@ impl<H: Host> Client<H> {
         self.read_kv2(at, version, kv2::read_call(at, version), options).await
     }
 
-    /// Writes a whole secret. End point: `POST mount/data/path`.
+    /// Writes a whole secret. Endpoint: `POST mount/data/path`.
     ///
     /// `cas` is the current version, or 0 for a secret that was never written.
     pub async fn kv2_write(&self, mount: &str, path: &str, data: &SecretValue, cas: Option<u64>) -> Result<Written> {
@@ -42,7 +42,7 @@ impl<H: Host> Client<H> {
         self.begin().write(Address::new(&mount, &path), data, base).await
     }
 
-    /// Merges an object into the newest version of a secret (RFC 7396). End points: `GET` and `PATCH mount/data/path`.
+    /// Merges an object into the newest version of a secret (RFC 7396). Endpoints: `GET` and `PATCH mount/data/path`.
     pub async fn kv2_patch(&self, mount: &str, path: &str, changes: &SecretValue, cas: Option<u64>) -> Result<Change> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
         let name = format!("{}/{}", mount.wire(), path.wire());
@@ -50,16 +50,16 @@ impl<H: Host> Client<H> {
         self.begin().patch(Address::new(&mount, &path), changes, cas, &name).await
     }
 
-    /// Deletes versions of a secret, which can be undeleted. End point: `POST mount/delete/path`.
+    /// Soft-deletes versions of a secret. Endpoint: `POST mount/delete/path`.
     ///
     /// An empty list fails with [`Code::InvalidVersion`].
     pub async fn kv2_delete_versions(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_named(versions)?;
+        check_nonempty_versions(versions)?;
         self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
     }
 
-    /// Deletes versions of a secret (deprecated in Rust, where an empty list deletes the newest version). End point:
+    /// Deletes versions of a secret (deprecated in Rust, where an empty list deletes the newest version). Endpoint:
     /// `POST mount/delete/path`.
     #[deprecated = "an empty list deletes the newest version: use `kv2_delete_versions` or `kv2_delete_newest`"]
     pub async fn kv2_delete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
@@ -69,27 +69,27 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Deletes the newest version of a secret, which can be undeleted. End point: `DELETE mount/data/path`.
+    /// Soft-deletes the newest version of a secret. Endpoint: `DELETE mount/data/path`.
     pub async fn kv2_delete_newest(&self, mount: &str, path: &str) -> Result<()> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
         self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, &[], None).await
     }
 
-    /// Restores deleted versions of a secret. End point: `POST mount/undelete/path`.
+    /// Restores deleted versions of a secret. Endpoint: `POST mount/undelete/path`.
     pub async fn kv2_undelete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_named(versions)?;
+        check_nonempty_versions(versions)?;
         self.begin().undelete(Address::new(&mount, &path), versions).await
     }
 
-    /// Destroys the data of versions for good. End point: `POST mount/destroy/path`.
+    /// Permanently destroys the data of versions. Endpoint: `POST mount/destroy/path`.
     pub async fn kv2_destroy(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_named(versions)?;
+        check_nonempty_versions(versions)?;
         self.begin().change_versions(Address::new(&mount, &path), VersionChange::Destroy, versions, None).await
     }
 
-    /// Lists the versions of a secret. End point: `GET mount/metadata/path`.
+    /// Lists the versions of a secret. Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_versions(&self, mount: &str, path: &str) -> Result<Versions> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
         Ok(self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?.into_versions())
@@ -97,7 +97,7 @@ impl<H: Host> Client<H> {
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`.
     ///
-    /// End point: `GET mount/metadata/path`.
+    /// Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_metadata(&self, mount: &str, path: &str) -> Result<Metadata> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
         Ok(*self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?)
@@ -105,7 +105,7 @@ impl<H: Host> Client<H> {
 
     /// Writes the metadata of a secret, and replaces its `custom_metadata` if the change has any.
     ///
-    /// End points: `GET` and `POST mount/metadata/path`.
+    /// Endpoints: `GET` and `POST mount/metadata/path`.
     ///
     /// `cas` is the current version of the metadata, or 0 if there is none.
     pub async fn kv2_write_metadata(
@@ -119,7 +119,7 @@ impl<H: Host> Client<H> {
         self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Replace, cas).await
     }
 
-    /// Merges a change into the metadata of a secret. End points: `GET` and `PATCH mount/metadata/path`.
+    /// Merges a change into the metadata of a secret. Endpoints: `GET` and `PATCH mount/metadata/path`.
     pub async fn kv2_patch_metadata(
         &self,
         mount: &str,
@@ -131,31 +131,31 @@ impl<H: Host> Client<H> {
         self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Merge, cas).await
     }
 
-    /// Deletes a secret with all its versions and its metadata, for good. End point: `DELETE mount/metadata/path`.
+    /// Permanently deletes a secret with all its versions and metadata. Endpoint: `DELETE mount/metadata/path`.
     pub async fn kv2_delete_key(&self, mount: &str, path: &str) -> Result<()> {
         let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
         self.begin().delete_whole(Address::new(&mount, &path)).await
     }
 
-    /// Lists the names in a folder (`app/`; empty for the root), page by page. End point: `LIST mount/metadata/folder`.
+    /// Lists the names in a folder (`app/`; empty for the root), page by page. Endpoint: `LIST mount/metadata/folder`.
     pub fn kv2_list(&self, mount: &str, folder: &str) -> Result<Pages> {
         Ok(Pages::names(Folder::parse(mount, folder)?))
     }
 
-    /// Lists the names in a folder with their metadata, page by page. End point: `LIST mount/detailed-metadata/folder`.
+    /// Lists the names in a folder with their metadata, page by page. Endpoint: `LIST mount/detailed-metadata/folder`.
     pub fn kv2_list_detailed(&self, mount: &str, folder: &str) -> Result<Pages<Entry>> {
         Ok(Pages::detailed(Folder::parse(mount, folder)?))
     }
 
     /// Lists all secrets below a folder, at any depth.
     ///
-    /// End points: `SCAN mount/metadata/folder`, or `LIST mount/metadata/folder` for each folder.
+    /// Endpoints: `SCAN mount/metadata/folder`, or `LIST mount/metadata/folder` for each folder.
     pub async fn kv2_scan(&self, mount: &str, folder: &str) -> Result<Scan> {
         let folder = Folder::parse(mount, folder)?;
         self.begin().scan(&folder).await
     }
 
-    /// Reads the names of a secret's keys without their values. End point: `GET mount/subkeys/path`.
+    /// Reads the names of a secret's keys without their values. Endpoint: `GET mount/subkeys/path`.
     ///
     /// Nested objects are listed `depth` levels deep; 0 means all.
     pub async fn kv2_subkeys(
@@ -185,20 +185,20 @@ impl<H: Host> Client<H> {
         require_data(shown.version_state(), at, &at.key(), version).map_err(|error| operation.with_node(&run, error))
     }
 
-    /// Reads the settings of a KVv2 mount. End point: `GET mount/config`.
+    /// Reads the settings of a KVv2 mount. Endpoint: `GET mount/config`.
     pub async fn kv2_config(&self, mount: &str) -> Result<Kv2Config> {
         let mount = Mount::parse(mount)?;
         self.begin().run(config::read(&mount)).await
     }
 
-    /// Writes all settings of a KVv2 mount. End point: `POST mount/config`.
+    /// Writes all settings of a KVv2 mount. Endpoint: `POST mount/config`.
     pub async fn kv2_write_config(&self, mount: &str, config: &Kv2Config) -> Result<()> {
         let mount = Mount::parse(mount)?;
         self.begin().write_config(&mount, config).await
     }
 }
 
-/// OpenBao takes version 0 for the newest; who writes it here means something else.
+/// Rejects versions out of range, including 0, which OpenBao would silently treat as the newest version.
 fn check_versions(versions: &[u64]) -> Result<()> {
     match versions.iter().find(|version| !(1..=MAX_VERSION).contains(*version)) {
         None => Ok(()),
@@ -206,8 +206,8 @@ fn check_versions(versions: &[u64]) -> Result<()> {
     }
 }
 
-/// The same, of versions of which there must be one.
-pub(super) fn check_named(versions: &[u64]) -> Result<()> {
+/// Like `check_versions`, but also rejects an empty list.
+pub(super) fn check_nonempty_versions(versions: &[u64]) -> Result<()> {
     if versions.is_empty() {
         return Err(Error::new(Code::InvalidVersion).about("versions").because("name at least one"));
     }

@@ -1,9 +1,9 @@
 //! Leader reads: reads that no stale node can serve.
 //!
-//! A leader read requests a wrapped response and unwraps it. Wrapping writes to the cluster's log, so a standby forwards
-//! the request and a deposed leader fails. If there is nothing to wrap, as for a missing secret, it searches for the
-//! leader: it asks each node to store something, and reads from the one that can. The search names the node of each
-//! request; the request loop still adds the token and retries at that node.
+//! A leader read requests a wrapped response and unwraps it. Wrapping writes to the cluster's log, so a standby
+//! forwards the request and a deposed leader fails. If there is nothing to wrap, as for a missing secret, the client
+//! searches for the leader: it probes each node with a write, and reads from the one that accepts it. The search picks
+//! the node of each request; the request loop still adds the token and retries at that node.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const WRAP_SECONDS: u64 = 60;
 /// The time limit of a read at the leader, and the longest limit of a probe.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
 
-/// After this many rounds, nodes that respond but can't store anything count as standbys that can't reach the leader.
+/// After this many rounds, nodes that respond but can't write are treated as standbys cut off from the leader.
 const STANDBY_ROUNDS: u32 = 30;
 
 /// After this many rounds, [`NextRound::PlainRead`] ends the search.
@@ -32,11 +32,11 @@ const PLAIN_READ_ROUNDS: u32 = 10;
 /// How the search treats the client's addresses.
 #[derive(Clone, Copy)]
 struct Strategy {
-    /// The time limit of a probe in the first round. It grows by as much in each round.
+    /// The time limit of a probe in the first round. Each round adds the same amount.
     probe_limit: Duration,
     /// Whether a retry of the read reaches the node that passed the probe.
     retries_reach_same_node: bool,
-    /// How often a wrapped read is repeated to confirm what the search found.
+    /// How many times a wrapped read is repeated to confirm the result of the search.
     confirmations: u32,
     next_round: NextRound,
 }
@@ -67,9 +67,9 @@ impl Strategy {
 }
 
 /// The result of a search for the leader.
-enum Found {
+enum SearchOutcome {
     Read((Answer, CallSummary)),
-    /// No node leads or knows a leader.
+    /// No node is the leader or knows of one.
     NoLeader,
     /// Nodes respond, but none could store anything.
     StandbysOnly,
@@ -101,8 +101,8 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         Self { operation, spec, strategy: Strategy::of(operation.client), rounds: 0 }
     }
 
-    /// Reads at the leader. Returns `None` if only standbys respond that can't forward the request, as before OpenBao
-    /// 2.6.2.
+    /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
+    /// as before OpenBao 2.6.2.
     pub async fn attempt(&mut self) -> Result<Option<(Answer, CallSummary)>> {
         let (operation, spec) = (self.operation, self.spec);
         if !operation.session(|session| session.rules.is_active(Rule::StrongReadsAreStrong)) {
@@ -120,7 +120,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 // There was nothing to wrap, so a stale node may have responded; or no node could wrap it.
                 _ => match self.search(&mut last).await? {
                     // Once any node has returned something to wrap, a wrapped read can confirm it.
-                    Found::Read((answer, _))
+                    SearchOutcome::Read((answer, _))
                         if can_wrap
                             && repeats < self.strategy.confirmations
                             && (repeats > 0 || !answer.is_not_found()) =>
@@ -128,10 +128,10 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                         repeats += 1;
                         continue;
                     }
-                    Found::Read(read) => return Ok(Some(read)),
-                    Found::StandbysOnly => return Ok(None),
+                    SearchOutcome::Read(read) => return Ok(Some(read)),
+                    SearchOutcome::StandbysOnly => return Ok(None),
                     // The next wrapped read waits for a leader, together with all other requests that need one.
-                    Found::NoLeader => continue,
+                    SearchOutcome::NoLeader => continue,
                 },
             };
             // A deleted version should have been wrapped too.
@@ -139,7 +139,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 return Ok(Some((answer, run)));
             }
             let Some(Ok(token)) = answer.is_success().then(|| wrapping::token_of(&wrapped, &answer)) else {
-                let reason = "the answer isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL";
+                let reason = "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL";
                 return Err(operation.with_node(&run, stale(spec.path(), reason)));
             };
             // If this fails, the token may be spent, so the next iteration requests a new one.
@@ -155,9 +155,9 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         }
     }
 
-    /// Asks each node to store something, and reads from the one that can: it leads at that moment, so its next response
-    /// is current. `last` holds the latest failure.
-    async fn search(&mut self, last: &mut Error) -> Result<Found> {
+    /// Probes each node with a write, and reads from the one that accepts it. That node is the leader at that moment,
+    /// so its next response is current. `last` holds the latest failure.
+    async fn search(&mut self, last: &mut Error) -> Result<SearchOutcome> {
         let (operation, spec, strategy) = (self.operation, self.spec, self.strategy);
         loop {
             self.rounds += 1;
@@ -196,26 +196,26 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                         *last = leader_read_failed(spec, error);
                     }
                     Ok((_, run)) if run.tries > 1 && !strategy.retries_reach_same_node => *last = no_leader_read(spec),
-                    Ok(read) => return Ok(Found::Read(read)),
+                    Ok(read) => return Ok(SearchOutcome::Read(read)),
                 }
             }
             if refusals == count || !operation.pause_for(wait).await {
                 return Err(last.clone());
             }
             match strategy.next_round {
-                _ if silent == 0 && self.rounds >= STANDBY_ROUNDS => return Ok(Found::StandbysOnly),
+                _ if silent == 0 && self.rounds >= STANDBY_ROUNDS => return Ok(SearchOutcome::StandbysOnly),
                 NextRound::Reconnect => {
                     let _ = operation.send_to(wrapping::closing().spec, None, operation.deadline, false).await;
                 }
                 NextRound::PlainRead if self.rounds >= PLAIN_READ_ROUNDS => {
                     let read = operation.send_spec(spec.clone()).await?;
                     // The caller compares any other response with what the client has seen.
-                    return Ok(if read.0.is_not_found() { Found::Read(read) } else { Found::StandbysOnly });
+                    return Ok(if read.0.is_not_found() { SearchOutcome::Read(read) } else { SearchOutcome::StandbysOnly });
                 }
                 _ if silent == count => {
                     let (now, why) = (operation.client.host.now().monotonic, (last.code(), None));
                     operation.session(|session| session.breaker.failed(Needs::Leader, now, count, why));
-                    return Ok(Found::NoLeader);
+                    return Ok(SearchOutcome::NoLeader);
                 }
                 NextRound::Probe | NextRound::PlainRead => {}
             }

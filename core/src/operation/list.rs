@@ -1,4 +1,4 @@
-//! Lists, page by page, and scans of all that lies below a folder.
+//! Paged lists and recursive scans.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -16,24 +16,24 @@ use crate::error::{Code, Result};
 use crate::host::Host;
 use crate::uri::{escape, unescape};
 
-/// How many names a page has where nothing else is said, and how many it may have.
+/// The default and maximum number of names per page.
 const PAGE: usize = 1000;
 const MAX_PAGE: usize = 10_000;
 
-/// How many keys and folders a scan visits, and how deep, where it has to go from folder to folder.
+/// Limits of a scan that walks the folders: the number of keys and folders visited, and the depth.
 pub(super) const MAX_SCAN: usize = 100_000;
 const MAX_LEVELS: usize = 64;
 
 /// A list of the names in a folder, fetched page by page.
 ///
-/// Names come in the order of their bytes; a folder's ends in a slash, and a key of the same name comes apart from it.
-/// They can be passed on as they are, to a read for example. What is made or deleted while the list is read is seen
-/// or not, and nothing comes twice.
+/// Names are sorted bytewise. A folder's name ends in a slash, and is listed separately from a key of the same name.
+/// Names can be passed unchanged to other operations, such as a read. Secrets created or deleted during the listing may
+/// or may not appear, but no name appears twice.
 ///
-/// Without a [`limit`](Self::limit) one request fetches all names. With a limit, or of a detailed list, each page is a
-/// request of its own, and one more makes sure that no policy has hidden the rest.
+/// Without a [`limit`](Self::limit), one request fetches all names. With a limit, or for a detailed list, each page is
+/// one request, and a final request checks that a policy hasn't hidden the rest.
 ///
-/// What this client wrote is in it, from OpenBao 2.7 on; in that of an older standby it may be missing for a moment.
+/// Since OpenBao 2.7, the list includes this client's own writes. An older standby may briefly omit them.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -49,15 +49,15 @@ const MAX_LEVELS: usize = 64;
 pub struct Pages<T = String> {
     folder: Folder,
     part: Part,
-    /// What an item is returned as.
-    shown: fn(Item) -> T,
+    /// Converts an item to the type that the caller receives.
+    convert: fn(Item) -> T,
     /// The last name that was fetched, unescaped.
     after: Option<String>,
     limit: usize,
-    /// What to ask for next; none at the end.
+    /// The size of the next request, or `None` at the end of the list.
     next: Option<PageSize>,
-    /// Names that were fetched and not returned yet.
-    waiting: IntoIter<Item>,
+    /// Names that were fetched but not yet returned.
+    buffered: IntoIter<Item>,
     is_complete: bool,
 }
 
@@ -75,30 +75,29 @@ impl Pages<Entry> {
 }
 
 impl<T> Pages<T> {
-    fn new(folder: Folder, part: Part, shown: fn(Item) -> T) -> Self {
+    fn new(folder: Folder, part: Part, convert: fn(Item) -> T) -> Self {
         // A detailed list is paged, because OpenBao reads the metadata of each key for it.
         let next = if part == Part::Detailed { PageSize::Limit(PAGE) } else { PageSize::All };
         Self {
             folder,
             part,
-            shown,
+            convert,
             after: None,
             limit: PAGE,
             next: Some(next),
-            waiting: Vec::new().into_iter(),
+            buffered: Vec::new().into_iter(),
             is_complete: false,
         }
     }
 
-    /// Starts after this name, whether it exists or not: `app`, or `app/` for a folder. It is written as in a path.
+    /// Starts after `name`, which need not exist: `app`, or `app/` for a folder. It is escaped as in a path.
     #[must_use]
     pub fn after(mut self, name: impl Into<String>) -> Self {
         self.after = Some(unescape(&name.into()).into_owned());
         self
     }
 
-    /// Sets how many names a page has at most: 1 to 10,000, 1000 by default. A number outside is changed to the nearest
-    /// one.
+    /// Sets the maximum number of names per page, clamped to between 1 and 10,000. The default is 1000.
     #[must_use]
     pub fn limit(mut self, names: usize) -> Self {
         self.limit = names.clamp(1, MAX_PAGE);
@@ -106,8 +105,8 @@ impl<T> Pages<T> {
         self
     }
 
-    /// Whether the list was complete. It is false until [`next`](Self::next) has returned none. It stays false if a
-    /// policy both hides names and limits the size of pages: then there may be more names that can't be fetched.
+    /// Returns `true` if every name has been returned. It is `false` until [`next`](Self::next) returns `None`, and
+    /// stays `false` if a policy both hides names and limits the page size, since more names may then be out of reach.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -125,11 +124,11 @@ impl<T> Pages<T> {
     /// ```
     #[must_use]
     pub fn is_complete(&self) -> bool {
-        self.is_complete && self.waiting.len() == 0
+        self.is_complete && self.buffered.len() == 0
     }
 
-    /// Fetches the next page; none after the last. An empty or missing folder has no page. After an error, call it
-    /// again for the same page.
+    /// Fetches the next page, or returns `None` after the last one. An empty or missing folder has no pages. After an
+    /// error, call it again to retry the same page.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -146,18 +145,18 @@ impl<T> Pages<T> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::PermissionDenied`] without the capability `list` on the folder (`mount/metadata/…/`, of a detailed
-    /// list `mount/detailed-metadata/…/`).
+    /// [`Code::PermissionDenied`] without the `list` capability on the folder (`mount/metadata/…/`, or
+    /// `mount/detailed-metadata/…/` for a detailed list).
     pub async fn next<H: Host>(&mut self, client: &Client<H>) -> Result<Option<Vec<T>>> {
-        if self.waiting.len() == 0 && self.next.is_some() {
+        if self.buffered.len() == 0 && self.next.is_some() {
             match client.backend() {
                 Backend::Direct(_) => self.fetch(&client.begin()).await?,
                 Backend::SecretsApi(api) => self.fetch_from_api(&api).await?,
             }
         }
-        let page = self.waiting.by_ref().take(self.limit).map(|mut item| {
+        let page = self.buffered.by_ref().take(self.limit).map(|mut item| {
             escape_name(&mut item.name);
-            (self.shown)(item)
+            (self.convert)(item)
         });
         Ok(Some(page.collect::<Vec<T>>()).filter(|page| !page.is_empty()))
     }
@@ -165,7 +164,7 @@ impl<T> Pages<T> {
     /// Fetches the next names from a Secrets API.
     async fn fetch_from_api<H: Host>(&mut self, api: &ViaSecretsApi<'_, H>) -> Result<()> {
         if self.part != Part::Names {
-            // The API lists names only, so this fails as every request for OpenBao does.
+            // The API lists only names, so this fails like any other request for OpenBao.
             return self.fetch(&api.0).await;
         }
         let prefix = self.folder.uri(api.0.client.settings.provider());
@@ -179,19 +178,19 @@ impl<T> Pages<T> {
         if let Some(last) = items.last() {
             self.after = Some(last.name.clone());
         }
-        (self.is_complete, self.waiting) = (is_complete, items.into_iter());
+        (self.is_complete, self.buffered) = (is_complete, items.into_iter());
         Ok(())
     }
 
     /// Fetches the next names, unescaped, unless there are none left.
     async fn fetch<H: Host>(&mut self, operation: &Operation<'_, H>) -> Result<()> {
         let mut was_too_large = false;
-        while self.waiting.len() == 0
+        while self.buffered.len() == 0
             && let Some(size) = self.next
         {
             let call = list::list(&self.folder, self.part, self.after.as_deref(), size);
-            let found = match operation.look_into(&self.folder, call).await {
-                // Perhaps it is only the size of the page that a policy forbids.
+            let found = match operation.send_list(&self.folder, call).await {
+                // The policy may forbid only this page size.
                 Err(error) if error.code() == Code::PermissionDenied && size != PageSize::Allowed => {
                     self.next = Some(PageSize::Allowed);
                     continue;
@@ -207,11 +206,11 @@ impl<T> Pages<T> {
             let mut items = found.unwrap_or_default();
             let count = items.len();
             if let Some(after) = &self.after {
-                // A server that knows no pages answers with all there is.
+                // A server without pagination returns every name.
                 items.retain(|item| item.name > *after);
             }
             (self.next, self.is_complete) = match size {
-                // Policies hide names of a page that is complete, so a short page need not be the last.
+                // Policies filter names out of a full page, so a short page may not be the last.
                 PageSize::Limit(limit) if count < limit => (Some(PageSize::All), false),
                 PageSize::Limit(limit) if count == limit && !items.is_empty() => (self.next, false),
                 PageSize::Allowed if !items.is_empty() => (self.next, false),
@@ -221,20 +220,20 @@ impl<T> Pages<T> {
             if let Some(last) = items.last() {
                 self.after = Some(last.name.clone());
             }
-            self.waiting = items.into_iter();
+            self.buffered = items.into_iter();
         }
         Ok(())
     }
 }
 
-/// Escapes a name, as paths are written.
+/// Escapes a name for use in a path.
 fn escape_name(name: &mut String) {
     if let Cow::Owned(escaped) = escape(name) {
         *name = escaped;
     }
 }
 
-// By hand, so that `T` need not be `Debug`; and without the names that wait, which may be thousands.
+// Not derived, so that `T` need not be `Debug`, and to omit the buffered names, of which there may be thousands.
 impl<T> fmt::Debug for Pages<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Pages")
@@ -260,24 +259,24 @@ impl<T> fmt::Debug for Pages<T> {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Scan {
-    /// The paths of the secrets below the folder, in the order of their bytes. They can be passed on unchanged.
+    /// The paths of the secrets below the folder, sorted bytewise. They can be passed unchanged to other operations.
     pub keys: Vec<String>,
-    /// Whether these are all: not where the bounds of a scan were reached, where a folder has a name that no request
-    /// can have, nor where a list is not complete (see [`Pages::is_complete`]).
+    /// Whether the scan found every secret. False if it reached a limit, a folder's name can't be addressed, or a list
+    /// was incomplete (see [`Pages::is_complete`]).
     pub is_complete: bool,
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Sends a call about a folder, after a look whether its mount is KVv2: the names that another engine or mount
-    /// returns look no different.
-    pub(super) async fn look_into(&self, folder: &Folder, call: Call<Items>) -> Result<Items> {
+    /// Sends a list request after checking that the mount is KVv2: a response from another engine or mount would look
+    /// the same.
+    pub(super) async fn send_list(&self, folder: &Folder, call: Call<Items>) -> Result<Items> {
         self.enter().await?;
         let (at, is_ambiguous) = (folder.at(), folder.is_ambiguous());
-        let asked = if is_ambiguous { self.require_kv2(at).await } else { self.is_kv2(at).await.map(drop) };
-        match asked {
+        let checked = if is_ambiguous { self.require_kv2(at).await } else { self.is_kv2(at).await.map(drop) };
+        match checked {
             Ok(()) => self.run(call).await,
-            // A token without any right below the mount is not told of it. Then the list is refused as well, and that
-            // error names the missing right.
+            // A mount is hidden from a token with no capability below it. The list is then denied too, and that error
+            // names the missing capability.
             Err(error) if error.code() == Code::MountNotFound && !is_ambiguous => match self.run(call).await {
                 Err(denied) if denied.code() == Code::PermissionDenied => Err(denied),
                 _ => Err(error),
@@ -286,23 +285,23 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// What `keys_below` finds, escaped as paths are written. A search needs the names unescaped.
+    /// Like `keys_below`, but escapes the names for use in paths.
     pub(super) async fn scan(&self, folder: &Folder) -> Result<Scan> {
         let mut scan = self.keys_below(folder).await?;
         scan.keys.iter_mut().for_each(escape_name);
         Ok(scan)
     }
 
-    /// Scans a folder by one request; none if this token or this server does not allow that.
-    pub(super) async fn scan_at_once(&self, folder: &Folder, part: Part) -> Result<Items> {
-        let found = unless_unavailable(self.look_into(folder, list::scan(folder, part)).await)?;
-        // An older server takes the scan for a read, and finds nothing.
+    /// Scans a folder with one request. Returns `None` if the token or the server doesn't allow that.
+    pub(super) async fn scan_in_one_request(&self, folder: &Folder, part: Part) -> Result<Items> {
+        let found = unless_unavailable(self.send_list(folder, list::scan(folder, part)).await)?;
+        // An older server treats the scan as a read, and finds nothing.
         Ok(found.flatten().filter(|found| !found.is_empty()))
     }
 
-    /// All keys below a folder, unescaped: by one request if that is possible, else from folder to folder.
+    /// Returns all keys below a folder, unescaped. Uses one request if possible, and otherwise walks the folders.
     pub(super) async fn keys_below(&self, folder: &Folder) -> Result<Scan> {
-        let Walk { secrets, is_complete } = match self.scan_at_once(folder, Part::Names).await? {
+        let Walk { secrets, is_complete } = match self.scan_in_one_request(folder, Part::Names).await? {
             Some(secrets) => Walk { secrets, is_complete: true },
             None => self.walk(folder, Part::Names, |_| false).await?,
         };
@@ -323,10 +322,10 @@ impl<H: Host> Operation<'_, H> {
             let mut pages = Pages::new(folder, part, |item| item);
             loop {
                 pages.fetch(self).await?;
-                if pages.waiting.len() == 0 {
+                if pages.buffered.len() == 0 {
                     break;
                 }
-                for Item { name, metadata } in pages.waiting.by_ref() {
+                for Item { name, metadata } in pages.buffered.by_ref() {
                     visited += 1;
                     if visited > MAX_SCAN {
                         return Ok(Walk { is_complete: false, ..walk });

@@ -1,7 +1,7 @@
-//! More operations on a URI: patch, undelete, destroy, metadata, its owner, and what lies in a folder.
+//! More operations on a URI: patch, undelete, destroy, metadata, set the owner, and list a folder.
 
 use super::backend::on_backend;
-use super::kv2::check_named;
+use super::kv2::check_nonempty_versions;
 use super::list::Pages;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::list::Folder;
@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::host::Host;
 use crate::secret::SecretValue;
 
-/// The key of `custom_metadata` that says whose a secret is.
+/// The `custom_metadata` key that holds a secret's owner.
 pub(super) const OWNER: &str = "owner";
 
 impl<H: Host> Client<H> {
@@ -18,11 +18,11 @@ impl<H: Host> Client<H> {
     /// into the key that the URI names. Null removes a key, an object is merged into the existing one, and any other
     /// value replaces the old one.
     ///
-    /// End points: `GET` and `PATCH mount/data/path`. The newest version is read first, one request more than a
-    /// patch takes, so that the patch can name it as its check-and-set parameter: a lost answer can't become a
-    /// second version, and where another writer comes in between, it starts over, eight times at most. Where the
-    /// token lacks the capability `patch`, or the server the method, the merge is written by `POST` under the same
-    /// parameter. Who may patch and not read sends it without.
+    /// Endpoints: `GET` and `PATCH mount/data/path`. The newest version is read first, at the cost of one extra
+    /// request, and sent as the check-and-set parameter, so a retry after a lost response can't create a second
+    /// version. If a concurrent write conflicts, the operation restarts, for up to eight attempts. If the token lacks
+    /// the `patch` capability or the server doesn't support the method, the client merges locally and writes with
+    /// `POST` and the same parameter. A token that may patch but not read sends the patch without the parameter.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -48,11 +48,10 @@ impl<H: Host> Client<H> {
         on_backend!(self, patch(uri, changes))
     }
 
-    /// Restores deleted versions of a secret. Versions that aren't deleted, are destroyed or don't exist are no error,
-    /// as in OpenBao.
+    /// Restores deleted versions of a secret. As in OpenBao, versions that are live, destroyed or missing are ignored.
     ///
-    /// End point: `POST mount/undelete/path`. It is sent once, since a late one would bring back what was deleted
-    /// after it; a lost answer is a success where a version that this client has seen deleted is there again.
+    /// Endpoint: `POST mount/undelete/path`. It is never retried, because a delayed request could undo a later
+    /// deletion. If the response is lost, the call still succeeds if a version that this client saw deleted is back.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -63,25 +62,25 @@ impl<H: Host> Client<H> {
     /// client.delete(uri).await?;
     /// client.undelete(uri, &[version]).await?;
     /// assert_eq!(client.read(uri).await?.version(), version);
-    /// client.destroy(uri, &[version]).await?; // for good
+    /// client.destroy(uri, &[version]).await?; // permanent
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`InvalidVersion`](crate::Code::InvalidVersion) where no version is named;
+    /// [`InvalidVersion`](crate::Code::InvalidVersion) if `versions` is empty;
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed);
-    /// [`VersionNotAllowed`](crate::Code::VersionNotAllowed), since they are named beside the URI;
+    /// [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if the URI pins a version (use `versions`);
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
-        check_named(versions)?;
+        check_nonempty_versions(versions)?;
         on_backend!(self, undelete(admitted.uri(), versions))
     }
 
-    /// Destroys the data of versions for good. Versions that don't exist are no error, as in OpenBao.
+    /// Permanently destroys the data of versions. As in OpenBao, missing versions are ignored.
     ///
-    /// End point: `POST mount/destroy/path`, sent again where its answer is lost: twice is the same as once.
+    /// Endpoint: `POST mount/destroy/path`. It is idempotent, so it is retried if the response is lost.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -100,14 +99,13 @@ impl<H: Host> Client<H> {
     /// As [`Client::undelete`].
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
-        check_named(versions)?;
+        check_nonempty_versions(versions)?;
         on_backend!(self, destroy(admitted.uri(), versions))
     }
 
-    /// Reads the metadata of a secret: its versions, settings and `custom_metadata`. It works without any version left
-    /// too.
+    /// Reads the metadata of a secret: its versions, settings and `custom_metadata`. Works even if no version is left.
     ///
-    /// End point: `GET mount/metadata/path`.
+    /// Endpoint: `GET mount/metadata/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -115,7 +113,7 @@ impl<H: Host> Client<H> {
     /// # let client = server();
     /// # client.write("openbao+kv2://secret/app/api#token", "one").await?;
     /// let metadata = client.metadata("openbao+kv2://secret/app/api").await?;
-    /// assert_eq!((metadata.versions().current_version(), metadata.max_versions()), (1, 0)); // 0: as the mount says
+    /// assert_eq!((metadata.versions().current_version(), metadata.max_versions()), (1, 0)); // 0: the mount's limit
     /// # Ok(())
     /// # });
     /// ```
@@ -128,12 +126,12 @@ impl<H: Host> Client<H> {
         self.metadata_with(uri, ReadOptions::new()).await
     }
 
-    /// Reads the metadata of a secret like [`Client::metadata`], with more requirements for the answer. End point: that of
+    /// Reads the metadata of a secret like [`Client::metadata`], with extra consistency requirements. Endpoint: that of
     /// [`Client::metadata`].
     ///
     /// # Errors
     /// Those of [`Client::metadata`]; [`StaleRead`](crate::Code::StaleRead);
-    /// [`NotSupported`](crate::Code::NotSupported) over a Secrets API, which takes no requirements.
+    /// [`NotSupported`](crate::Code::NotSupported) through a Secrets API, which supports only the default options.
     pub async fn metadata_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Metadata> {
         let admitted = self.admit_bare(uri.as_ref())?;
         on_backend!(self, metadata(admitted.uri(), options))
@@ -141,8 +139,8 @@ impl<H: Host> Client<H> {
 
     /// Sets the owner of a secret: `owner` in its `custom_metadata`. Other keys stay unchanged.
     ///
-    /// End points: `GET` and `PATCH mount/metadata/path`, `POST` where the token lacks the capability `patch`; under
-    /// `metadata_cas`, and from anew where another writer comes in between.
+    /// Endpoints: `GET` and `PATCH mount/metadata/path`, or `POST` if the token lacks the `patch` capability. The
+    /// change is guarded by `metadata_cas`, and restarts if a concurrent write conflicts.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -157,9 +155,9 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where the owner is empty or longer than 512 bytes;
-    /// [`NotSupported`](crate::Code::NotSupported) where the server has no versions of metadata: a patch through
-    /// `kv2` can [allow](crate::MetadataChange::allow_unguarded) that;
+    /// [`RequestRejected`](crate::Code::RequestRejected) if `owner` is empty or longer than 512 bytes;
+    /// [`NotSupported`](crate::Code::NotSupported) if the server doesn't version metadata (a patch through `kv2` can
+    /// [allow](crate::MetadataChange::allow_unguarded) an unguarded change);
     /// [`Indeterminate`](crate::Code::Indeterminate), and those of [`Client::metadata`].
     pub async fn set_owner(&self, uri: impl AsRef<str>, owner: &str) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
@@ -168,11 +166,11 @@ impl<H: Host> Client<H> {
 
     /// Lists the names in a folder (`openbao+kv2://secret/app/`), page by page.
     ///
-    /// End point: `LIST mount/metadata/folder`, with `after` and `limit`.
+    /// Endpoint: `LIST mount/metadata/folder`, with `after` and `limit`.
     ///
     /// # Errors
-    /// Those of a URI that is none, and [`TenantMountMismatch`](crate::Code::TenantMountMismatch); see
-    /// [`Pages::next`] for those of its requests.
+    /// Those of an invalid URI, and [`TenantMountMismatch`](crate::Code::TenantMountMismatch). Request errors come from
+    /// [`Pages::next`].
     pub fn list(&self, prefix: impl AsRef<str>) -> Result<Pages> {
         let prefix = self.admit_prefix(prefix.as_ref())?;
         Ok(Pages::names(Folder::of(prefix.prefix())))

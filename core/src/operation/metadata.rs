@@ -1,9 +1,9 @@
-//! Changes of metadata under `metadata_cas`, of a whole key, and of a mount's settings.
+//! Metadata changes guarded by `metadata_cas`, deletion of whole keys, and mount settings.
 //!
-//! A mismatch is believed only after a leader read, as it is for writes of data: see [`super::confirm`].
+//! As with data writes, a version mismatch is trusted only after a leader read: see [`super::confirm`].
 
-use super::confirm::{start_over, trust_if_unreadable};
-use super::patch::is_no_patch;
+use super::confirm::{retry_on_conflict, trust_if_unreadable};
+use super::patch::is_patch_rejected;
 use super::{Operation, ReadOptions};
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
@@ -17,8 +17,8 @@ use crate::uri::path::{Mount, SecretPath};
 const AT_LEADER: ReadOptions = ReadOptions::new().strong();
 
 impl<H: Host> Operation<'_, H> {
-    /// Changes the metadata, which must be at version `cas` if that is given. If it is not, and another writer comes first,
-    /// it starts over.
+    /// Changes the metadata, which must be at version `cas` if that is given. Without `cas`, a conflict with another
+    /// writer restarts the change.
     pub(super) async fn change_metadata(
         &self,
         at: Address<'_>,
@@ -31,7 +31,7 @@ impl<H: Host> Operation<'_, H> {
         let mut round = 1;
         loop {
             let (held, run) = match self.metadata(at, options).await {
-                // The token may change metadata and not read it.
+                // The token may be allowed to change metadata but not to read it.
                 Err(error) if error.code() == Code::PermissionDenied => {
                     self.check_mount(at).await?;
                     return self.change_metadata_after(at, change, how, cas).await;
@@ -42,7 +42,7 @@ impl<H: Host> Operation<'_, H> {
                 self.check_mount(at).await?;
             }
             let version = match self.metadata_version(at, held.as_deref(), &run) {
-                // The server has no versions of metadata, and the caller allows to change it without.
+                // The server doesn't version metadata, and the caller allows an unguarded change.
                 Err(_) if cas.is_none() && change.is_unguarded() => None,
                 version => Some(version?),
             };
@@ -59,8 +59,8 @@ impl<H: Host> Operation<'_, H> {
                 return Err(self.with_node(&run, not_found(at)));
             }
             let done = match (held, self.change_metadata_after(at, change, how, version).await) {
-                // The merge is made here.
-                (Some(held), Err(error)) if how == CustomMetadata::Merge && is_no_patch(&error) => {
+                // PATCH isn't allowed, so merge locally.
+                (Some(held), Err(error)) if how == CustomMetadata::Merge && is_patch_rejected(&error) => {
                     let change = change.onto(held.custom_metadata());
                     self.change_metadata_after(at, &change, CustomMetadata::Replace, version).await
                 }
@@ -68,8 +68,8 @@ impl<H: Host> Operation<'_, H> {
             };
             match done {
                 Err(error) if cas.is_none() => {
-                    start_over(error, &mut round)?;
-                    // An everyday read may be old: what it shows is compared with versions of the data alone.
+                    retry_on_conflict(error, &mut round)?;
+                    // A plain read may return stale metadata: the staleness check compares only data versions.
                     options = AT_LEADER;
                 }
                 done => return done,
@@ -77,8 +77,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Changes the metadata if it is at version `cas`, and finds out whether that was done. Without `cas` the change is sent
-    /// once.
+    /// Changes the metadata if it is at version `cas`, and confirms the outcome. Without `cas` it is never retried.
     pub(super) async fn change_metadata_after(
         &self,
         at: Address<'_>,
@@ -94,11 +93,11 @@ impl<H: Host> Operation<'_, H> {
             if matches!(changed, MetadataAnswer::Done) {
                 return Ok(());
             }
-            // Without `cas` it is a patch that found nothing.
+            // Without `cas`, this can only be a patch of a missing secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
             let doubtful = |error: Error| if in_doubt { error.into_indeterminate() } else { error };
             let (held, looked) = match self.metadata(at, AT_LEADER).await {
-                // Who may not read has to take the server's word.
+                // Without read permission, the mismatch can't be verified.
                 Err(error) if error.code() == Code::PermissionDenied && !in_doubt => {
                     return Err(self.with_node(&run, Error::new(Code::CasConflict).about(at.metadata_path())));
                 }
@@ -115,11 +114,11 @@ impl<H: Host> Operation<'_, H> {
                 }
                 return Err(self.with_node(&run, doubtful(conflict(at, version, cas))));
             }
-            self.leave_lagging_node(&run, &at.metadata_path(), in_doubt).await?;
+            self.avoid_lagging_node(&run, &at.metadata_path(), in_doubt).await?;
         }
     }
 
-    /// The version of this metadata, which a change of it follows; 0 where there is none.
+    /// Returns the metadata version to use as `metadata_cas`, or 0 if there is no metadata.
     fn metadata_version(&self, at: Address<'_>, held: Option<&Metadata>, run: &CallSummary) -> Result<u64> {
         let version = held.map_or(Ok(0), |held| held.versions().metadata_cas(at));
         version.map_err(|error| self.with_node(run, error))
@@ -127,8 +126,9 @@ impl<H: Host> Operation<'_, H> {
 
     /// Deletes the key with all its versions.
     ///
-    /// It is sent once: a late request would delete a key that was made anew. A lagging node acknowledges it and does
-    /// nothing; where the servers don't say how far they are, a leader read shows that, and it is sent again.
+    /// A lost response isn't retried, since a delayed request could delete a recreated key. A lagging node acknowledges
+    /// the request without applying it. If the server doesn't report its index, a leader read detects that, and the
+    /// request is repeated.
     pub(super) async fn delete_whole(&self, at: Address<'_>) -> Result<()> {
         self.check_mount(at).await?;
         let key = &at.key();
@@ -152,7 +152,7 @@ impl<H: Host> Operation<'_, H> {
                 held.map(|held| if matches!(held, VersionState::Nothing) { None } else { Some(held.observation()) });
             let Some(newest) = trust_if_unreadable(held)? else { return Ok(()) };
             self.suspect(&run);
-            // Only what was seen before is known to be no key made anew.
+            // Repeat only for the version seen earlier: any other may belong to a recreated key.
             let is_same = newest.version == before.version && newest.created == before.created;
             if !is_same || !self.pause().await {
                 let reason = format!("version {} exists; the secret may have been recreated", newest.version);
@@ -161,9 +161,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Writes the settings of a mount. A lost answer is a success if they are in place.
+    /// Writes the settings of a mount. If the response is lost, succeeds if the leader has the wanted settings.
     pub(super) async fn write_config(&self, mount: &Mount, wanted: &Kv2Config) -> Result<()> {
-        // To KVv1 it is a secret of that name.
+        // A KVv1 mount would store the settings as a secret named `config`.
         self.check_mount(Address::new(mount, &SecretPath::parse("config")?)).await?;
         match self.run(config::write(mount, wanted)?).await {
             Err(error) if error.code() == Code::Indeterminate => {

@@ -1,9 +1,9 @@
 //! Checks that a change goes to a KVv2 mount.
 //!
-//! KVv1 takes `data/`, `delete/` and the rest for parts of an ordinary path: it stores a write where nobody looks for
-//! it, and acknowledges a deletion that deletes nothing. And `team/data/x` may be a secret of a mount `team/data`. So
-//! OpenBao is asked about a mount before the first change there, unless an answer has shown versions. A token with any
-//! right below the mount may ask; only a proxy that blocks `sys/` leaves the question open.
+//! KVv1 treats `data/`, `delete/` and so on as ordinary path segments: it stores a write at the wrong path, and
+//! acknowledges a deletion that deletes nothing. Also, `team/data/x` may be a secret of a mount named `team/data`. So
+//! the client looks up each mount before its first change there, unless a response has already contained versions. Any
+//! capability below the mount allows the lookup; only a proxy that blocks `sys/` leaves the engine unknown.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::Host;
 
 impl<H: Host> Operation<'_, H> {
-    /// Refuses a change outside KVv2 before it is sent.
+    /// Rejects a change to a mount that isn't KVv2, before it is sent.
     pub(super) async fn check_mount(&self, at: Address<'_>) -> Result<()> {
         self.enter().await?;
         if at.is_ambiguous() {
@@ -25,25 +25,25 @@ impl<H: Host> Operation<'_, H> {
         if is_seen || self.is_kv2(at).await? {
             return Ok(());
         }
-        // The engine is unknown. A change could destroy a secret of KVv1, which a read shows.
+        // The engine is unknown, and a change could destroy a KVv1 secret. A read would detect one.
         match self.send(&kv2::read_call(at, None)).await {
             Err(error) if error.code() != Code::PermissionDenied => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// Refuses a request that could reach a secret of another mount, also if that can't be found out.
+    /// Fails unless the mount is confirmed as KVv2. For requests that could reach a secret of another mount.
     pub(super) async fn require_kv2(&self, at: Address<'_>) -> Result<()> {
         if self.is_kv2(at).await? {
             return Ok(());
         }
-        let reason = "this path may belong to another mount, and sys/internal/ui/mounts didn't answer";
+        let reason = "this path may belong to another mount, and sys/internal/ui/mounts is unavailable";
         Err(Error::new(Code::MountNotFound).about(at.key()).because(reason))
     }
 
-    /// Whether KVv2 is known to be mounted at exactly this path; false if nobody can say.
+    /// Returns `true` if KVv2 is mounted at exactly this path, and `false` if that can't be determined.
     ///
-    /// It is an error if another engine is mounted there, or none.
+    /// Fails if another engine is mounted there, or nothing is.
     pub(super) async fn is_kv2(&self, at: Address<'_>) -> Result<bool> {
         let (mount, _) = at.parts();
         if let Some(known) = self.session(|session| session.mounts.is_kv2(mount)) {
@@ -57,12 +57,12 @@ impl<H: Host> Operation<'_, H> {
             Ok((found, _)) => Some(found.is_kv2),
             Err(error) if error.code() == Code::PermissionDenied => match self.find_below(mount).await {
                 Some(found) => Some(found.is_kv2),
-                None => return Err(self.refused(at).await),
+                None => return Err(self.explain_denied_lookup(at).await),
             },
-            Err(error) if is_unanswered(&error) || self.is_inline_refused(&error) => {
+            Err(error) if is_endpoint_unavailable(&error) || self.is_inline_refused(&error) => {
                 match self.send(&mount::probe(at)).await {
                     Ok((is_kv2, _)) => Some(is_kv2),
-                    Err(error) if is_unanswered(&error) || error.code() == Code::PermissionDenied => None,
+                    Err(error) if is_endpoint_unavailable(&error) || error.code() == Code::PermissionDenied => None,
                     Err(error) => return Err(error),
                 }
             }
@@ -75,7 +75,7 @@ impl<H: Host> Operation<'_, H> {
         Ok(is_kv2.is_some())
     }
 
-    /// OpenBao describes mounts to stored tokens only. If the credential itself is wrong, the next request says so.
+    /// OpenBao rejects inline authentication for mount lookups. If the credential is invalid, the next request fails.
     fn is_inline_refused(&self, error: &Error) -> bool {
         error.code() == Code::AuthenticationFailed && self.session(|session| session.tokens.is_inline())
     }
@@ -102,9 +102,9 @@ impl<H: Host> Operation<'_, H> {
         None
     }
 
-    /// Why OpenBao refuses to describe a mount: no policy allows anything below it, or there is none. A read tells
-    /// which, and changes nothing.
-    async fn refused(&self, at: Address<'_>) -> Error {
+    /// Explains a denied mount lookup: either no policy covers the mount, or it doesn't exist. A read distinguishes the
+    /// two without side effects.
+    async fn explain_denied_lookup(&self, at: Address<'_>) -> Error {
         if at.is_ambiguous() {
             // Such a read could reach another mount.
             let reason = format!("nothing is mounted at exactly {}, or no policy allows access to it", at.parts().0);
@@ -119,8 +119,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Adds the mount that the path really lies in to an error about a missing one. It may have answered: `team/data/x`
-    /// is a path of a mount `team/data` too.
+    /// Adds the mount that actually contains the path to a missing-mount error. That mount may even have served the
+    /// request: `team/data/x` is also a path of a mount named `team/data`.
     pub(super) async fn with_mount(&self, at: Address<'_>, error: Error) -> Error {
         let path = match error.code() {
             Code::MountNotFound => at.key(),
@@ -137,7 +137,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Removes what another engine than KVv2 has stored of a write, where nobody would look for it.
+    /// Cleans up after a write that a KVv1 mount stored at the wrong path.
     pub(super) async fn remove_from_kv1(&self, at: Address<'_>, error: Error) -> Error {
         if error.code() != Code::UnsupportedEngine {
             return error;
@@ -156,7 +156,7 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// Whether the answer did not come from OpenBao's own end point.
-fn is_unanswered(error: &Error) -> bool {
+/// Returns `true` if the response didn't come from OpenBao's own endpoint.
+fn is_endpoint_unavailable(error: &Error) -> bool {
     matches!(error.code(), Code::NotFound | Code::NotSupported | Code::MalformedAnswer | Code::RequestRejected)
 }

@@ -1,14 +1,14 @@
 //! Patches: a JSON merge patch (RFC 7396) of a secret's newest version.
 //!
-//! It names the version that it follows, as every write does, so the newest version is read first. If the token may not
-//! patch (usual policies don't allow it), or a proxy refuses the method, the merge is made here and written after the
-//! same version.
+//! Like every write, a patch uses check-and-set, so the newest version is read first. If the token may not patch
+//! (typical policies don't allow it) or a proxy rejects the method, the client merges locally and writes the result
+//! with the same `cas`.
 
 use std::fmt::Display;
 
 use serde_json::{Map, Value};
 
-use super::confirm::{WRITE_ROUNDS, is_stored_as, start_over};
+use super::confirm::{WRITE_ROUNDS, is_stored_as, retry_on_conflict};
 use super::read::require_data;
 use super::{Change, Operation, ReadOptions};
 use crate::call::Observation;
@@ -18,15 +18,15 @@ use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
 
-/// Whether an error says that this token, this server or a proxy does not allow the method PATCH. The call was not
-/// carried out then, or the error would be [`Code::Indeterminate`].
-pub(super) fn is_no_patch(error: &Error) -> bool {
-    // A server says 400, 405 or 415; a proxy's page is no answer of OpenBao's.
+/// Returns `true` if the error means that the token, the server or a proxy doesn't allow PATCH. The request wasn't
+/// applied in that case, or the error would be [`Code::Indeterminate`].
+pub(super) fn is_patch_rejected(error: &Error) -> bool {
+    // Servers respond with 400, 405 or 415. A proxy's error page parses as a malformed response.
     matches!(error.code(), Code::PermissionDenied | Code::NotSupported | Code::RequestRejected | Code::MalformedAnswer)
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Merges these changes into the newest version, which must be `cas` if that is given.
+    /// Merges `changes` into the newest version, which must equal `cas` if that is given.
     pub(super) async fn patch(
         &self,
         at: Address<'_>,
@@ -38,11 +38,11 @@ impl<H: Host> Operation<'_, H> {
         let mut round = 1;
         loop {
             let (held, run) = match self.read_version(at, None, options).await {
-                // The token may patch and not read, so the merge can't be made here.
+                // The token may be allowed to patch but not to read, which rules out a local merge.
                 Err(error) if error.code() == Code::PermissionDenied => {
                     let call = kv2::patch_call(at, changes, cas)?;
                     let base = cas.map(|version| Observation { version, ..Observation::default() });
-                    return self.make_version(at, &call, changes, base).await.map(change);
+                    return self.write_version(at, &call, changes, base).await.map(change);
                 }
                 result => result?,
             };
@@ -59,23 +59,23 @@ impl<H: Host> Operation<'_, H> {
             let secret = require_data(held, at, name, None).map_err(|error| self.with_node(&run, error))?;
             match self.patch_onto(at, changes, base, secret.expose()).await {
                 Ok(written) => return Ok(change(written)),
-                // The node that was asked lags behind, or the secret was deleted meanwhile: a leader read tells.
+                // Either the node is lagging or the secret was just deleted. A leader read will show which.
                 Err(error) if error.code() == Code::NotFound && round < WRITE_ROUNDS => {
                     options = ReadOptions::new().strong();
-                    self.suspect_named(&error);
+                    self.suspect_node_of(&error);
                     if !self.pause().await {
                         return Err(error);
                     }
                     round += 1;
                 }
-                Err(error) if cas.is_none() => start_over(error, &mut round)?,
+                Err(error) if cas.is_none() => retry_on_conflict(error, &mut round)?,
                 Err(error) => return Err(error),
             }
         }
     }
 
-    /// Avoids the node that an error names.
-    fn suspect_named(&self, error: &Error) {
+    /// Marks the node that `error` came from as suspect.
+    fn suspect_node_of(&self, error: &Error) {
         let Some(Ok(origin)) = error.node().map(Origin::parse) else { return };
         self.session(|session| {
             if let Some(node) = session.nodes.find(&origin) {
@@ -92,19 +92,19 @@ impl<H: Host> Operation<'_, H> {
         held: &Value,
     ) -> Result<Written> {
         let merged = SecretValue::from(merge(held, changes.expose()));
-        // OpenBao patches objects only; `null` may have been written in their place.
+        // OpenBao can only patch an object, and the stored data may be `null`.
         if held.is_object() {
             let call = kv2::patch_call(at, changes, Some(base.version))?;
-            match self.make_version(at, &call, &merged, Some(base)).await {
-                Err(error) if is_no_patch(&error) => {}
+            match self.write_version(at, &call, &merged, Some(base)).await {
+                Err(error) if is_patch_rejected(&error) => {}
                 result => return result,
             }
         }
         self.write(at, &merged, Some(base)).await
     }
 
-    /// Writes the version that follows `base` as a patch of it: OpenBao takes 1000 texts in a request, and of a large
-    /// secret the patch holds only what changes.
+    /// Writes the version after `base` as a patch. OpenBao accepts at most 1000 strings per request, and a patch of a
+    /// large secret contains only the changes.
     pub(super) async fn write_as_patch(
         &self,
         at: Address<'_>,
@@ -117,13 +117,13 @@ impl<H: Host> Operation<'_, H> {
             return Err(refusal);
         };
         let changes = SecretValue::from(difference(secret.expose(), data.expose()));
-        // Nulls inside a value can't be patched in.
+        // A merge patch can't set a value to null.
         let patched = SecretValue::from(merge(secret.expose(), changes.expose()));
         if !is_stored_as(data.expose(), patched.expose()) {
             return Err(refusal);
         }
-        match self.make_version(at, &kv2::patch_call(at, &changes, cas)?, data, Some(base)).await {
-            Err(error) if is_no_patch(&error) => {
+        match self.write_version(at, &kv2::patch_call(at, &changes, cas)?, data, Some(base)).await {
+            Err(error) if is_patch_rejected(&error) => {
                 let right = format!(
                     "to change single keys of this secret, the token needs the capability patch on {}",
                     at.data_path()
@@ -139,8 +139,7 @@ fn change(written: Written) -> Change {
     Change { old_version: written.version().saturating_sub(1), new_version: written.version(), created: None }
 }
 
-/// JSON merge patch, as OpenBao does it: a list takes the place of what was there, and what lies in it loses its
-/// nulls.
+/// Applies a JSON merge patch as OpenBao does: an array replaces the old value, and objects inside it lose their nulls.
 fn merge(held: &Value, changes: &Value) -> Value {
     let Value::Object(changes) = changes else { return changes.clone() };
     let unchanged = held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name));
@@ -152,7 +151,7 @@ fn merge(held: &Value, changes: &Value) -> Value {
     Value::Object(all)
 }
 
-/// The merge patch that makes what is wanted of what is held, as far as there is one.
+/// Returns the merge patch that turns `held` into `wanted`, as far as a merge patch can express that.
 fn difference(held: &Value, wanted: &Value) -> Value {
     let (Value::Object(held), Value::Object(wanted)) = (held, wanted) else { return wanted.clone() };
     let mut changes = Map::new();
@@ -168,7 +167,7 @@ fn difference(held: &Value, wanted: &Value) -> Value {
     Value::Object(changes)
 }
 
-/// The objects in a list lose their nulls; the list itself does not.
+/// Removes null members from objects, recursively. Null elements of arrays are kept.
 fn without_nulls(value: &Value) -> Value {
     match value {
         Value::Array(items) => Value::Array(items.iter().map(without_nulls).collect()),
@@ -186,7 +185,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_merge_is_that_of_rfc_7396_and_of_openbao_s_lists() {
+    fn merge_follows_rfc_7396_and_openbao_array_handling() {
         let cases = [
             (json!({"a": "b"}), json!({"a": "c"}), json!({"a": "c"})),
             (json!({"a": "b"}), json!({"b": "c"}), json!({"a": "b", "b": "c"})),
@@ -209,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_holds_what_changes_and_no_more() {
+    fn difference_contains_only_changes() {
         let held = json!({"a": 1, "b": {"c": [1], "d": "x"}, "e": "y"});
         let wanted = json!({"a": 1, "b": {"c": [2], "f": {"g": 3}}, "e": null});
         assert_eq!(difference(&held, &wanted), json!({"b": {"c": [2], "d": null, "f": {"g": 3}}, "e": null}));

@@ -1,7 +1,7 @@
-//! Reads that are not older than what the client has seen.
+//! Monotonic reads: a read never returns older state than the client has already seen.
 //!
-//! An everyday read is one request. If its answer is older than what the client has seen of the secret
-//! ([`crate::session::last_seen`]), a leader read ([`super::leader`]) confirms what is there.
+//! A plain read is one request. If its response is older than the last state seen of the secret
+//! ([`crate::session::last_seen`]), a leader read ([`super::leader`]) fetches the current state.
 
 use std::fmt::Display;
 
@@ -19,48 +19,47 @@ use crate::session::last_seen::LastSeen;
 use crate::session::nodes::NodeId;
 use crate::uri::SecretUri;
 
-/// Requirements for a read. By default, the answer must not be older than what this client has already seen.
+/// Requirements for a read. By default, the result must not be older than what this client has already seen.
 ///
 /// ```
 /// # use baokit_core as baokit;
 /// use baokit::ReadOptions;
 ///
-/// // What another process wrote as version 7 must be there, or a later one.
+/// // Another process wrote version 7: require that version or a later one.
 /// let options = ReadOptions::new().min_version(7);
 ///
-/// // As it is now, whatever that costs.
+/// // Require the current state, at the cost of a slower read.
 /// let options = ReadOptions::new().strong();
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadOptions {
     pub(super) min_version: u64,
     pub(super) strong: bool,
-    /// If no leader can be had, a standby may answer that has everything this client has seen and written.
+    /// If no leader is available, accept a standby that has everything this client has seen and written.
     pub(super) or_caught_up: bool,
-    pub(super) cached: super::cached::Demands,
+    pub(super) cached: super::cached::CacheOptions,
 }
 
 impl ReadOptions {
-    /// The default requirements.
+    /// Returns the default requirements.
     #[must_use]
     pub const fn new() -> Self {
-        Self { min_version: 0, strong: false, or_caught_up: false, cached: super::cached::Demands::NONE }
+        Self { min_version: 0, strong: false, or_caught_up: false, cached: super::cached::CacheOptions::NONE }
     }
 
-    /// Requires that the newest version is at least this one, so that a process sees what another one wrote. 0, the
-    /// default, requires nothing, and a pinned version ignores it. If no node has that version, the read fails with
-    /// [`Code::StaleRead`].
+    /// Requires at least `version`, so that one process can read what another wrote. The default, 0, requires nothing.
+    /// Reads of a pinned version ignore it. If no node has that version, the read fails with [`Code::StaleRead`].
     #[must_use]
     pub const fn min_version(mut self, version: u64) -> Self {
         self.min_version = version;
         self
     }
 
-    /// Requires the leader's current state. This takes two requests and a write to the cluster's log, about 70 ms; an
-    /// everyday read takes one request and about 1 ms.
+    /// Requires the leader's current state. This takes two requests and a write to the cluster's log, about 70 ms; a
+    /// plain read takes one request and about 1 ms.
     ///
-    /// End points: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`; where there is
-    /// nothing to wrap, `POST sys/wrapping/wrap` shows which node leads. The default policy allows both.
+    /// Endpoints: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`. If there is nothing
+    /// to wrap, `POST sys/wrapping/wrap` identifies the leader. The default policy allows both.
     #[must_use]
     pub const fn strong(mut self) -> Self {
         self.strong = true;
@@ -76,7 +75,7 @@ impl<H: Host> Operation<'_, H> {
         self.name_node_on_error(require_data(shown.version_state(), at, uri, pin), run)
     }
 
-    /// Reads a version of a secret, the newest where none is named.
+    /// Reads version `pin` of a secret, or the newest version if `pin` is `None`.
     pub(super) async fn read_version(
         &self,
         at: Address<'_>,
@@ -87,7 +86,7 @@ impl<H: Host> Operation<'_, H> {
         Ok((shown.version_state(), run))
     }
 
-    /// Reads the metadata of a secret; none where there is no such secret.
+    /// Reads the metadata of a secret. Returns `None` if the secret doesn't exist.
     pub(super) async fn metadata(
         &self,
         at: Address<'_>,
@@ -97,7 +96,7 @@ impl<H: Host> Operation<'_, H> {
         Ok((if let ReadAnswer::Metadata(metadata) = shown { metadata } else { None }, run))
     }
 
-    /// Reads the metadata of a secret that must be there.
+    /// Reads the metadata of a secret, and fails if the secret doesn't exist.
     pub(super) async fn require_metadata(&self, at: Address<'_>, options: ReadOptions) -> Result<Box<Metadata>> {
         let (metadata, run) = self.metadata(at, options).await?;
         metadata.ok_or_else(|| {
@@ -144,9 +143,9 @@ impl<H: Host> Operation<'_, H> {
         result
     }
 
-    /// Removes from the cache what a read has shown to be gone, old or forbidden.
+    /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
     fn update_cache(&self, at: Address<'_>, pin: Option<u64>, spec: &RequestSpec, result: Result<&ReadAnswer, &Error>) {
-        // Most reads show data, which removes nothing.
+        // Fast path: most reads return data, which evicts nothing.
         if matches!(result, Ok(ReadAnswer::Version(VersionState::Data(_)))) {
             return;
         }
@@ -154,18 +153,18 @@ impl<H: Host> Operation<'_, H> {
         self.session(|session| match result {
             Ok(ReadAnswer::Version(_)) => session.cache.gone(&key, pin, &self.shared_read),
             Ok(shown) => session.cache.shown(&key, shown.versions(), &self.shared_read),
-            // Rights on the metadata, or on the names of the keys, are other ones.
+            // Only the data path matters: metadata and subkeys have their own permissions.
             Err(error) if error.code() == Code::PermissionDenied && spec.path() == at.data_path() => {
                 session.cache.purge(&key, &self.shared_read);
             }
             Err(error) if error.code() == Code::MountNotFound => session.cache.gone(&key, None, &self.shared_read),
-            // All were read with the token that is refused now.
+            // Every entry was read with the token that is now rejected.
             Err(error) if error.code() == Code::AuthenticationFailed => session.cache.clear(),
             Err(_) => {}
         });
     }
 
-    /// Reads at the leader and records the result. `doubted` is the node whose response seemed outdated, and that response.
+    /// Reads from the leader and records the result. `doubted` is the node that seemed stale, and its response.
     async fn read_confirmed(
         &self,
         at: Address<'_>,
@@ -206,8 +205,8 @@ impl<H: Host> Operation<'_, H> {
         Ok((value, run))
     }
 
-    /// Reads at a standby, since no leader can be had. None if the answer is older than what the client has seen or
-    /// demands.
+    /// Falls back to a standby when no leader is available. Returns `None` if the response is older than what the
+    /// client has seen or `options` require.
     async fn read_at_standby(
         &self,
         key: &str,
@@ -228,13 +227,13 @@ impl<H: Host> Operation<'_, H> {
         Ok(Some((value, run)))
     }
 
-    /// Whether an answer is new enough for the client and for its caller.
+    /// Returns `true` if the response satisfies `options` and isn't older than what the client has seen.
     fn is_new_enough(&self, known: &LastSeen, seen: &Observation, pin: Option<u64>, options: ReadOptions) -> bool {
-        let is_judged = self.session(|session| session.rules.is_active(Rule::FloorIsJudged));
-        (pin.is_some() || seen.version >= options.min_version) && (!is_judged || known.admits(seen, pin))
+        let is_checked = self.session(|session| session.rules.is_active(Rule::FloorIsJudged));
+        (pin.is_some() || seen.version >= options.min_version) && (!is_checked || known.admits(seen, pin))
     }
 
-    /// Tells the operator if a secret is at a lower version than before.
+    /// Warns if a secret's version is lower than one seen earlier.
     pub(super) fn report_regression(&self, key: &str, fell: Option<u64>, found: u64) {
         if let Some(seen) = fell.filter(|seen| *seen > found) {
             let secret = self.client.shared.name(key);
@@ -242,7 +241,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Avoids the node that answered from now on. Returns it if it was not avoided before.
+    /// Marks the responding node as suspect, so that later requests avoid it. Returns it unless it already was.
     pub(super) fn suspect(&self, run: &CallSummary) -> Option<NodeId> {
         run.node.filter(|node| self.session(|session| session.nodes.suspect(*node)))
     }
@@ -261,7 +260,7 @@ pub(super) fn no_such_key(uri: &SecretUri, version: u64) -> Error {
     Error::new(Code::FragmentNotFound).about(uri.to_string()).because(reason)
 }
 
-/// The data, or the reason why there is none. It has codes of its own for a version that the caller named.
+/// Returns the data, or an error that explains its absence. Pinned versions have their own error codes.
 pub(super) fn require_data(
     held: VersionState,
     at: Address<'_>,

@@ -1,8 +1,8 @@
 //! Rotations that can be resumed.
 //!
-//! [`new_data`](super::change::new_data) builds the same data from the same version and value in every process, and the
-//! check-and-set parameter lets one of them write it. [`protocol`] records the rotation before and after that, and
-//! [`steps`] runs it.
+//! Given the same version and value, [`new_data`](super::change::new_data) builds the same data in every process, and
+//! check-and-set lets only one of them write it. [`protocol`] records the rotation before and after the write, and
+//! [`steps`] performs it.
 
 mod apply;
 mod generator;

@@ -1,4 +1,4 @@
-//! Search: the secrets below a prefix whose path, or whose owner, has a text in it.
+//! Substring search over the paths and owners of the secrets below a prefix.
 
 use serde::Serialize;
 
@@ -13,7 +13,7 @@ use crate::error::{Code, Result};
 use crate::host::Host;
 use crate::uri::{Provider, SecretPrefix, SecretUri};
 
-/// How many secrets a search reads the metadata of, one by one, if the scan does not return it.
+/// The maximum number of individual metadata reads in a search, if the scan doesn't return metadata.
 const MAX_READS: usize = 1000;
 
 /// How many folders a search lists before it estimates the rest.
@@ -39,21 +39,21 @@ const SMALL_FOLDER: usize = 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Search {
-    /// The URIs of the secrets, in the order of their paths.
+    /// The URIs of the matching secrets, sorted by path.
     pub uris: Vec<SecretUri>,
-    /// Whether everything below the prefix was searched. It is false if a limit was reached, a name can't be requested,
-    /// the metadata of a secret can't be read, or a list was incomplete.
+    /// Whether everything below the prefix was searched. False if a limit was reached, a name can't be addressed,
+    /// a secret's metadata can't be read, or a list was incomplete.
     pub is_complete: bool,
 }
 
 impl<H: Host> Client<H> {
-    /// Searches the secrets below a prefix for a text in their path, or in `owner` of their `custom_metadata`. Case
-    /// doesn't matter, and an empty text finds all.
+    /// Searches the secrets below a prefix by path or owner. Matches if the path, or `owner` in `custom_metadata`,
+    /// contains `text`, ignoring case. An empty string matches every secret.
     ///
-    /// End points: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are many small
-    /// folders, one `SCAN mount/detailed-metadata/folder`. If that is denied too,
-    /// the keys are found as [`Client::kv2_scan`] does, and `GET mount/metadata/path` tells the owners of
-    /// those whose path does not have the text, of 1000 secrets at most.
+    /// Endpoints: `LIST mount/detailed-metadata/folder`, page by page. If that is denied, or there are many small
+    /// folders, one `SCAN mount/detailed-metadata/folder`. If that is denied too, the keys are listed as in
+    /// [`Client::kv2_scan`], and `GET mount/metadata/path` fetches the owners of up to 1000 secrets whose path doesn't
+    /// match.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -67,7 +67,7 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// [`PermissionDenied`](crate::Code::PermissionDenied) where neither scans nor lists are allowed;
+    /// [`PermissionDenied`](crate::Code::PermissionDenied) if neither scans nor lists are allowed;
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded); those of [`Client::list`].
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
         let prefix = self.admit_prefix(prefix.as_ref())?;
@@ -94,7 +94,7 @@ impl<H: Host> Operation<'_, H> {
         match unless_unavailable(self.walk(folder, Part::Detailed, has_many_small_folders).await)? {
             // A server without detailed lists also returns nothing.
             Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
-            _ => self.scan_at_once(folder, Part::Detailed).await,
+            _ => self.scan_in_one_request(folder, Part::Detailed).await,
         }
     }
 
@@ -124,7 +124,7 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             };
             reads += 1;
-            // The client does not remember these versions: so many secrets would push out those that are in use.
+            // Don't record these versions: a large search would evict those of the secrets in use.
             match self.run(metadata::read(Address::new(&mount, &path))).await {
                 Ok(ReadAnswer::Metadata(Some(metadata))) => {
                     if metadata.custom_metadata().get(OWNER).is_some_and(|owner| has_text(owner)) {

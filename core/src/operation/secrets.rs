@@ -15,10 +15,9 @@ use crate::uri::tenant::{TenantPrefix, TenantUri};
 use crate::uri::{ParseOptions, Provider, SecretUri};
 
 impl<H: Host> Client<H> {
-    /// Reads a secret, or one key if the URI has a fragment. It reads the newest version, or the one that `?version=`
-    /// names.
+    /// Reads a secret, or one key if the URI has a fragment. Returns the newest version unless `?version=` pins one.
     ///
-    /// End point: `GET mount/data/path`.
+    /// Endpoint: `GET mount/data/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -36,7 +35,7 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// [`SecretNotFound`](crate::Code::SecretNotFound),
     /// [`SecretDeleted`](crate::Code::SecretDeleted),
-    /// [`FragmentNotFound`](crate::Code::FragmentNotFound); of a pinned version
+    /// [`FragmentNotFound`](crate::Code::FragmentNotFound); for a pinned version,
     /// [`VersionNotFound`](crate::Code::VersionNotFound),
     /// [`VersionDeleted`](crate::Code::VersionDeleted),
     /// [`VersionDestroyed`](crate::Code::VersionDestroyed).
@@ -44,10 +43,10 @@ impl<H: Host> Client<H> {
         self.read_with(uri.as_ref(), ReadOptions::new()).await
     }
 
-    /// Reads a secret like [`Client::read`], with more requirements for the answer.
+    /// Reads a secret like [`Client::read`], with extra consistency requirements.
     ///
-    /// End point: `GET mount/data/path`, and those of [`ReadOptions::strong`] where its answer does not meet the
-    /// demands.
+    /// Endpoint: `GET mount/data/path`, plus those of [`ReadOptions::strong`] if the response doesn't satisfy
+    /// `options`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -55,24 +54,23 @@ impl<H: Host> Client<H> {
     /// # let client = server();
     /// # use baokit_core::ReadOptions;
     /// let uri = "openbao+kv2://secret/app/api";
-    /// # let told = client.write(uri, serde_json::json!({})).await?.new_version;
-    /// // Another process said which version it wrote.
-    /// let secret = client.read_with(uri, ReadOptions::new().min_version(told)).await?;
-    /// assert!(secret.version() >= told);
+    /// # let written = client.write(uri, serde_json::json!({})).await?.new_version;
+    /// // `written` is a version that another process reported.
+    /// let secret = client.read_with(uri, ReadOptions::new().min_version(written)).await?;
+    /// assert!(secret.version() >= written);
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::read`], and [`StaleRead`](crate::Code::StaleRead) where the demands can't be
-    /// met before the deadline.
+    /// Those of [`Client::read`], and [`StaleRead`](crate::Code::StaleRead) if `options` can't be satisfied before the
+    /// deadline.
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
         let admitted = self.admit(uri.as_ref())?;
         on_backend!(self, read(admitted.borrowed(), options))
     }
 
-    /// Reads a secret like [`Client::read_with`], with a URI that is already parsed. This saves time if you read it
-    /// often.
+    /// Reads a secret like [`Client::read_with`], from a parsed URI. This avoids parsing the URI on every read.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -98,11 +96,11 @@ impl<H: Host> Client<H> {
 
     /// Writes a new version of a secret: the whole secret (a JSON object), or one key if the URI has a fragment.
     ///
-    /// It reads the current version first and writes with it as the check-and-set parameter, so
-    /// that an answer that was lost can't become a second version. Where another writer comes in
-    /// between, it starts over, eight times at most: the last write wins, and no other key is lost.
+    /// The current version is read first and sent as the check-and-set parameter, so a retry after a lost response
+    /// can't create a second version. If a concurrent write conflicts, the operation restarts, for up to eight
+    /// attempts: the last write wins, and no other key is lost.
     ///
-    /// End points: `GET` and `POST mount/data/path`.
+    /// Endpoints: `GET` and `POST mount/data/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -118,23 +116,22 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// [`InvalidValue`](crate::Code::InvalidValue) for a whole secret that is no object, a value that is nested
-    /// deeper than [`MAX_DEPTH`] levels, or an integer beyond 2^53 that OpenBao would change;
+    /// [`InvalidValue`](crate::Code::InvalidValue) if a whole secret isn't an object, or the value is nested deeper
+    /// than [`MAX_DEPTH`] levels or contains an integer beyond 2^53, which OpenBao would round;
     /// [`ValueTooLarge`](crate::Code::ValueTooLarge); [`VersionNotAllowed`](crate::Code::VersionNotAllowed);
-    /// [`CasConflict`](crate::Code::CasConflict) where others came in between each time;
-    /// [`Indeterminate`](crate::Code::Indeterminate) where the write was sent and its outcome is
-    /// not known.
+    /// [`CasConflict`](crate::Code::CasConflict) if every attempt conflicted with another write;
+    /// [`Indeterminate`](crate::Code::Indeterminate) if the write was sent but its outcome is unknown.
     pub async fn write(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
         self.change(uri.as_ref(), value.into(), Purpose::Write).await
     }
 
-    /// Replaces a value like [`Client::write`], but stops if another writer comes in between, so that two rotations of
-    /// one credential can't both succeed.
+    /// Replaces a value like [`Client::write`], but fails on a concurrent write. Two concurrent rotations of one
+    /// credential therefore can't both succeed.
     ///
-    /// What is not there is created. [`Change::created`] tells, and a warning is logged; [`Client::rotate_existing`]
-    /// refuses.
+    /// A missing key or secret is created, which sets [`Change::created`] and logs a warning. Use
+    /// [`Client::rotate_existing`] to fail instead.
     ///
-    /// End points: `GET` and `POST mount/data/path`.
+    /// Endpoints: `GET` and `POST mount/data/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -149,13 +146,13 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::write`]; [`CasConflict`](crate::Code::CasConflict) at the first writer in between.
+    /// Those of [`Client::write`]; [`CasConflict`](crate::Code::CasConflict) on the first conflicting write.
     pub async fn rotate(&self, uri: impl AsRef<str>, value: impl Into<SecretValue>) -> Result<Change> {
         self.change(uri.as_ref(), value.into(), Purpose::Rotate).await
     }
 
-    /// Replaces a value like [`Client::rotate`], but refuses to create a key or secret. If you misspelt its name, the
-    /// old value would otherwise stay in use.
+    /// Replaces a value like [`Client::rotate`], but fails if the key or secret doesn't exist. This catches a misspelt
+    /// name, which would leave the old value in use.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -177,10 +174,10 @@ impl<H: Host> Client<H> {
         self.change(uri.as_ref(), value.into(), Purpose::RotateExisting).await
     }
 
-    /// Deletes the newest version of a secret, or the one that `?version=` names. Its data can be undeleted.
+    /// Deletes the newest version of a secret, or the one that `?version=` pins. The version can be undeleted.
     ///
-    /// End points: `DELETE mount/data/path`, `POST mount/delete/path`. Deleting what is not there
-    /// is no error, as in OpenBao.
+    /// Endpoints: `DELETE mount/data/path`, `POST mount/delete/path`. As in OpenBao, deleting a missing secret or
+    /// version succeeds.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -198,8 +195,7 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed);
-    /// [`Indeterminate`](crate::Code::Indeterminate) where the deletion of the newest version was
-    /// sent and not answered.
+    /// [`Indeterminate`](crate::Code::Indeterminate) if the request to delete the newest version got no response.
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
         let admitted = self.admit_without_fragment(uri.as_ref())?;
         on_backend!(self, delete(admitted.uri()))
@@ -207,7 +203,7 @@ impl<H: Host> Client<H> {
 
     /// Lists the versions of a secret, oldest first, without their data.
     ///
-    /// End point: `GET mount/metadata/path`.
+    /// Endpoint: `GET mount/metadata/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -238,7 +234,7 @@ impl<H: Host> Client<H> {
         self.settings.tenant().admit(uri)
     }
 
-    /// The same for a prefix.
+    /// Parses the prefix and checks its provider and tenant.
     pub(super) fn admit_prefix(&self, prefix: &str) -> Result<TenantPrefix> {
         let prefix = self.parsing().parse_prefix(prefix)?;
         self.check_provider(prefix.provider())?;
@@ -249,7 +245,7 @@ impl<H: Host> Client<H> {
         ParseOptions::new().accept_legacy(self.settings.accept_legacy())
     }
 
-    /// Refuses a URI of another provider. The error names the provider alone, since people write passwords into URIs.
+    /// Rejects a URI for another provider. The error names only the provider, because a URI may contain a password.
     fn check_provider(&self, provider: Provider) -> Result<()> {
         if provider == self.settings.provider() {
             return Ok(());
@@ -258,7 +254,7 @@ impl<H: Host> Client<H> {
         Err(Error::new(Code::UnsupportedEngine).about(provider.as_str()).because(reason))
     }
 
-    /// Admits a URI without a fragment, which names a whole secret.
+    /// Like `admit`, but rejects a fragment.
     pub(super) fn admit_without_fragment(&self, uri: &str) -> Result<TenantUri> {
         let admitted = self.admit(uri)?;
         match admitted.uri().fragment() {
@@ -267,25 +263,24 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Admits a URI with neither fragment nor version.
+    /// Like `admit`, but rejects a fragment or a version.
     pub(super) fn admit_bare(&self, uri: &str) -> Result<TenantUri> {
         without_version(self.admit_without_fragment(uri)?)
     }
 
-    /// Admits a URI without a version: a new one is going to be written.
+    /// Like `admit`, but rejects a version, since a write creates a new one.
     pub(super) fn admit_without_version(&self, uri: &str) -> Result<TenantUri> {
         without_version(self.admit(uri)?)
     }
 
-    /// Refuses a value that can't be what the URI names, as every write does before it asks OpenBao for anything. It
-    /// sends nothing.
+    /// Checks that `value` can be written to `uri`, without sending a request. Every write runs this check first.
     ///
     /// # Errors
-    /// [`Code::InvalidValue`] for a whole secret that is no object, and for what could not be read again as it is: what
-    /// is nested deeper than [`MAX_DEPTH`] levels, and integers beyond 2^53.
+    /// [`Code::InvalidValue`] if a whole secret isn't an object, or if the value couldn't be read back unchanged: it is
+    /// nested deeper than [`MAX_DEPTH`] levels, or contains an integer beyond 2^53.
     pub fn check_value(&self, uri: &SecretUri, value: &SecretValue) -> Result<()> {
         match uri.fragment() {
-            Some(_) => require_kept(value, MAX_DEPTH - 1, uri),
+            Some(_) => require_round_trip(value, MAX_DEPTH - 1, uri),
             None => require_object(value, uri),
         }
     }
@@ -305,19 +300,19 @@ fn without_version(admitted: TenantUri) -> Result<TenantUri> {
     }
 }
 
-/// Refuses a value that could be written and would be read back changed. Only the caller's own value is checked: the
-/// other keys of the secret came from OpenBao.
-fn require_kept(value: &SecretValue, deepest: usize, name: &dyn Display) -> Result<()> {
-    let kept = require_depth(value, deepest).and_then(|()| require_exact(value));
+/// Rejects a value that wouldn't be read back unchanged. Only the caller's value is checked, since the secret's other
+/// keys came from OpenBao.
+fn require_round_trip(value: &SecretValue, max_depth: usize, name: &dyn Display) -> Result<()> {
+    let kept = require_depth(value, max_depth).and_then(|()| require_exact(value));
     kept.map_err(|error| error.about(name.to_string()))
 }
 
-/// Refuses the data of a whole secret if it is no object, or if OpenBao would change it.
+/// Rejects the data of a whole secret if it isn't an object, or if OpenBao would alter it.
 pub(super) fn require_object(value: &SecretValue, name: &dyn Display) -> Result<()> {
     if value.expose().is_object() {
-        return require_kept(value, MAX_DEPTH, name);
+        return require_round_trip(value, MAX_DEPTH, name);
     }
     let value = value.expose();
-    let reason = format!("a whole secret is an object, but the value is {}", kind(value));
+    let reason = format!("a whole secret must be an object, but the value is {}", kind(value));
     Err(Error::new(Code::InvalidValue).about(name.to_string()).because(reason))
 }

@@ -1,6 +1,7 @@
-//! The operations of a client that asks a Secrets API instead of OpenBao.
+//! The operations of a client that talks to a Secrets API instead of OpenBao.
 //!
-//! Each is one request. Operations that the API doesn't offer would ask OpenBao, which [`check_backend`](super::Client::check_backend) refuses.
+//! Each is one request. Operations that the API doesn't offer build requests for OpenBao, which
+//! [`check_backend`](super::Client::check_backend) rejects.
 
 use super::change::under_fragment;
 use super::confirm::Purpose;
@@ -14,66 +15,66 @@ use crate::secret::{Secret, SecretValue};
 use crate::uri::tenant::TenantUriRef;
 use crate::uri::{SecretPrefix, SecretUri};
 
-/// An operation that a Secrets API carries out.
+/// Runs an operation through a Secrets API.
 pub(super) struct ViaSecretsApi<'a, H>(pub Operation<'a, H>);
 
-/// The error of what the API doesn't offer.
+/// Returns the error for a feature that the API doesn't offer.
 pub(super) fn not_offered(what: &str) -> Error {
-    let reason = "the Secrets API doesn't offer this: it needs a client of OpenBao itself";
+    let reason = "the Secrets API doesn't offer this: use a client that connects to OpenBao directly";
     Error::new(Code::NotSupported).about(what.to_owned()).because(reason)
 }
 
 impl<H: Host> ViaSecretsApi<'_, H> {
-    /// Sends a call. Its error names what it is about.
-    async fn ask<T>(&self, about: &str, call: Call<T>) -> Result<T> {
+    /// Sends a call, and sets `about` as the subject of its error.
+    async fn send<T>(&self, about: &str, call: Call<T>) -> Result<T> {
         match self.0.send(&call).await {
             Ok((value, _)) => Ok(value),
-            // An error of the function that returns the token is about that.
+            // An error from the token provider keeps its own subject.
             Err(error) if error.subject() == Some(call.spec.path()) => Err(error.about(about.to_owned())),
             Err(error) => Err(error),
         }
     }
 
-    /// Reads a secret, or the key that the URI names. Behind the address there may be several services, each of which knows
-    /// what it has seen itself. So they are told which version this client has seen.
+    /// Reads a secret, or the key that the URI names. Several service instances may share the address, and each tracks
+    /// only the versions that it has seen, so the request carries the version that this client last record_version.
     pub async fn read(&self, uri: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
         let uri = uri.uri();
         let text = uri.as_str();
-        let ask = |least, strong| self.ask(text, api::read(text, least, strong));
+        let read = |least, strong| self.send(text, api::read(text, least, strong));
         if uri.version().is_some() {
-            return ask(0, options.strong).await;
+            return read(0, options.strong).await;
         }
         let (known, revision) = self.0.session(|session| session.last_seen(&Address::of(uri).key()));
         let least = options.min_version.max(known.version);
-        let everyday = if options.strong { None } else { Some(ask(least, false).await) };
-        let secret = match everyday {
+        let plain = if options.strong { None } else { Some(read(least, false).await) };
+        let secret = match plain {
             Some(Ok(secret)) => secret,
             Some(Err(error)) if error.code() != Code::StaleRead || least == options.min_version => return Err(error),
-            // If the leader has less than was seen, the secret was made anew, or a snapshot was restored.
-            _ => ask(options.min_version, true).await?,
+            // The leader may be below the version last seen if the secret was recreated or a snapshot was restored.
+            _ => read(options.min_version, true).await?,
         };
-        self.saw(uri, secret.version, revision);
+        self.record_version(uri, secret.version, revision);
         Ok(secret)
     }
 
-    /// Writes, merges or rotates a value by this end point.
-    async fn write(&self, end_point: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
-        // Otherwise the service would take an object for the whole secret.
+    /// Writes, merges or rotates a value, depending on `endpoint`.
+    async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
+        // Otherwise the service would treat an object value as the whole secret.
         let value = under_fragment(uri, value).take();
         let revision = self.0.session(|session| session.seen.revision());
-        let (old_version, new_version) = self.ask(uri.as_str(), api::write(end_point, uri.as_str(), value)?).await?;
-        self.saw(uri, new_version, revision);
+        let (old_version, new_version) = self.send(uri.as_str(), api::write(endpoint, uri.as_str(), value)?).await?;
+        self.record_version(uri, new_version, revision);
         Ok(Change { old_version, new_version, created: (old_version == 0).then_some(Created::Secret) })
     }
 
     /// Writes or rotates a value.
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
-        let end_point = match purpose {
+        let endpoint = match purpose {
             Purpose::Write => "",
             Purpose::Rotate => "/rotate",
-            Purpose::RotateExisting => return Err(not_offered("a rotation that may not create anything")),
+            Purpose::RotateExisting => return Err(not_offered("a rotation that requires an existing value")),
         };
-        self.write(end_point, uri, value).await
+        self.write(endpoint, uri, value).await
     }
 
     /// Merges a value into the newest version.
@@ -83,48 +84,48 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     /// Deletes the newest version, or the one that the URI names.
     pub async fn delete(&self, uri: &SecretUri) -> Result<()> {
-        self.ask(uri.as_str(), api::delete(uri.as_str(), uri.version().is_some())).await
+        self.send(uri.as_str(), api::delete(uri.as_str(), uri.version().is_some())).await
     }
 
     /// Restores deleted versions.
     pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.ask(uri.as_str(), api::undelete(uri.as_str(), versions)?).await
+        self.send(uri.as_str(), api::undelete(uri.as_str(), versions)?).await
     }
 
-    /// Destroys versions for good.
+    /// Destroys versions permanently.
     pub async fn destroy(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
-        self.ask(uri.as_str(), api::destroy(uri.as_str(), versions)?).await
+        self.send(uri.as_str(), api::destroy(uri.as_str(), versions)?).await
     }
 
     /// Reads the metadata of a secret.
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
         if options != ReadOptions::new() {
-            return Err(not_offered("metadata of a given state"));
+            return Err(not_offered("a metadata read with read options"));
         }
-        self.ask(uri.as_str(), api::metadata(uri.as_str())).await
+        self.send(uri.as_str(), api::metadata(uri.as_str())).await
     }
 
     /// Sets the owner of a secret.
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
-        self.ask(uri.as_str(), api::set_owner(uri.as_str(), owner)?).await
+        self.send(uri.as_str(), api::set_owner(uri.as_str(), owner)?).await
     }
 
     /// Searches the secrets below a prefix.
     pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
         let prefix = prefix.as_str();
-        let (mut uris, mut seen, mut is_legible) = (Vec::new(), 0, true);
+        let (mut uris, mut seen, mut all_parsed) = (Vec::new(), 0, true);
         loop {
-            let (found, total, is_complete) = self.ask(prefix, api::search(prefix, text, seen)).await?;
+            let (found, total, is_complete) = self.send(prefix, api::search(prefix, text, seen)).await?;
             seen += found.len();
             let is_last = found.is_empty() || seen as u64 >= total;
             for uri in found {
                 match SecretUri::parse(&uri) {
                     Ok(uri) => uris.push(uri),
-                    Err(_) => is_legible = false,
+                    Err(_) => all_parsed = false,
                 }
             }
             if is_last {
-                return Ok(Search { uris, is_complete: is_complete && is_legible });
+                return Ok(Search { uris, is_complete: is_complete && all_parsed });
             }
         }
     }
@@ -144,23 +145,23 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         }
         let revision = self.0.session(|session| session.seen.revision());
         let call = api::transfer(endpoint, from.as_str(), to.as_str(), options.overwrite)?;
-        let (old_version, new_version) = self.ask(to.as_str(), call).await?;
-        self.saw(to, new_version, revision);
+        let (old_version, new_version) = self.send(to.as_str(), call).await?;
+        self.record_version(to, new_version, revision);
         let source_version = from.version().map_or(0, u64::from);
         Ok(Copied { source_version, old_version, new_version, created: None, older: Vec::new() })
     }
 
-    /// Lists the names below a prefix that follow this one, as many as a page may have, and whether they are the last.
+    /// Returns up to `limit` names below `prefix` that sort after `after`, and whether this is the last page.
     pub async fn names(&self, prefix: &str, after: &str, limit: usize) -> Result<(Vec<String>, bool)> {
-        match self.ask(prefix, api::names(prefix, after, limit)).await {
-            // So the service ends a list of which OpenBao hides a part.
+        match self.send(prefix, api::names(prefix, after, limit)).await {
+            // This is how the service ends a list that OpenBao partly hides.
             Err(error) if error.code() == Code::NotFound && !after.is_empty() => Ok((Vec::new(), false)),
             names => names,
         }
     }
 
-    /// Notes the newest version, which the API has read or written after this revision.
-    fn saw(&self, uri: &SecretUri, version: u64, revision: u64) {
+    /// Records the newest version. `revision` is the session's revision from before the request was sent.
+    fn record_version(&self, uri: &SecretUri, version: u64, revision: u64) {
         let seen = Observation { version, ..Observation::default() };
         self.0.session(|session| session.seen.confirm(&Address::of(uri).key(), &seen, None, revision));
     }

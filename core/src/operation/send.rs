@@ -1,4 +1,4 @@
-//! Requests that baokit does not model: as a document in one call, or as HTTP in [`Client::send`].
+//! Requests to endpoints that baokit doesn't model: as JSON in [`Client::request`], or as HTTP in [`Client::send`].
 
 use super::Client;
 use super::sys::{Sys, verify_download};
@@ -14,7 +14,7 @@ enum Destination {
     Any,
     /// The first configured node: the endpoint reads or changes the node that receives the request.
     First,
-    /// The same, for an endpoint that needs no token and works while the node is sealed.
+    /// Like `First`, for an endpoint that needs no token and works while the node is sealed.
     FirstWithoutLogin,
     /// The leader: standbys don't forward snapshots.
     Leader,
@@ -38,9 +38,9 @@ impl<H: Host> Client<H> {
     /// Sends any request to OpenBao's API, such as `request("GET", "sys/mounts", None)`, with the same failover,
     /// retries and redaction as every other operation. `LIST` and `SCAN` are methods here, as in OpenBao.
     ///
-    /// The answer is the whole JSON document; text such as PEM as a string; null where the server sends none. Of a
-    /// version that is deleted it is the document whose `data` is null. Only what reads is sent again after a try
-    /// that may have been executed. [`Client::send`] has the status, the headers and more to ask for.
+    /// Returns the whole JSON document, a string for a text response such as PEM, or null for an empty one. For a
+    /// deleted version, it returns the document, with `data` set to null. Only reads are retried after an attempt that
+    /// may have been executed. Use [`Client::send`] for the status, the headers and more request options.
     ///
     /// A request that creates a credential or a certificate, such as `GET database/creds/app` or `POST pki/issue/web`, is
     /// sent once and may take until the deadline. If its response is lost, the error is
@@ -49,9 +49,8 @@ impl<H: Host> Client<H> {
     /// Requests about one node, such as `sys/health`, `sys/init`, `sys/unseal`, `sys/seal` and `sys/storage/raft/join`,
     /// go to the first configured node and don't fail over. Snapshots and restores go to the leader.
     ///
-    /// What this client wrote is there when it reads, from OpenBao 2.7 on. Older servers don't say how far a node is:
-    /// for a moment after a change, some 0.1 s, a standby may answer as if it had not been made. The operations on
-    /// secrets don't fall for that.
+    /// Since OpenBao 2.7, reads see this client's earlier writes. Older servers don't report their index, so a standby
+    /// may return the previous state for about 0.1 s after a change. The operations on secrets guard against that.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -64,22 +63,22 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::IllegalSegment`](crate::Code::IllegalSegment) for a path that a server or a proxy could read as another
-    /// one; [`Code::NotFound`](crate::Code::NotFound), [`Code::PermissionDenied`](crate::Code::PermissionDenied),
-    /// [`Code::RequestRejected`](crate::Code::RequestRejected) as OpenBao answers.
+    /// [`Code::IllegalSegment`](crate::Code::IllegalSegment) if a server or proxy could interpret the path differently;
+    /// [`Code::NotFound`](crate::Code::NotFound), [`Code::PermissionDenied`](crate::Code::PermissionDenied) or
+    /// [`Code::RequestRejected`](crate::Code::RequestRejected), depending on OpenBao's response.
     pub async fn request(&self, method: &str, path: &str, body: Option<&SecretValue>) -> Result<SecretValue> {
         let mut request = ApiRequest::new(method, path);
         if let Some(body) = body {
             request = request.json(body);
         }
-        self.carry(request.call(Answer::value)?).await
+        self.dispatch(request.call(Answer::value)?).await
     }
 
     /// Sends a request to OpenBao's API and returns status, headers and body, with the same failover, retries,
     /// deadline and redaction as every other operation.
     ///
-    /// An error status is an error, as everywhere, unless [`ApiRequest::as_received`] asks for the answer itself. Only
-    /// what reads is sent again after a try that may have been executed.
+    /// An error status becomes an error, unless [`ApiRequest::as_received`] is set. Only reads are retried after an
+    /// attempt that may have been executed.
     ///
     /// # Errors
     /// Those of [`Client::request`], and [`Code::InvalidValue`](crate::Code::InvalidValue) for a header that can't be
@@ -91,12 +90,11 @@ impl<H: Host> Client<H> {
         let path = call.spec.path().to_owned();
         let is_snapshot =
             call.spec.method == Method::Get && call.spec.wrap_ttl.is_none() && path == "sys/storage/raft/snapshot";
-        match self.carry(call).await {
+        match self.dispatch(call).await {
             Ok(response) if is_snapshot && response.status() == 200 => {
                 verify_download(response.body()).map(|()| response)
             }
-            // Of a request that was given up, the last answer is what the error is about; unless the log-in failed before
-            // it.
+            // Return the last response of a request whose retries ran out, unless the error came from the login.
             Err(error) if !is_checked && error.subject() == Some(path.as_str()) => {
                 error.into_response().map(RawResponse::into_http)
             }
@@ -104,7 +102,7 @@ impl<H: Host> Client<H> {
         }
     }
 
-    async fn carry<T>(&self, mut call: Call<T>) -> Result<T> {
+    async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {
         let destination = Destination::of(call.spec.path());
         let is_read = call.spec.method.is_read();
         // A sealed node refuses every login.

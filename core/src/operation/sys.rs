@@ -1,10 +1,10 @@
-//! The operations of an operator: the state of the nodes, unsealing, mounts, policies, AppRole.
+//! Administrative operations: node status, unsealing, mounts, policies and AppRole.
 //!
-//! Each is one method, which holds its end point, what a second sending could do, and its body.
+//! Each operation is one method that defines its endpoint, replay safety and request body.
 //!
-//! A request goes to any node of the client, as reads and writes do, or to the one that [`Sys::at`]
-//! names. An operation on one node, such as unsealing it, must name the node unless the client has just
-//! one. Only that node is asked then: there is no failover, and no redirect is followed.
+//! Requests go to any of the client's nodes, like reads and writes, unless [`Sys::at`] selects one. A node-specific
+//! operation, such as unsealing, requires that if the client has several nodes. Requests to a selected node don't fail
+//! over or follow redirects.
 
 mod app_role;
 mod cluster;
@@ -43,13 +43,13 @@ pub use raft::{
 pub use tokens::Token;
 pub use wrapping::{Wrapped, WrappingInfo};
 
-/// The operations for operators. [`Client::sys`] returns them.
+/// Administrative operations, returned by [`Client::sys`].
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
 /// # run(async {
 /// # let client = server();
-/// let sys = client.sys(); // of any node; sys.at(url) of that one
+/// let sys = client.sys(); // any node; sys.at(url) selects one
 /// assert!(sys.mounts().await?.contains_key("secret/"));
 /// # Ok(())
 /// # });
@@ -74,7 +74,7 @@ impl<H> fmt::Debug for Sys<'_, H> {
 }
 
 impl<H: Host> Client<H> {
-    /// The operations for operators: node state, unsealing, Raft, mounts, policies and AppRole.
+    /// Returns the administrative operations: node status, unsealing, Raft, mounts, policies and AppRole.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -93,8 +93,8 @@ impl<H: Host> Client<H> {
 }
 
 impl<'a, H: Host> Sys<'a, H> {
-    /// The same operations on this node alone, `https://host:port`. It must be one of the client's nodes, so that no
-    /// token or unseal key reaches a stranger.
+    /// Restricts the operations to `node` (`https://host:port`). It must be one of the client's nodes, so that tokens
+    /// and unseal keys are never sent to an invalid_node host.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -110,28 +110,28 @@ impl<'a, H: Host> Sys<'a, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::InvalidNode`] where the client has no such node.
+    /// [`Code::InvalidNode`] if the client has no such node.
     pub fn at(self, node: &str) -> Result<Self> {
-        let origin = Origin::parse(node).map_err(|_| self.unknown("it isn't the address of a node"))?;
+        let origin = Origin::parse(node).map_err(|_| self.invalid_node("it isn't the address of a node"))?;
         let Some(node) = self.client.shared.with(|session| session.nodes.find(&origin)) else {
-            return Err(self.unknown("the client has no such node").about(origin.as_str().to_owned()));
+            return Err(self.invalid_node("the client has no such node").about(origin.as_str().to_owned()));
         };
         Ok(Self { node: Some(node), ..self })
     }
 
-    fn unknown(self, reason: &'static str) -> Error {
+    fn invalid_node(self, reason: &'static str) -> Error {
         Error::new(Code::InvalidNode).about("sys().at").because(reason)
     }
 
-    /// Makes a call. What is for one node doesn't wait for a place among other
-    /// operations: they may be waiting for that node to be unsealed.
+    /// Runs a call. Node-specific calls skip the concurrency limit, because the operations that hold the slots may be
+    /// waiting for that node to be unsealed.
     pub(super) async fn run<T>(self, call: Call<T>) -> Result<T> {
         let is_aside = call.spec.about_node || self.node.is_some();
         let operation = if is_aside { self.client.begin_aside() } else { self.client.begin() };
         Operation { node: self.node, ..operation }.run(call).await
     }
 
-    /// The same for an operation on one node: the named one, or the client's only one.
+    /// Requires a single target: the selected node, or the client's only node.
     fn at_one_node(self) -> Result<Self> {
         match (self.node, self.client.settings.nodes()) {
             (Some(_), _) => Ok(self),
@@ -143,7 +143,7 @@ impl<'a, H: Host> Sys<'a, H> {
         }
     }
 
-    /// The operations on the Raft cluster: members, autopilot and snapshots.
+    /// Returns the Raft operations: members, autopilot and snapshots.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -159,7 +159,7 @@ impl<'a, H: Host> Sys<'a, H> {
         Raft(self)
     }
 
-    /// The operations on AppRole at a mount below `auth/`, `approle` by default in OpenBao.
+    /// Returns the AppRole operations for `mount` below `auth/`. OpenBao's default mount is `approle`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -184,7 +184,7 @@ impl<'a, H: Host> Sys<'a, H> {
     }
 }
 
-/// Reads null as an empty value: Go writes an empty map or list so.
+/// Deserializes null as an empty value, because Go encodes nil maps and slices as null.
 fn null_as_empty<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }

@@ -1,6 +1,6 @@
 //! Copying and moving a secret to another path.
 //!
-//! A move copies first and then deletes what it copied. If it is cut off, the source is still there.
+//! A move copies first and then deletes what it copied, so an interrupted move leaves the source intact.
 
 use serde::Serialize;
 
@@ -37,7 +37,7 @@ pub struct Copied {
     pub old_version: u64,
     /// The new version of the destination.
     pub new_version: u64,
-    /// When the source's version was written.
+    /// The hash of the source version's creation time.
     #[serde(skip)]
     pub(super) created: Option<u64>,
     /// The older versions of the source that were copied too, oldest first.
@@ -45,7 +45,7 @@ pub struct Copied {
     pub(super) older: Vec<u64>,
 }
 
-/// What is copied, and where to. By default, the newest version goes to a path where nothing was ever written.
+/// Options for a copy or move. By default, only the newest version is copied, and the destination must be unused.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -69,21 +69,21 @@ pub struct CopyOptions {
 }
 
 impl CopyOptions {
-    /// The defaults.
+    /// Returns the default options.
     #[must_use]
     pub const fn new() -> Self {
         Self { overwrite: false, all_versions: false }
     }
 
-    /// Whether the destination may have versions, which the copy follows; false by default.
+    /// Allows a destination that already has versions; the copy is added after them. The default is `false`.
     #[must_use]
     pub const fn overwrite(mut self, overwrite: bool) -> Self {
         self.overwrite = overwrite;
         self
     }
 
-    /// Whether all readable versions are copied, oldest first; false by default. The repository's page `docs/operations.md`
-    /// says what becomes of the others, and of a copy that is cut off.
+    /// Copies all readable versions, oldest first. The default is `false`. The repository's `docs/operations.md`
+    /// explains what happens to unreadable versions and to an interrupted copy.
     #[must_use]
     pub const fn all_versions(mut self, all_versions: bool) -> Self {
         self.all_versions = all_versions;
@@ -92,15 +92,15 @@ impl CopyOptions {
 }
 
 impl<H: Host> Client<H> {
-    /// Copies the data of a secret to another path, as a new version there. It copies the newest version, or the one
-    /// that `?version=` names, and no metadata.
+    /// Copies the data of a secret to a new version at another path. It copies the newest version, or the one that
+    /// `?version=` pins, and no metadata.
     ///
-    /// The source is read from the leader as it is at that moment. Without `overwrite` nothing may ever have been
-    /// written to the destination (one that is deleted has been); with it, the copy follows the destination's
-    /// newest version, and starts over where another writer comes in between. Either way it is written with a
-    /// check-and-set parameter, so that a lost answer can't become a second version.
+    /// The source is read from the leader. Without `overwrite`, the destination must have no versions, not even deleted
+    /// ones. With it, the copy is added after the destination's newest version, and restarts if a concurrent write
+    /// conflicts. Both cases use check-and-set, so a retry after a lost response can't create a second version.
     ///
-    /// End points: `GET mount/data/path` of both (of the destination only with `overwrite`), `POST mount/data/path`.
+    /// Endpoints: `GET mount/data/path` on the source (and on the destination with `overwrite`),
+    /// `POST mount/data/path`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -117,34 +117,33 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::read`] and [`StaleRead`](crate::Code::StaleRead) about the source, those of
-    /// [`Client::write`] about the destination;
-    /// [`CasConflict`](crate::Code::CasConflict) where something is there and is not to be overwritten;
+    /// Those of [`Client::read`] and [`StaleRead`](crate::Code::StaleRead) for the source, and those of
+    /// [`Client::write`] for the destination;
+    /// [`CasConflict`](crate::Code::CasConflict) if the destination has versions and `overwrite` is `false`;
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed);
-    /// [`RequestRejected`](crate::Code::RequestRejected) where both are the same secret.
+    /// [`RequestRejected`](crate::Code::RequestRejected) if source and destination are the same secret.
     pub async fn copy(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
         self.copy_with(from, to, CopyOptions::new().overwrite(overwrite)).await
     }
 
-    /// Copies a secret like [`Client::copy`], with all its versions if the options say so. End points: those of
-    /// [`Client::copy`].
+    /// Copies a secret like [`Client::copy`], optionally with all its versions. Endpoints: those of [`Client::copy`].
     ///
     /// # Errors
-    /// Those of [`Client::copy`]; [`VersionNotAllowed`](crate::Code::VersionNotAllowed) for a URI that names one version
-    /// of all.
+    /// Those of [`Client::copy`]; [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if `all_versions` is set and
+    /// the source URI pins a version.
     pub async fn copy_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
         let from = from.as_ref();
         let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
         let to = self.admit_bare(to.as_ref())?;
         let (from, to) = (from.uri(), to.uri());
-        check_apart(from, to)?;
+        check_distinct(from, to)?;
         on_backend!(self, copy(from, to, options))
     }
 
-    /// Deletes the source's versions that were copied, if nobody has replaced them: the second half of
-    /// [`Client::move_to`], for programs that do something in between.
+    /// Deletes the copied versions from the source, unless it was recreated. This is the second half of
+    /// [`Client::move_to`], for applications that need a step between the copy and the deletion.
     ///
-    /// End points: `GET mount/data/path`, `POST mount/delete/path`.
+    /// Endpoints: `GET mount/data/path`, `POST mount/delete/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -160,21 +159,21 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::delete`]; [`Code::CasConflict`] where the source was made anew; [`Code::VersionNotAllowed`].
+    /// Those of [`Client::delete`]; [`Code::CasConflict`] if the source was recreated; [`Code::VersionNotAllowed`].
     pub async fn delete_copied(&self, from: impl AsRef<str>, copied: &Copied) -> Result<()> {
         let from = self.admit_bare(from.as_ref())?;
         self.begin().delete_copied(from.uri(), copied).await
     }
 
-    /// Moves the data of a secret's newest version to another path: [`Client::copy`], and then a deletion of the
-    /// version that was copied. Its older versions and its metadata stay, and undelete brings it back; a version
-    /// that another writer adds to the source meanwhile is not deleted. Nor is one of a source that was made anew
-    /// meanwhile, as far as a look right before the deletion can tell: OpenBao deletes by number alone.
+    /// Moves the data of a secret's newest version to another path: runs [`Client::copy`], then deletes the copied
+    /// version, which can be undeleted. Older versions, metadata and versions written concurrently stay at the source.
+    /// A source that was recreated in the meantime is also kept, as far as a check just before the deletion can detect
+    /// that: OpenBao deletes by version number only.
     ///
-    /// A move that fails half-way leaves the source. Where the copy was made and the deletion failed, the error
-    /// says so: delete the source's version then, or move again with `overwrite`.
+    /// A failed move leaves the source intact. If the copy succeeded but the deletion failed, the error says so. Delete
+    /// the source version yourself, or move again with `overwrite`.
     ///
-    /// End points: those of [`Client::copy`], and `POST mount/delete/path` of the source.
+    /// Endpoints: those of [`Client::copy`], and `POST mount/delete/path` on the source.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -191,26 +190,26 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::copy`] and of [`Client::delete`]; [`CasConflict`](crate::Code::CasConflict) too where the
-    /// source was made anew; [`VersionNotAllowed`](crate::Code::VersionNotAllowed).
+    /// Those of [`Client::copy`] and [`Client::delete`]; also [`CasConflict`](crate::Code::CasConflict) if the source
+    /// was recreated; [`VersionNotAllowed`](crate::Code::VersionNotAllowed).
     pub async fn move_to(&self, from: impl AsRef<str>, to: impl AsRef<str>, overwrite: bool) -> Result<Copied> {
         self.move_with(from, to, CopyOptions::new().overwrite(overwrite)).await
     }
 
-    /// Moves a secret like [`Client::move_to`], with all its versions if the options say so. It deletes those that it
-    /// copied, and they can be undeleted. End points: those of [`Client::move_to`].
+    /// Moves a secret like [`Client::move_to`], optionally with all its versions. The copied versions are deleted from
+    /// the source, and can be undeleted. Endpoints: those of [`Client::move_to`].
     ///
     /// # Errors
     /// Those of [`Client::move_to`].
     pub async fn move_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
         let (from, to) = (self.admit_bare(from.as_ref())?, self.admit_bare(to.as_ref())?);
         let (from, to) = (from.uri(), to.uri());
-        check_apart(from, to)?;
+        check_distinct(from, to)?;
         on_backend!(self, move_to(from, to, options))
     }
 }
 
-fn check_apart(from: &SecretUri, to: &SecretUri) -> Result<()> {
+fn check_distinct(from: &SecretUri, to: &SecretUri) -> Result<()> {
     if from.whole() != to.whole() {
         return Ok(());
     }
@@ -232,15 +231,15 @@ impl<H: Host> Operation<'_, H> {
         Err(error.about(from.to_string()).because(reason))
     }
 
-    /// Deletes what was copied, if the newest version of that is still the one.
+    /// Deletes the copied versions, unless the source was recreated.
     async fn delete_copied(&self, from: &SecretUri, copied: &Copied) -> Result<()> {
         let (at, version, created) = (Address::of(from), copied.source_version, copied.created);
         let (held, run) = self.read_version(at, Some(version), ReadOptions::new().strong()).await?;
         match &held {
             // Another client deleted it.
             VersionState::Deleted { .. } | VersionState::Destroyed { .. } if copied.older.is_empty() => Ok(()),
-            // Behind a load balancer, a lagging standby may have answered that has nothing. Deleting nothing is no error. But
-            // the older numbers may be those of a secret that was made anew.
+            // Behind a load balancer, a lagging standby may report nothing. Deleting a missing version is harmless, but
+            // the older version numbers may belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
                 let mut versions = copied.older.clone();
                 if self.session(|session| session.rules.is_active(Rule::MoveNamesItsVersion)) {
@@ -298,8 +297,8 @@ impl<H: Host> Operation<'_, H> {
         if let Some((from, to)) = originals.zip(copies.clone()).find(|(from, to)| from != to) {
             host.notice(&Notice::VersionsRenumbered { uri, from, to });
         }
-        // Probe the data instead of `max_versions`, which would need access to the metadata and to the mount's settings.
-        // The copy has succeeded, so a failed read only ends the probe.
+        // Probe the data, since `max_versions` would need access to the metadata and the mount's settings. The copy has
+        // succeeded, so a failed read only ends the probe.
         let mut dropped = 0;
         for version in copies.take(copied.older.len()) {
             match self.read_version(Address::of(destination), Some(version), ReadOptions::new()).await {
@@ -313,14 +312,14 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Adds the older versions, newest first, as far as they can be read.
+    /// Appends the readable older versions to `sources`, newest first.
     async fn read_older(&self, at: Address<'_>, sources: &mut Vec<Secret>) -> Result<()> {
         let newest = sources.first().map_or(0, Secret::version);
         for version in (1..newest).rev() {
             match self.version_at_leader(at, Some(version)).await? {
                 VersionState::Data(secret) => sources.push(secret),
                 VersionState::Deleted { .. } | VersionState::Destroyed { .. } => {}
-                // It was pruned, as all before it.
+                // This version was pruned, and so were all earlier ones.
                 VersionState::Nothing => break,
             }
         }

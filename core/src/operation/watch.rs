@@ -1,7 +1,7 @@
-//! Watching a secret: its new versions one after the other, by looking at its metadata from time to time.
+//! Watches a secret for new versions by polling its metadata.
 //!
-//! OpenBao tells nobody of a change, so somebody has to ask. All who watch one secret through one client share
-//! a look ([`crate::session::watches`]), and the looks of many clients are spread over the interval.
+//! OpenBao has no change notifications. All watchers of a secret on one client share each poll
+//! ([`crate::session::watches`]), and jitter spreads the polls of different clients over the interval.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -18,31 +18,31 @@ use crate::session::watches::{Newest, Turn, Watcher};
 use crate::shared_request::Requester;
 use crate::uri::tenant::TenantUri;
 
-/// How long from one look to the next, where nothing else is said.
-const INTERVAL: Duration = Duration::from_secs(30);
+/// The default poll interval.
+const DEFAULT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The shortest interval: a secret that has to be newer than that is read.
-const SHORTEST: Duration = Duration::from_secs(1);
+/// The minimum poll interval. Callers that need fresher data should read the secret.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The longest.
-const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// The maximum poll interval.
+const MAX_INTERVAL: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// How much longer than an operation a look may take before another takes it over.
+/// How long a poll may overrun the operation deadline before another watcher takes it over.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// A secret that is being watched. [`Client::watch`] creates one.
 #[derive(Debug)]
 pub struct Watch {
-    /// The client whose guard has admitted it, and whose looks it has heard of.
+    /// The client that created the watch. The tenant check and the poll numbers are valid only for that client.
     client: Weak<SharedSession>,
     uri: TenantUri,
     key: Arc<str>,
     interval: Duration,
-    /// The number of the first look that this watcher has not heard of; none if it has just come.
+    /// The number of the first poll that this watcher hasn't seen, or `None` for a new watcher.
     awaits: Option<u64>,
-    /// The version that was told last; none where nothing was, or there is nothing.
-    told: Option<Version>,
-    /// Whether the last look showed that it is deleted, or that there is nothing.
+    /// The version last reported, or `None` if there is none yet or the secret doesn't exist.
+    reported: Option<Version>,
+    /// Whether the last poll found the secret deleted or missing.
     is_deleted: bool,
 }
 
@@ -50,37 +50,37 @@ pub struct Watch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Watched {
-    /// The newest version. If the secret was removed with its metadata, it is the last one that was reported.
+    /// The newest version. If the secret was removed with its metadata, the last version reported.
     pub version: u64,
-    /// Whether it is deleted or destroyed.
+    /// Whether that version is deleted or destroyed.
     pub is_deleted: bool,
 }
 
 impl Watch {
-    /// Sets the time between two checks: 30 s by default, 1 s to a week, with a quarter of jitter either way.
+    /// Sets the poll interval: 30 s by default, from 1 s to one week. Each interval has ±25% jitter.
     #[must_use]
     pub fn every(mut self, interval: Duration) -> Self {
-        self.interval = interval.clamp(SHORTEST, LONGEST);
+        self.interval = interval.clamp(MIN_INTERVAL, MAX_INTERVAL);
         self
     }
 
-    /// The version, where a look showed one that was not told before.
-    fn news(&mut self, newest: Newest) -> Option<Version> {
-        let is_told = match (&newest, &self.told) {
+    /// Returns the polled version if it hasn't been reported yet.
+    fn new_version(&mut self, newest: Newest) -> Option<Version> {
+        let is_reported = match (&newest, &self.reported) {
             (Some(new), Some(old)) => (new.version(), new.created_time()) == (old.version(), old.created_time()),
             (None, _) => true,
             (Some(_), None) => false,
         };
-        self.told.clone_from(&newest);
-        newest.filter(|_| !is_told)
+        self.reported.clone_from(&newest);
+        newest.filter(|_| !is_reported)
     }
 
-    /// The same with deletions and what follows them.
+    /// Like `new_version`, but also reports deletions and undeletions.
     fn change(&mut self, newest: Newest, now: Duration) -> Option<Watched> {
         let is_deleted = newest.as_ref().is_none_or(|newest| newest.is_gone(now));
-        let is_turned = std::mem::replace(&mut self.is_deleted, is_deleted) != is_deleted;
-        let told = self.told.clone().filter(|_| is_turned);
-        Some(Watched { version: self.news(newest).or(told)?.version(), is_deleted })
+        let has_toggled = std::mem::replace(&mut self.is_deleted, is_deleted) != is_deleted;
+        let reported = self.reported.clone().filter(|_| has_toggled);
+        Some(Watched { version: self.new_version(newest).or(reported)?.version(), is_deleted })
     }
 }
 
@@ -99,8 +99,8 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of the URI and of the tenant guard; [`Code::VersionNotAllowed`] for one that pins a version, which
-    /// never changes, and [`Code::FragmentNotAllowed`], since a version is of the whole secret.
+    /// Those of the URI and the tenant guard; [`Code::VersionNotAllowed`] if the URI pins a version, which never
+    /// changes; [`Code::FragmentNotAllowed`], because versions belong to the whole secret.
     pub fn watch(&self, uri: impl AsRef<str>) -> Result<Watch> {
         let uri = self.admit_without_fragment(uri.as_ref())?;
         if uri.uri().version().is_some() {
@@ -108,49 +108,50 @@ impl<H: Host> Client<H> {
         }
         let key = Address::of(uri.uri()).key().into();
         let client = Arc::downgrade(&self.shared);
-        Ok(Watch { client, uri, key, interval: INTERVAL, awaits: None, told: None, is_deleted: false })
+        Ok(Watch { client, uri, key, interval: DEFAULT_INTERVAL, awaits: None, reported: None, is_deleted: false })
     }
 
-    /// Waits for the next version of a watched secret: first the newest one, then each new one that a check finds.
-    /// Versions between two checks are skipped. A recreated secret is reported too, with a version that may be lower.
-    /// Deletions are not: [`Client::next_change`] reports them as well.
+    /// Waits for the next version of a watched secret. The first call returns the newest version, and later calls
+    /// return each new version that a poll finds. Intermediate versions between polls are skipped. A recreated secret
+    /// is reported too, possibly with a lower version. Use [`Client::next_change`] to also see deletions.
     ///
-    /// While no node serves, it goes on waiting. It holds no place under the concurrency limit while it waits.
+    /// If the cluster is unavailable, it keeps waiting. It holds no concurrency slot while it waits.
     ///
-    /// End point: `GET mount/metadata/path`.
+    /// Endpoint: `GET mount/metadata/path`.
     ///
     /// # Errors
-    /// What can't be mended by waiting: [`Code::PermissionDenied`], [`Code::AuthenticationFailed`],
+    /// Only errors that waiting can't fix: [`Code::PermissionDenied`], [`Code::AuthenticationFailed`],
     /// [`Code::MountNotFound`], [`Code::UnsupportedEngine`], [`Code::MalformedAnswer`],
-    /// [`Code::RedirectRefused`], [`Code::ClientClosed`]. It may be called again after that.
-    /// [`Code::RequestRejected`] for a watch of another client.
+    /// [`Code::RedirectRefused`], [`Code::ClientClosed`]. The watch remains usable after an error.
+    /// [`Code::RequestRejected`] if the watch belongs to another client.
     pub async fn next_version(&self, watch: &mut Watch) -> Result<Version> {
         loop {
-            let newest = self.hear(watch).await?;
-            if let Some(version) = watch.news(newest) {
+            let newest = self.next_poll(watch).await?;
+            if let Some(version) = watch.new_version(newest) {
                 return Ok(version);
             }
         }
     }
 
-    /// Waits for the next change of a watched secret like [`Client::next_version`], and also reports when its newest
-    /// version is deleted or restored, or the whole secret is removed. If it is deleted already, that is the first change.
+    /// Waits for the next change of a watched secret, including deletions. Like [`Client::next_version`], but also
+    /// reports when the newest version is deleted or restored, or the whole secret is removed. If it is already
+    /// deleted, that is the first change.
     ///
-    /// End point: `GET mount/metadata/path`.
+    /// Endpoint: `GET mount/metadata/path`.
     ///
     /// # Errors
     /// Those of [`Client::next_version`].
     pub async fn next_change(&self, watch: &mut Watch) -> Result<Watched> {
         loop {
-            let newest = self.hear(watch).await?;
+            let newest = self.next_poll(watch).await?;
             if let Some(change) = watch.change(newest, self.host.now().wall) {
                 return Ok(change);
             }
         }
     }
 
-    /// Waits for the next look, and returns what it showed.
-    async fn hear(&self, watch: &mut Watch) -> Result<Newest> {
+    /// Waits for the next poll and returns its result.
+    async fn next_poll(&self, watch: &mut Watch) -> Result<Newest> {
         if !Weak::ptr_eq(&watch.client, &Arc::downgrade(&self.shared)) {
             let error = Error::new(Code::RequestRejected).about(watch.uri.uri().to_string());
             return Err(error.because("the watch belongs to another client"));
@@ -159,8 +160,8 @@ impl<H: Host> Client<H> {
         loop {
             let now = self.host.now().monotonic;
             let (is_closed, turn) = self.shared.with(|session| {
-                let is_judged = session.rules.is_active(Rule::WatchIsJudged);
-                let seen = if is_judged { session.last_seen(&watch.key).0.version } else { 0 };
+                let is_checked = session.rules.is_active(Rule::WatchIsJudged);
+                let seen = if is_checked { session.last_seen(&watch.key).0.version } else { 0 };
                 let watcher = Watcher { awaits: watch.awaits, seen, interval: watch.interval, limit };
                 (session.closed, session.watches.turn(&watch.key, watcher, now))
             });
@@ -174,24 +175,24 @@ impl<H: Host> Client<H> {
                 }
                 Turn::Look(number, requester) => {
                     watch.awaits = Some(number);
-                    self.look(requester, watch).await;
+                    self.poll(requester, watch).await;
                 }
                 Turn::Wait(awaits, waiter, limit) => {
                     watch.awaits = awaits;
                     if self.host.wakes_across_tasks() {
                         waiter.wait(&self.host, limit).await;
                     } else {
-                        // Such waits are long, and nobody is in a hurry.
-                        self.host.sleep(limit.min(SHORTEST)).await;
+                        // This host can't wake other tasks. Watches tolerate latency, so a coarse timer is enough.
+                        self.host.sleep(limit.min(MIN_INTERVAL)).await;
                     }
                 }
             }
         }
     }
 
-    /// Looks for all who watch the secret. If this one goes away, another of them looks.
-    async fn look(&self, requester: Requester, watch: &Watch) {
-        // Others wait for it, so the settings hold, and not the watcher's own deadline.
+    /// Polls on behalf of all watchers of the secret. If this future is dropped, another watcher takes over.
+    async fn poll(&self, requester: Requester, watch: &Watch) {
+        // Other watchers depend on this poll, so use the configured deadline instead of this caller's.
         let deadline = self.host.now().monotonic.saturating_add(self.settings.deadline());
         let result = self.begin_by(deadline).metadata(Address::of(watch.uri.uri()), ReadOptions::new()).await;
         let outcome = match result {
@@ -204,7 +205,7 @@ impl<H: Host> Client<H> {
         self.shared.with(|session| session.watches.looked(&watch.key, &requester, outcome, now, next));
     }
 
-    /// The interval, a quarter longer or shorter.
+    /// Adds ±25% jitter to `interval`.
     fn spread(&self, interval: Duration) -> Duration {
         let mut random = [0; 1];
         self.host.random(&mut random);

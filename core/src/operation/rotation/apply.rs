@@ -1,11 +1,10 @@
-//! Rotations that change something outside OpenBao too, such as a database's password. The new value is staged beside
-//! the secret, so that a rotation that was cut off goes on with the same value.
+//! Rotations that also change an external system, such as a database password. The new value is staged next to the
+//! secret, so that an interrupted rotation resumes with the same value.
 //!
-//! The stage is the sibling path `PATH.baokit-stage`, a secret of its own: the policy must allow
-//! `create`, `update` and `read` on `MOUNT/data/PATH.baokit-stage` and `delete` on
-//! `MOUNT/metadata/PATH.baokit-stage`. It is deleted with all its versions when the rotation is over. Where
-//! a rotation was given up half-way and nobody resumes it, it stays, and may be deleted by hand; the next
-//! rotation of the secret takes its place.
+//! The stage is a separate secret at `PATH.baokit-stage`. The policy must allow `create`, `update` and `read` on
+//! `MOUNT/data/PATH.baokit-stage` and `delete` on `MOUNT/metadata/PATH.baokit-stage`. The stage is deleted with all its
+//! versions when the rotation ends. If an interrupted rotation is never resumed, its stage remains until it is deleted
+//! manually or the next rotation replaces it.
 
 use serde_json::{Map, Value};
 
@@ -17,19 +16,19 @@ use crate::operation::Operation;
 use crate::secret::{Secret, SecretValue};
 use crate::uri::path::{Mount, SecretPath};
 
-/// What the name of a stage ends with.
+/// The suffix of a stage's path.
 const SUFFIX: &str = ".baokit-stage";
 
 /// A change outside OpenBao that is part of a rotation, such as a new database password. Each step may run more than
 /// once with the same values: after a crash, the process that resumes the rotation starts again with `apply`.
 ///
-/// A step that never ends holds the operation up for ever: limit it below the client's deadline.
+/// A step that hangs blocks the operation forever, so give each step a timeout below the client's deadline.
 ///
-/// An error's text goes into the rotation's error: it must hold no secret.
+/// A step's error message becomes part of the rotation's error, so it must not contain a secret.
 ///
-/// The new value is kept beside the secret until the rotation is over, at `PATH.baokit-stage`: the policy must allow
-/// `create`, `update` and `read` on `MOUNT/data/PATH.baokit-stage` and `delete` on
-/// `MOUNT/metadata/PATH.baokit-stage`. A stage that was left may be deleted by hand; the next rotation takes its place.
+/// The new value is staged at `PATH.baokit-stage` until the rotation ends. The policy must allow `create`, `update` and
+/// `read` on `MOUNT/data/PATH.baokit-stage` and `delete` on `MOUNT/metadata/PATH.baokit-stage`. A leftover stage can be
+/// deleted manually, and the next rotation replaces it.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -45,7 +44,7 @@ const SUFFIX: &str = ".baokit-stage";
 ///         Ok(()) // log in with it
 ///     }
 ///     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
-///         Ok(()) // ALTER ROLE … as it was
+///         Ok(()) // ALTER ROLE … with the old password
 ///     }
 /// }
 /// # baokit_core_testing::run(async {
@@ -55,16 +54,16 @@ const SUFFIX: &str = ".baokit-stage";
 /// # });
 /// ```
 pub trait Apply {
-    /// Brings the new value in, such as `ALTER ROLE … PASSWORD`. `old` is the whole secret as it was, where
-    /// there was one; `new` the whole secret as it will be.
+    /// Applies the new value to the external system, for example with `ALTER ROLE … PASSWORD`. `old` is the whole
+    /// previous secret, if any, and `new` is the whole new secret.
     fn apply(&self, old: Option<&Secret>, new: &SecretValue) -> impl Future<Output = Result<(), ApplyError>>;
 
-    /// Sees whether the new value works, such as by logging in with it.
+    /// Checks that the new value works, for example by logging in with it.
     fn test(&self, new: &SecretValue) -> impl Future<Output = Result<(), ApplyError>>;
 
-    /// Brings the old value back, after `apply` or `test` failed, another writer came first, or the secret
-    /// could not be written. It is called too where `apply` has changed nothing, which is no failure. Where it
-    /// fails, the rotation stays as it is, to be resumed.
+    /// Restores the old value after a failed `apply` or `test`, a conflicting write, or a failure to write the secret.
+    /// It may be called when `apply` changed nothing, and should then succeed. If it fails, the rotation remains
+    /// unfinished and can be resumed.
     fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> impl Future<Output = Result<(), ApplyError>>;
 }
 
@@ -74,8 +73,8 @@ pub trait Apply {
 /// # use baokit_core as baokit;
 /// use baokit::ApplyError;
 ///
-/// let error = ApplyError::new("the database refuses the new password"); // which is not repeated
-/// assert_eq!(error.to_string(), "the database refuses the new password");
+/// let error = ApplyError::new("the database rejected the new password"); // never include the password
+/// assert_eq!(error.to_string(), "the database rejected the new password");
 /// ```
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{0}")]
@@ -89,10 +88,10 @@ impl ApplyError {
     }
 }
 
-/// Nothing outside OpenBao is changed.
-pub(super) struct Nothing;
+/// An [`Apply`] that does nothing, for rotations without an external system.
+pub(super) struct NoApply;
 
-impl Apply for Nothing {
+impl Apply for NoApply {
     async fn apply(&self, _old: Option<&Secret>, _new: &SecretValue) -> Result<(), ApplyError> {
         Ok(())
     }
@@ -106,7 +105,7 @@ impl Apply for Nothing {
     }
 }
 
-/// The sibling path where a rotation keeps its new value until it is over.
+/// The sibling path that holds a rotation's new value until the rotation ends.
 pub(super) struct Stage {
     mount: Mount,
     path: SecretPath,
@@ -122,12 +121,12 @@ impl Stage {
         Address::new(&self.mount, &self.path)
     }
 
-    /// The value that this rotation has staged, if any.
+    /// Returns the value that rotation `op` has staged, if any.
     pub async fn staged<H: Host>(&self, operation: &Operation<'_, H>, op: &str) -> Result<Option<SecretValue>> {
         Ok(staged(&operation.version_at_leader(self.at(), None).await?, op))
     }
 
-    /// The value that this rotation has staged before; otherwise stages this one.
+    /// Returns the value that rotation `op` has already staged, or else stages and returns `value`.
     pub async fn value<H: Host>(
         &self,
         operation: &Operation<'_, H>,
@@ -144,7 +143,7 @@ impl Stage {
         let data = SecretValue::from(data);
         match operation.write(self.at(), &data, Some(held.observation())).await {
             Ok(_) => Ok(value),
-            // Another process works on the same rotation, and its value counts.
+            // Another process is running the same rotation, and its value wins.
             Err(error) if error.code() == Code::CasConflict => self.staged(operation, op).await?.ok_or_else(|| {
                 let reason = "another rotation of the secret has staged its value";
                 Error::new(Code::RotationInProgress).about(self.at().key()).because(reason)
@@ -153,7 +152,7 @@ impl Stage {
         }
     }
 
-    /// Deletes the stage with all its versions. A failure does no harm: the next rotation replaces it.
+    /// Deletes the stage with all its versions. Failures are ignored, since the next rotation replaces it.
     pub async fn remove<H: Host>(&self, operation: &Operation<'_, H>) {
         let _changes = operation.changes(self.at());
         let _ = operation.run(metadata::delete(self.at())).await;

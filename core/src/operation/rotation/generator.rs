@@ -1,4 +1,4 @@
-//! Generates new values: random characters of an alphabet, each as likely as the others.
+//! Generates new values from characters drawn uniformly from an alphabet.
 
 use zeroize::Zeroizing;
 
@@ -8,16 +8,16 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, fill_random};
 use crate::secret::SecretValue;
 
-/// Letters and digits of ASCII, which no shell, URL or configuration file changes.
+/// ASCII letters and digits, which need no escaping in shells, URLs or configuration files.
 const LETTERS_AND_DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
-/// The longest value that is generated.
+/// The maximum length of a generated value.
 const MAX_LENGTH: usize = 4096;
 
-/// If there are fewer values than these 80 bits have, one can be guessed, once the 16 bits of its mark in the record are known.
+/// Values need 80 bits of entropy to stay unguessable, because the rotation record reveals a 16-bit mark.
 const MIN_VALUES: f64 = (1_u128 << 80) as f64;
 
-/// Generates random text for rotations.
+/// Generates random strings for rotations.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -43,14 +43,14 @@ impl Default for Generator {
 }
 
 impl Generator {
-    /// Generates 32 ASCII letters and digits.
+    /// Creates a generator of 32 ASCII letters and digits.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets the number of characters: 32 by default, 4096 at most, and enough for 80 bits. The rotation refuses others
-    /// with [`Code::InvalidValue`].
+    /// Sets the number of characters, 32 by default. It must be at most 4096 and give at least 80 bits of entropy, or
+    /// the rotation fails with [`Code::InvalidValue`].
     #[must_use]
     pub fn length(mut self, characters: usize) -> Self {
         self.length = characters;
@@ -60,40 +60,40 @@ impl Generator {
     /// Sets the characters to choose from; ASCII letters and digits by default.
     ///
     /// # Errors
-    /// [`Code::InvalidValue`] for fewer than two characters, and for one that is named twice: it would be
-    /// likelier than the others.
+    /// [`Code::InvalidValue`] if there are fewer than two characters, or if one is repeated, which would bias the
+    /// output.
     pub fn alphabet(mut self, characters: &str) -> Result<Self> {
         let alphabet: Vec<char> = characters.chars().collect();
         let distinct: BTreeSet<_> = alphabet.iter().collect();
         if distinct.len() != alphabet.len() || alphabet.len() < 2 {
-            return Err(Self::wrong("its alphabet needs at least two characters, and none twice"));
+            return Err(Self::invalid("its alphabet needs at least two characters and no duplicates"));
         }
         self.alphabet = alphabet;
         Ok(self)
     }
 
-    fn wrong(reason: &'static str) -> Error {
+    fn invalid(reason: &'static str) -> Error {
         Error::new(Code::InvalidValue).about("generator").because(reason)
     }
 
-    /// Refuses lengths and alphabets that make no good values.
+    /// Rejects a configuration whose values would be too long or too weak.
     pub(super) fn check(&self) -> Result<()> {
         if self.length > MAX_LENGTH {
-            return Err(Self::wrong("it makes at most 4096 characters"));
+            return Err(Self::invalid("its length must be at most 4096 characters"));
         }
         if (self.alphabet.len() as f64).powi(self.length as i32) < MIN_VALUES {
-            return Err(Self::wrong("its values have fewer than 80 bits and could be guessed"));
+            return Err(Self::invalid("its values have fewer than 80 bits and could be guessed"));
         }
         Ok(())
     }
 
-    /// A new value.
+    /// Generates a value.
     pub(super) fn generate<H: Host>(&self, host: &H) -> Result<SecretValue> {
         self.check()?;
-        let size = u32::try_from(self.alphabet.len()).map_err(|_| Self::wrong("its alphabet is too large"))?;
-        // Numbers beyond the last whole multiple would make the first characters likelier.
+        let size = u32::try_from(self.alphabet.len()).map_err(|_| Self::invalid("its alphabet is too large"))?;
+        // Rejection sampling avoids modulo bias.
         let fair = u32::MAX - u32::MAX % size;
-        // Never longer than this, or a copy would be left behind.
+        // Allocate the maximum size up front: a reallocation would leave an unwiped copy behind.
         let mut text = Zeroizing::new(String::with_capacity(self.length * 4));
         let mut random = Zeroizing::new([0; 4]);
         let mut missing = self.length;

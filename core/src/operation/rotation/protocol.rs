@@ -1,47 +1,47 @@
-//! A rotation from its recorded intent to its recorded end. The steps between them are in [`super::steps`].
+//! Records the intent and the outcome of a rotation. The steps in between are in [`super::steps`].
 //!
 //! ```text
 //! leader read of the metadata ─► read of the data ─► intent (metadata_cas)
 //!   ─► [stage ─► apply ─► test] ─► write (cas = base) ─► [stage removed] ─► finished
 //! ```
 //!
-//! Each step is guarded by a check-and-set parameter, and what to do next follows from what the server
-//! holds ([`super::record`]). So a rotation that is cut off anywhere, or meets another one, makes exactly one
-//! version: whoever goes on finds either the base still the newest, or the version that follows it.
+//! Each step uses check-and-set, and the next step depends only on the server's state ([`super::record`]). So a
+//! rotation creates exactly one version even if it is interrupted or races with another: the process that resumes it
+//! finds either that the base is still the newest version, or that the next version exists.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::apply::{Apply, Stage};
 use super::record::{KEY, Next, Phase, Record, Rotator, decide, key_of};
-use super::request::{Rotated, Rotation, random_text};
+use super::request::{Rotated, Rotation, random_id};
 use super::steps::{Outcome, readable};
 use crate::call::kv2::{Address, VersionState};
 use crate::call::metadata::{CustomMetadata, MetadataChange};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::operation::change::{Change, Created, new_data, require_there};
+use crate::operation::change::{Change, Created, new_data, require_existing};
 use crate::operation::confirm::Purpose;
 use crate::operation::{Operation, ReadOptions};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
 
-/// How often a rotation starts over because another process has changed the metadata.
+/// The maximum number of attempts when other processes keep changing the metadata.
 const ROUNDS: usize = 8;
 
-/// How much longer the lease is than the deadline of the operation.
+/// How long the lease outlasts the operation's deadline.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// One call of the client that carries a rotation out.
+/// The state of one call that runs a rotation.
 pub(super) struct Protocol<'a, H, A> {
     pub operation: &'a Operation<'a, H>,
     pub uri: &'a SecretUri,
     pub at: Address<'a>,
     pub rotation: &'a Rotation,
-    /// What is changed outside OpenBao, and where the new value is kept until that is done.
+    /// The external change, if any, and the stage that holds the new value while it is applied.
     pub outside: Option<(Stage, &'a A)>,
-    /// This call, as the holder of a lease.
+    /// The random ID that identifies this call as a lease holder.
     by: String,
 }
 
@@ -51,25 +51,25 @@ pub(super) struct SeenMetadata {
     custom: BTreeMap<String, String>,
     /// The newest version of the data.
     pub current: u64,
-    /// Whether the server compares versions of metadata. It can't be seen before there is any.
-    is_compared: Option<bool>,
+    /// Whether the server supports `metadata_cas`. `None` if the secret has no metadata yet.
+    supports_cas: Option<bool>,
 }
 
 impl SeenMetadata {
-    /// Whether the record that is there now may have replaced one that was written after this was seen.
+    /// Returns `true` if the record in `now` may have replaced another that was written after `self` was read.
     fn is_overtaken_by(&self, now: &Self) -> bool {
         now.version > self.version.saturating_add(1) && now.custom.get(KEY) != self.custom.get(KEY)
     }
 }
 
-/// A record with this call's lease, written or about to be.
+/// A record that carries this call's lease, before or after it is written.
 pub(super) struct Intent {
     pub record: Record,
-    /// The rotation begins with this call: nothing was done for it before.
+    /// Whether this call starts the rotation, as opposed to resuming it.
     pub is_new: bool,
     /// The newest version.
     pub held: VersionState,
-    /// The new value, where the newest version is still the base.
+    /// The new value, if the base is still the newest version.
     pub value: Option<SecretValue>,
 }
 
@@ -82,38 +82,38 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     ) -> Result<Self> {
         let at = Address::of(uri);
         let outside = apply.map(|apply| Ok((Stage::beside(at)?, apply))).transpose()?;
-        let by = random_text(&operation.client.host)?;
+        let by = random_id(&operation.client.host)?;
         Ok(Self { operation, uri, at, rotation, outside, by })
     }
 
     pub async fn run(&self) -> Result<Rotated> {
-        // The intent that was sent last, the version it was to follow, and its error, if it may have been recorded.
+        // The last intent if its write is in doubt, with the metadata version that it was based on and the error.
         let mut tried: Option<(Intent, u64, Error)> = None;
-        // The metadata as it was before this rotation may have been recorded.
+        // The metadata from before the first write that may have recorded this rotation.
         let mut before: Option<SeenMetadata> = None;
         let (mut is_first, mut in_doubt) = (true, false);
-        let told = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
+        let with_doubt = |error: Error, in_doubt| if in_doubt { error.into_indeterminate() } else { error };
         for _ in 0..ROUNDS {
             let found = match self.metadata().await {
-                // Only at first: once the intent may be recorded, another process can take it up and make its version,
-                // and one without a record would be the second.
+                // Fall back only in the first round. Once the intent may be recorded, another process can resume it and
+                // write its version, and an unrecorded rotation would add a second one.
                 Err(error) if is_first && error.code() == Code::PermissionDenied => {
                     return self.unrecorded(error).await;
                 }
-                Ok(found) if is_first && found.is_compared == Some(false) => {
-                    return self.unrecorded(self.not_compared()).await;
+                Ok(found) if is_first && found.supports_cas == Some(false) => {
+                    return self.unrecorded(self.cas_unsupported()).await;
                 }
-                found => found.map_err(|error| told(error, in_doubt))?,
+                found => found.map_err(|error| with_doubt(error, in_doubt))?,
             };
             let record = self.record_in(&found)?;
             let intent = match tried.take() {
-                // It was recorded.
-                Some((intent, ..)) if record.as_ref() == Some(&intent.record) => match self.go_on(found, intent).await?
+                // The write in doubt succeeded.
+                Some((intent, ..)) if record.as_ref() == Some(&intent.record) => match self.complete(found, intent).await?
                 {
                     Some(rotated) => return Ok(rotated),
                     None => continue,
                 },
-                // Nobody has changed the metadata. What answered may not be OpenBao, and would answer so again.
+                // The metadata is unchanged. The response may have come from a proxy, so a retry would fail too.
                 Some((_, version, error)) if version == found.version => return Err(error),
                 _ => match self.decide(record, is_first)? {
                     Next::Finished(record) => return Ok(rotated(&record)),
@@ -123,7 +123,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                         return Err(self.error(Code::Indeterminate, reason));
                     }
                     Next::Begin => self.prepare_intent(&found, None).await?,
-                    Next::TakeUp(record) => self.prepare_intent(&found, Some(record)).await?,
+                    Next::TakeOver(record) => self.prepare_intent(&found, Some(record)).await?,
                 },
             };
             let was_first = std::mem::take(&mut is_first);
@@ -133,16 +133,16 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 Ok(()) => {
                     let version = found.version.saturating_add(u64::from(is_recorded));
                     let found = SeenMetadata { version, ..found };
-                    let is_unseen = found.is_compared.is_none();
-                    if is_unseen && self.metadata().await.is_ok_and(|now| now.is_compared == Some(false)) {
-                        self.end(found, Record { phase: Phase::Abandoned, ..intent.record }).await;
-                        return self.unrecorded(self.not_compared()).await;
+                    let is_unseen = found.supports_cas.is_none();
+                    if is_unseen && self.metadata().await.is_ok_and(|now| now.supports_cas == Some(false)) {
+                        self.record_outcome(found, Record { phase: Phase::Abandoned, ..intent.record }).await;
+                        return self.unrecorded(self.cas_unsupported()).await;
                     }
-                    if let Some(rotated) = self.go_on(found, intent).await? {
+                    if let Some(rotated) = self.complete(found, intent).await? {
                         return Ok(rotated);
                     }
                 }
-                // Another process was quicker.
+                // Another process changed the metadata first.
                 Err(error) if error.code() == Code::CasConflict => {}
                 Err(error) if error.code() == Code::Indeterminate => {
                     (tried, in_doubt) = (Some((intent, found.version, error)), true);
@@ -153,10 +153,10 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 Err(error) if was_first && error.code() == Code::PermissionDenied => {
                     return self.unrecorded(error).await;
                 }
-                Err(error) => return Err(told(error, in_doubt)),
+                Err(error) => return Err(with_doubt(error, in_doubt)),
             }
         }
-        Err(self.error(Code::RotationInProgress, "others kept changing the metadata"))
+        Err(self.error(Code::RotationInProgress, "other processes kept changing the metadata"))
     }
 
     fn decide(&self, record: Option<Record>, is_first: bool) -> Result<Next> {
@@ -177,11 +177,11 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Error::new(code).about(self.at.key()).because(reason)
     }
 
-    /// The metadata as the leader has it: it does not change with the data, so that its version would not show that a
-    /// lagging node has an old version of the data.
+    /// Reads the metadata from the leader. Its version doesn't change on data writes, so it can't reveal that a lagging
+    /// node has an old data version.
     pub async fn metadata(&self) -> Result<SeenMetadata> {
         let metadata = match self.operation.metadata(self.at, ReadOptions::new().strong()).await {
-            // If nothing is there, a leader read takes a right that only the default policy grants.
+            // A leader read of a missing secret needs a capability that only the default policy grants.
             Err(error) if error.code() == Code::PermissionDenied => {
                 self.operation.metadata(self.at, ReadOptions::new()).await?.0
             }
@@ -192,14 +192,14 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 version: versions.metadata_version().unwrap_or_default(),
                 custom: versions.custom_metadata().clone(),
                 current: versions.current_version(),
-                is_compared: Some(versions.metadata_version().is_some()),
+                supports_cas: Some(versions.metadata_version().is_some()),
             },
-            None => SeenMetadata { version: 0, custom: BTreeMap::new(), current: 0, is_compared: None },
+            None => SeenMetadata { version: 0, custom: BTreeMap::new(), current: 0, supports_cas: None },
         })
     }
 
-    fn not_compared(&self) -> Error {
-        let reason = "the server has no versions of metadata, so two processes could rotate at once";
+    fn cas_unsupported(&self) -> Error {
+        let reason = "the server doesn't version metadata, so two processes could rotate concurrently";
         Error::new(Code::NotSupported).about(self.at.metadata_path()).because(reason)
     }
 
@@ -207,12 +207,12 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         found.custom.get(KEY).map(|text| Record::read(text, &self.at.key())).transpose()
     }
 
-    /// Prepares the record, with this call's lease, and the new value. A generated value leaves a mark in the record, by which
-    /// a later call recognises it; a given one might be guessed from a mark.
+    /// Prepares the new value and the record with this call's lease. A generated value gets a mark in the record, so
+    /// that a later call can recognise it. A caller-supplied value doesn't, because a mark could help to guess it.
     async fn prepare_intent(&self, found: &SeenMetadata, left: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
         let (mut held, mut run) = self.operation.read_version(self.at, None, ReadOptions::new()).await?;
-        // A standby may still show a newer version, from before a snapshot was restored.
+        // A standby may still return a newer version from before a snapshot was restored.
         if held.version() != found.current {
             (held, run) = self.operation.read_version(self.at, None, ReadOptions::new().strong()).await?;
         }
@@ -235,7 +235,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         let mut value = None;
         if held.version() == record.base {
             if is_new && self.rotation.must_exist {
-                held = require_there(self.uri, held).map_err(|error| self.operation.with_node(&run, error))?;
+                held = require_existing(self.uri, held).map_err(|error| self.operation.with_node(&run, error))?;
             }
             record.created = Created::by(self.uri, &held);
             let new = self.rotation.new_value(&client.host, self.uri, readable(&held))?;
@@ -247,57 +247,57 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Ok(Intent { record, is_new, held, value })
     }
 
-    /// Writes the record, if the metadata is still as it was found.
+    /// Writes the record, if the metadata hasn't changed since `found` was read.
     async fn write_record(&self, found: &SeenMetadata, record: &Record) -> Result<()> {
         self.operation.check_mount(self.at).await?;
         let change = MetadataChange::new().custom(KEY, record.write()?).onto(&found.custom);
         self.operation.change_metadata_after(self.at, &change, CustomMetadata::Replace, Some(found.version)).await
     }
 
-    /// Carries on the rotation whose lease this call has. None if that was another process's: it is over now, and this
-    /// call's own begins.
-    async fn go_on(&self, found: SeenMetadata, intent: Intent) -> Result<Option<Rotated>> {
+    /// Runs the rotation whose lease this call holds. Returns `None` if that was another process's rotation, which has
+    /// now ended, so that this call can start its own.
+    async fn complete(&self, found: SeenMetadata, intent: Intent) -> Result<Option<Rotated>> {
         let record = intent.record.clone();
-        let is_left = record.op != self.rotation.op;
-        let (phase, result) = match self.carry_out(intent).await {
+        let is_inherited = record.op != self.rotation.op;
+        let (phase, result) = match self.run_steps(intent).await {
             Outcome::Written => (Phase::Finished, Ok(())),
             Outcome::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
             Outcome::Abandoned(error) => (Phase::Abandoned, Err(error)),
             Outcome::Unfinished(error) => return Err(error),
         };
         if let Some((stage, _)) = &self.outside
-            && !self.is_late(&record)
+            && !self.is_lease_expired(&record)
         {
             stage.remove(self.operation).await;
         }
-        self.end(found, Record { phase, ..record.clone() }).await;
+        self.record_outcome(found, Record { phase, ..record.clone() }).await;
         match result {
-            // It was another process's, and the caller wants a new value after that one: it may have leaked.
-            Ok(()) if is_left => Ok(None),
+            // This was another process's rotation. Its value may have leaked, so the caller still needs a new one.
+            Ok(()) if is_inherited => Ok(None),
             Ok(()) => Ok(Some(rotated(&record))),
-            Err(error) if is_left && error.code() != Code::RotationFailed => Ok(None),
+            Err(error) if is_inherited && error.code() != Code::RotationFailed => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Whether only the stage can tell the value of another process's rotation: it was given there, or this call has a
-    /// value of its own.
+    /// Returns `true` if this is another process's rotation whose value can only come from the stage, because either
+    /// that process or this call was given an explicit value.
     pub fn is_known_by_stage(&self, record: &Record) -> bool {
         record.op != self.rotation.op && (record.marks.is_empty() || self.rotation.given.is_some())
     }
 
-    /// Whether the lease has ended, so that another process may be at work.
-    pub fn is_late(&self, record: &Record) -> bool {
+    /// Returns `true` if the lease has expired, so another process may have taken over.
+    pub fn is_lease_expired(&self, record: &Record) -> bool {
         self.operation.client.host.now().wall.as_secs() >= record.until
     }
 
-    /// Whether another process has taken the rotation over, or has recorded its end.
+    /// Returns `true` if another process has taken over the rotation or recorded its outcome.
     pub fn is_lost(&self, record: &Record, theirs: &Record) -> bool {
         theirs.op != record.op || theirs.by != record.by || theirs.phase != Phase::Begun
     }
 
-    /// Records the end, as far as that can be done: what counts is the version.
-    async fn end(&self, mut found: SeenMetadata, record: Record) {
+    /// Records the outcome. This is best effort, because the written version is the source of truth.
+    async fn record_outcome(&self, mut found: SeenMetadata, record: Record) {
         for _ in 0..ROUNDS {
             match self.write_record(&found, &record).await {
                 Err(error) if matches!(error.code(), Code::CasConflict | Code::Indeterminate) => {}
@@ -306,13 +306,13 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             let Ok(newer) = self.metadata().await else { return };
             match self.record_in(&newer) {
                 Ok(Some(theirs)) if !self.is_lost(&record, &theirs) => found = newer,
-                // Recorded already, or another rotation has begun since.
+                // The outcome is already recorded, or another rotation has started.
                 _ => return,
             }
         }
     }
 
-    /// Rotates without a record: the token has no right to it, or the server has no versions of metadata.
+    /// Rotates without a record, because the token may not write one or the server doesn't version metadata.
     async fn unrecorded(&self, denied: Error) -> Result<Rotated> {
         let Self { operation, uri, rotation, .. } = self;
         if self.outside.is_some() || rotation.resumes {

@@ -1,6 +1,5 @@
-//! The record of a rotation in the secret's `custom_metadata`: the intent before anything is changed, the end
-//! afterwards. What to do next follows from the record alone, so that any process can go on with a rotation that
-//! another one left.
+//! The rotation record in a secret's `custom_metadata`: the intent before any change, and the outcome afterwards. The
+//! next step depends only on the record, so any process can resume an interrupted rotation.
 
 use std::time::Duration;
 
@@ -16,75 +15,75 @@ use crate::secret::{from_json, to_json};
 /// The key of `custom_metadata` that holds the record.
 pub(super) const KEY: &str = "baokit_rotation";
 
-/// How many marks are kept: one is added each time that a rotation is resumed before it has written.
+/// The maximum number of marks kept. One is added each time a rotation is resumed before its write.
 const MARKS: usize = 16;
 
-/// How far a rotation has come.
+/// The state of a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Phase {
-    /// It is under way, or was cut off.
+    /// Running or interrupted.
     Begun,
-    /// The version that follows the base was made.
+    /// The version after the base was written.
     Finished,
-    /// It was given up: another writer came first, or what is outside OpenBao could not be changed.
+    /// Abandoned after a conflicting write or a failed external change.
     Abandoned,
-    /// It was given up, and nobody can say who wrote the version that follows the base.
+    /// Abandoned, and it is unknown who wrote the version after the base.
     Unclear,
 }
 
-/// One rotation. It fits well into the 512 bytes that OpenBao allows.
+/// The stored state of one rotation. It fits well within OpenBao's limit of 512 bytes per value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
-    /// The operation id.
+    /// The operation ID.
     pub op: String,
-    /// The version that was the newest when it began.
+    /// The newest version when the rotation started.
     pub base: u64,
     pub phase: Phase,
-    /// The end of the lease, in seconds since the Unix epoch: until then no other process goes on with it.
+    /// The lease's expiry, in seconds since the Unix epoch. No other process takes over before then.
     pub until: u64,
-    /// Who has the lease: a random text of the call.
+    /// The lease holder: a random ID of the call.
     pub by: String,
-    /// Which key it changes, as [`key_of`] says.
+    /// The key being rotated, hashed by [`key_of`].
     pub of: u64,
-    /// Whether something outside OpenBao is changed too.
+    /// Whether the rotation also changes an external system.
     pub applied: bool,
-    /// The marks of the values that were generated for it. They tell its version from another writer's. A given value
-    /// has none.
+    /// The marks (16-bit hashes) of the generated values, which distinguish this rotation's version from another
+    /// writer's. A caller-supplied value has no mark.
     pub marks: Vec<u16>,
-    /// What it creates because there is nothing to replace.
+    /// What the rotation creates if there is nothing to replace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created: Option<Created>,
 }
 
-/// What follows from the record that is there.
+/// The next step, given the stored record.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Nothing is under way that matters: write the intent.
+    /// No earlier rotation needs to be finished: write the intent.
     Begin,
-    /// Carry this rotation on, once its lease is ours.
-    TakeUp(Record),
-    /// It has made its version.
+    /// Acquire the lease and continue this rotation.
+    TakeOver(Record),
+    /// The rotation has already written its version.
     Finished(Record),
 }
 
-/// Who asks what to do next.
+/// The call that wants to run a rotation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rotator<'a> {
     pub op: &'a str,
-    /// It resumes a rotation, which perhaps another process has begun.
+    /// Whether the call resumes a rotation, possibly one that another process started.
     pub resumes: bool,
-    /// This call has not asked for the lease yet. If the rotation has one, an earlier call of the same owner took it.
+    /// Whether the call has yet to request the lease. If so, an existing lease is from the same owner's earlier call.
     pub is_first: bool,
-    /// This call, as the holder of a lease.
+    /// The random ID that identifies this call as a lease holder.
     pub by: &'a str,
     pub of: u64,
     pub applies: bool,
-    /// It has a value of its own, and can't finish a rotation to another value.
+    /// Whether the call has a caller-supplied value, and so can't finish a rotation to a different one.
     pub has_value: bool,
 }
 
-/// What to do next, or why this rotator can't go on.
+/// Returns the next step, or the reason why `rotator` can't proceed.
 pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration) -> Result<Next> {
     let refused = |code, reason: String| Err(Error::new(code).because(reason));
     let busy = |record: &Record| {
@@ -117,20 +116,20 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
                 refused(Code::Indeterminate, reason.to_owned())
             }
             Phase::Abandoned => {
-                let reason = "the rotation was abandoned: another writer came first, or it couldn't be applied";
+                let reason = "the rotation was abandoned: it conflicted with another write, or couldn't be applied";
                 refused(Code::CasConflict, reason.to_owned())
             }
-            Phase::Begun if rotator.resumes || rotator.is_first => Ok(Next::TakeUp(record)),
-            // Another process has resumed it meanwhile.
+            Phase::Begun if rotator.resumes || rotator.is_first => Ok(Next::TakeOver(record)),
+            // Another process has resumed it in the meantime.
             Phase::Begun => busy(&record),
         };
     }
     match record {
         _ if is_over => Ok(Next::Begin),
-        // This call has carried it out, and its end could not be recorded.
-        record if now.as_secs() < record.until && record.by == rotator.by => Ok(Next::TakeUp(record)),
+        // This call ran the rotation but couldn't record its outcome.
+        record if now.as_secs() < record.until && record.by == rotator.by => Ok(Next::TakeOver(record)),
         record if now.as_secs() < record.until => busy(&record),
-        // Its value may be in force outside already, and only the stage has it.
+        // The external system may already use its value, and only the stage has that value.
         record if record.applied && !(is_same_key && rotator.applies) => {
             let reason = format!(
                 "rotation {} stopped midway, and may have changed something outside OpenBao; resume it the way it was \
@@ -139,39 +138,36 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
             );
             refused(Code::RotationInProgress, reason)
         }
-        record if record.applied => Ok(Next::TakeUp(record)),
-        // It can be finished with another generated value. A given value is its owner's, who must not be told that it
-        // was written if another one was.
+        record if record.applied => Ok(Next::TakeOver(record)),
+        // Any generated value can finish it. A caller-supplied value can't be substituted, because its caller would be
+        // told that it was written.
         record if is_same_key && !rotator.applies && !rotator.has_value && !record.marks.is_empty() => {
-            Ok(Next::TakeUp(record))
+            Ok(Next::TakeOver(record))
         }
-        // It has changed nothing, or has made its version.
+        // It has either changed nothing or already written its version.
         _ => Ok(Next::Begin),
     }
 }
 
 impl Record {
-    /// Reads the text of [`KEY`].
+    /// Parses the value of [`KEY`].
     ///
-    /// A text that can't be read belongs to somebody else, and is not replaced.
+    /// A value that doesn't parse belongs to another application, so it is an error and is never overwritten.
     pub fn read(text: &str, secret: &str) -> Result<Self> {
         let document = from_json(text.as_bytes()).ok();
         let read = document.and_then(Object::of).and_then(|record| record.parse::<Self>());
-        read.filter(|record| is_id(&record.op)).ok_or_else(|| {
-            let reason = format!(
-                "{KEY} in its custom_metadata isn't a record of a rotation; remove it if nobody \
-                 needs it"
-            );
+        read.filter(|record| is_valid_id(&record.op)).ok_or_else(|| {
+            let reason = format!("{KEY} in its custom_metadata isn't a rotation record; remove it if it is unused");
             Error::new(Code::RotationInProgress).about(secret.to_owned()).because(reason)
         })
     }
 
     pub fn write(&self) -> Result<String> {
         String::from_utf8(std::mem::take(&mut *to_json(self)?))
-            .map_err(|_| Error::new(Code::Internal).because("a record that is no JSON"))
+            .map_err(|_| Error::new(Code::Internal).because("the rotation record isn't valid JSON"))
     }
 
-    /// Keeps the mark of a value that is going to be written.
+    /// Adds the mark of a value that is about to be written.
     pub fn mark(&mut self, value: &Value) {
         if self.marks.len() >= MARKS {
             self.marks.remove(0);
@@ -179,25 +175,25 @@ impl Record {
         self.marks.push(mark_of(value));
     }
 
-    /// Whether the value is one that was generated for it.
-    pub fn knows(&self, value: &Value) -> bool {
+    /// Returns `true` if `value` matches the mark of a value generated for this rotation.
+    pub fn has_mark_of(&self, value: &Value) -> bool {
         self.marks.contains(&mark_of(value))
     }
 }
 
-/// A mark of a generated value. Whoever reads it learns 16 bits of the value and no more, whatever they
-/// compute; so a given value, which might be guessed, has none.
+/// Returns a 16-bit hash of a generated value, which reveals at most 16 bits of it. Caller-supplied values may be
+/// guessable, so they are never marked.
 fn mark_of(value: &Value) -> u16 {
     let hash = hashed(value, EMPTY);
     (hash ^ (hash >> 16) ^ (hash >> 32) ^ (hash >> 48)) as u16
 }
 
-/// The key of the secret that a fragment names, as a number; 0 for the whole secret.
+/// Returns the hash of the fragment, or 0 for the whole secret.
 pub(super) fn key_of(fragment: Option<&str>) -> u64 {
     fragment.map_or(0, |fragment| hash_on(EMPTY, fragment.as_bytes()))
 }
 
-/// Numbers count as OpenBao stores them, as `float64`.
+/// Hashes a JSON value. Numbers are hashed as `float64`, which is how OpenBao stores them.
 fn hashed(value: &Value, hash: u64) -> u64 {
     match value {
         Value::Null => hash_on(hash, b"n"),
@@ -205,7 +201,7 @@ fn hashed(value: &Value, hash: u64) -> u64 {
         Value::Number(number) => hash_on(hash, &number.as_f64().unwrap_or_default().to_be_bytes()),
         Value::String(text) => hash_on(hash_on(hash, text.as_bytes()), b"\xff"),
         Value::Array(items) => items.iter().fold(hash_on(hash, b"["), |hash, item| hashed(item, hash)),
-        // In the order of the keys, which a map of serde_json may not have.
+        // XOR makes the hash independent of the key order, which serde_json doesn't guarantee.
         Value::Object(map) => {
             let each = |(name, value): (&String, &Value)| hashed(value, hash_on(EMPTY, name.as_bytes()));
             hash_on(hash, b"{") ^ map.iter().map(each).fold(0, |all, one| all ^ one)
@@ -213,8 +209,8 @@ fn hashed(value: &Value, hash: u64) -> u64 {
     }
 }
 
-/// Whether a text can be an operation id: it is shown in errors.
-fn is_id(text: &str) -> bool {
+/// Returns `true` if `text` is a valid operation ID. The format is strict because IDs appear in error messages.
+fn is_valid_id(text: &str) -> bool {
     (1..=64).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-')
 }
 
@@ -242,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_next_follows_from_the_record_the_rotator_and_the_time() {
+    fn next_step_depends_on_record_rotator_and_time() {
         const UNKNOWN: Result<Next, Code> = Err(Code::RotationUnknown);
         const BUSY: Result<Next, Code> = Err(Code::RotationInProgress);
         let (mine, other) = (record("mine", Phase::Begun), record("other", Phase::Begun));
@@ -252,18 +248,18 @@ mod tests {
         let (resumes, later) = (Rotator { resumes: true, ..rotator() }, Rotator { is_first: false, ..rotator() });
         let (another_key, applies) = (Rotator { of: 8, ..rotator() }, Rotator { applies: true, ..rotator() });
         let with_value = Rotator { has_value: true, ..rotator() };
-        // The lease ends at 100 s.
+        // The lease expires at 100 s.
         let cases = [
-            // Nothing is under way.
+            // No rotation is running.
             (None, rotator(), 0, Ok(Next::Begin)),
             (None, resumes, 0, UNKNOWN),
             (Some(over("other")), rotator(), 0, Ok(Next::Begin)),
             (Some(record("other", Phase::Abandoned)), rotator(), 0, Ok(Next::Begin)),
             (Some(over("other")), resumes, 0, UNKNOWN),
-            // Another's rotation is left alone until its lease is over, and then taken up by one of its kind.
+            // Another process's rotation blocks until its lease expires. Then a compatible call takes it over.
             (Some(other.clone()), rotator(), 99, BUSY),
-            (Some(other.clone()), Rotator { by: "b", ..rotator() }, 99, Ok(Next::TakeUp(other.clone()))),
-            (Some(other.clone()), rotator(), 100, Ok(Next::TakeUp(other.clone()))),
+            (Some(other.clone()), Rotator { by: "b", ..rotator() }, 99, Ok(Next::TakeOver(other.clone()))),
+            (Some(other.clone()), rotator(), 100, Ok(Next::TakeOver(other.clone()))),
             (Some(other.clone()), resumes, 100, UNKNOWN),
             (Some(other.clone()), another_key, 100, Ok(Next::Begin)),
             (Some(other.clone()), applies, 100, Ok(Next::Begin)),
@@ -271,23 +267,23 @@ mod tests {
             (Some(given), rotator(), 100, Ok(Next::Begin)),
             (Some(applied.clone()), rotator(), 100, BUSY),
             (Some(applied.clone()), Rotator { of: 8, ..applies }, 100, BUSY),
-            (Some(applied.clone()), Rotator { has_value: true, ..applies }, 100, Ok(Next::TakeUp(applied))),
-            // One's own is taken up at once, unless another process has resumed it meanwhile.
-            (Some(mine.clone()), rotator(), 0, Ok(Next::TakeUp(mine.clone()))),
+            (Some(applied.clone()), Rotator { has_value: true, ..applies }, 100, Ok(Next::TakeOver(applied))),
+            // A call takes over its own rotation immediately, unless another process has resumed it.
+            (Some(mine.clone()), rotator(), 0, Ok(Next::TakeOver(mine.clone()))),
             (Some(mine.clone()), later, 0, BUSY),
-            (Some(mine.clone()), Rotator { is_first: false, ..resumes }, 0, Ok(Next::TakeUp(mine.clone()))),
+            (Some(mine.clone()), Rotator { is_first: false, ..resumes }, 0, Ok(Next::TakeOver(mine.clone()))),
             (Some(mine.clone()), Rotator { of: 8, ..resumes }, 0, UNKNOWN),
             (Some(Record { applied: true, ..mine }), resumes, 0, UNKNOWN),
             (Some(over("mine")), resumes, 0, Ok(Next::Finished(over("mine")))),
         ];
-        for (place, (record, rotator, seconds, next)) in cases.into_iter().enumerate() {
+        for (index, (record, rotator, seconds, next)) in cases.into_iter().enumerate() {
             let decided = decide(record, rotator, Duration::from_secs(seconds)).map_err(|error| error.code());
-            assert_eq!((place, decided), (place, next));
+            assert_eq!((index, decided), (index, next));
         }
     }
 
     #[test]
-    fn a_record_is_read_as_it_was_written_and_anything_else_is_left_alone() {
+    fn record_round_trips_and_foreign_values_are_rejected() {
         let record = Record {
             op: "f".repeat(32),
             base: u64::MAX,
@@ -310,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_of_the_first_release_is_read_whole() {
+    fn first_release_record_format_parses() {
         let phases = [Phase::Begun, Phase::Finished, Phase::Abandoned, Phase::Unclear];
         for (phase, name) in phases.into_iter().zip(["begun", "finished", "abandoned", "unclear"]) {
             for (marks, list) in [(vec![1, 65535], "[1,65535]"), (Vec::new(), "[]")] {
@@ -334,15 +330,15 @@ mod tests {
     }
 
     #[test]
-    fn a_value_is_known_by_its_mark_as_openbao_stores_it_and_the_last_ones_are_kept() {
+    fn marks_match_stored_values_and_oldest_are_evicted() {
         let mut record = record("mine", Phase::Begun);
         record.mark(&json!({"password": "canary", "port": 1, "list": [true, null]}));
-        assert!(record.knows(&json!({"list": [true, null], "port": 1.0, "password": "canary"})));
+        assert!(record.has_mark_of(&json!({"list": [true, null], "port": 1.0, "password": "canary"})));
         for other in [json!({"password": "canary", "port": 2, "list": [true, null]}), json!("canary"), json!(null)] {
-            assert!(!record.knows(&other));
+            assert!(!record.has_mark_of(&other));
         }
         (0..20).for_each(|i| record.mark(&json!(i)));
         assert_eq!(record.marks.len(), MARKS);
-        assert!(record.knows(&json!(19)) && !record.knows(&json!({"password": "canary"})));
+        assert!(record.has_mark_of(&json!(19)) && !record.has_mark_of(&json!({"password": "canary"})));
     }
 }

@@ -1,11 +1,11 @@
-//! What a rotation is asked to do: the value to rotate to (given, generated or made), and whether it is new or resumed.
+//! The public rotation API: the new value (supplied, generated or built), and whether to start or resume.
 
 use std::fmt;
 use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::apply::{Apply, Nothing};
+use super::apply::{Apply, NoApply};
 use super::generator::Generator;
 use super::protocol::Protocol;
 use crate::error::{Code, Error, Result};
@@ -39,16 +39,16 @@ pub struct Rotation {
     pub(super) op: String,
     pub(super) resumes: bool,
     pub(super) must_exist: bool,
-    /// The value that was given; without one it is generated.
+    /// The caller-supplied value. If `None`, a value is generated.
     pub(super) given: Option<SecretValue>,
     generator: Generator,
-    /// How a whole secret is made of the generated value.
+    /// Builds a whole secret from the generated value.
     make: Option<Make>,
 }
 
 type MakeSecret = dyn Fn(Option<&Secret>, &SecretValue) -> SecretValue + Send + Sync;
 
-/// Makes a whole secret from the one before and a generated value.
+/// Builds a whole secret from the previous one and a generated value.
 #[derive(Clone)]
 struct Make(Arc<MakeSecret>);
 
@@ -63,13 +63,13 @@ impl Rotation {
         Self { op, resumes, must_exist: false, given: None, generator: Generator::new(), make: None }
     }
 
-    /// Recreates a rotation from [`Client::rotation`] by its id, for bindings that store rotations as plain data.
+    /// Recreates a rotation from [`Client::rotation`] by its ID, for bindings that store rotations as plain data.
     #[doc(hidden)]
     pub fn unstarted(operation_id: String) -> Self {
         Self::new(operation_id, false)
     }
 
-    /// The operation id. Store it before the rotation begins: any process that has it can resume the rotation.
+    /// Returns the operation ID. Store it before starting the rotation: any process can use it to resume.
     #[must_use]
     pub fn operation_id(&self) -> &str {
         &self.op
@@ -80,20 +80,20 @@ impl Rotation {
         Self { given: Some(value.into()), generator: Generator::new(), make: None, ..self }
     }
 
-    /// Rotates to a value from this generator. It becomes the key that the URI names, or part of the secret that
-    /// [`Rotation::make`] builds.
+    /// Rotates to a value from `generator`. The value is stored in the key that the URI names, or passed to
+    /// [`Rotation::make`].
     pub fn generate(self, generator: Generator) -> Self {
         Self { given: None, generator, ..self }
     }
 
-    /// Rotates a whole secret, which the function builds from the previous one (none if it can't be read) and a
-    /// generated value. The same arguments must give the same secret.
+    /// Rotates a whole secret, which `make` builds from the previous secret (`None` if it is unreadable) and a
+    /// generated value. `make` must be deterministic.
     ///
     /// ```
     /// # let client = baokit_core_testing::server();
     /// use serde_json::json;
     ///
-    /// // Two database users in turn: the one that is replaced can log in until the next rotation.
+    /// // Alternate between two database users, so that the replaced one can log in until the next rotation.
     /// let rotation = client.rotation().make(|old, password| {
     ///     let is_a = old.is_some_and(|old| old.expose()["user"] == "app_a");
     ///     let user = if is_a { "app_b" } else { "app_a" };
@@ -109,8 +109,8 @@ impl Rotation {
         Self { given: None, make: Some(make), ..self }
     }
 
-    /// Refuses to create the key or secret that the URI names. If you misspelt its name, the old value would otherwise
-    /// stay in use. This is checked when the rotation begins.
+    /// Fails the rotation if the key or secret that the URI names doesn't exist when it starts. This catches a misspelt
+    /// name, which would leave the old value in use.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -120,7 +120,7 @@ impl Rotation {
     /// # client.write("openbao+kv2://secret/app#password", "one").await?;
     /// let rotation = client.rotation().must_exist();
     /// let error = client.rotate_with("openbao+kv2://secret/app#pasword", &rotation).await.unwrap_err();
-    /// assert_eq!(error.code(), baokit::Code::FragmentNotFound); // and "password" is named
+    /// assert_eq!(error.code(), baokit::Code::FragmentNotFound); // the error suggests "password"
     /// # Ok(())
     /// # });
     /// ```
@@ -129,7 +129,7 @@ impl Rotation {
         self
     }
 
-    /// A new value: of one key, or the whole secret.
+    /// Returns the new value of the key, or of the whole secret.
     pub(super) fn new_value<H: Host>(&self, host: &H, uri: &SecretUri, old: Option<&Secret>) -> Result<SecretValue> {
         if let Some(value) = &self.given {
             return Ok(value.clone());
@@ -141,20 +141,20 @@ impl Rotation {
         Ok(value)
     }
 
-    /// Refuses what can't be rotated to, before anything is touched.
+    /// Validates the rotation before anything is changed.
     fn check<H: Host>(&self, client: &Client<H>, uri: &SecretUri) -> Result<()> {
         if self.op.is_empty() && !self.resumes {
             fill_random(&client.host, &mut [0; 16])?;
             let reason = "it was created while the system had no randomness; create another";
             return Err(Error::new(Code::LocalIo).about("the rotation").because(reason));
         }
-        let wrong = |reason: &'static str| Err(Error::new(Code::InvalidValue).about(uri.to_string()).because(reason));
+        let invalid = |reason: &'static str| Err(Error::new(Code::InvalidValue).about(uri.to_string()).because(reason));
         match (&self.given, &self.make, uri.fragment()) {
             (Some(value), ..) => client.check_value(uri, value),
             (None, None, None) => {
-                wrong("a generated value needs a key: add #key to the URI, or build the whole secret with make")
+                invalid("a generated value needs a key: add #key to the URI, or build the whole secret with make")
             }
-            (None, Some(_), Some(_)) => wrong("make builds a whole secret, but the URI names one key"),
+            (None, Some(_), Some(_)) => invalid("make builds a whole secret, but the URI names one key"),
             _ => self.generator.check(),
         }
     }
@@ -176,21 +176,21 @@ impl Rotation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Rotated {
-    /// The operation id of the rotation that was asked for.
+    /// The operation ID of the requested rotation.
     pub operation_id: String,
-    /// The version that was the newest before, 0 where there was none.
+    /// The newest version before the rotation, or 0 if there was none.
     pub old_version: u64,
-    /// The version that was made.
+    /// The new version.
     pub new_version: u64,
-    /// Whether the rotation was recorded, so that it could be resumed. It isn't if the token may not change the
-    /// metadata, or if the server has no versions of metadata (Vault, and OpenBao before 2.4).
+    /// Whether the rotation was recorded, which makes it resumable. False if the token may not change the metadata,
+    /// or if the server doesn't version metadata (Vault, and OpenBao before 2.4).
     pub is_recorded: bool,
     /// What was created because there was nothing to replace; see [`Change::created`](super::Change::created).
     pub created: Option<Created>,
 }
 
 impl<H: Host> Client<H> {
-    /// Creates a rotation for [`Client::rotate_with`] that any process can resume by its operation id. It rotates to 32
+    /// Creates a rotation for [`Client::rotate_with`] that any process can resume by its operation ID. It rotates to 32
     /// generated letters and digits by default.
     ///
     /// ```
@@ -205,15 +205,14 @@ impl<H: Host> Client<H> {
     /// # });
     /// ```
     pub fn rotation(&self) -> Rotation {
-        // Without randomness it has no id, and is refused when it is carried out.
-        Rotation::new(random_text(&self.host).unwrap_or_default(), false)
+        // Without randomness the ID is empty, and `Rotation::check` reports the error later.
+        Rotation::new(random_id(&self.host).unwrap_or_default(), false)
     }
 
     /// Continues a rotation that this or another process began. It does nothing if the rotation is finished. It takes
     /// over the lease immediately, so call it only when the other process has stopped.
     ///
-    /// Say again what it rotates to (a value, a generator, how to make the secret): a value that was not
-    /// written before is given or made anew.
+    /// Set the value, generator or `make` function again: it supplies the new value if none has been written yet.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -222,7 +221,7 @@ impl<H: Host> Client<H> {
     /// let uri = "openbao+kv2://secret/app/api#token";
     /// let done = client.rotate_with(uri, &client.rotation()).await?;
     /// let again = client.rotate_with(uri, &client.resume_rotation(done.operation_id.clone())).await?;
-    /// assert_eq!(again, done); // it was over: no second version
+    /// assert_eq!(again, done); // already finished: no second version
     /// # Ok(())
     /// # });
     /// ```
@@ -232,9 +231,9 @@ impl<H: Host> Client<H> {
 
     /// Rotates a secret to exactly one new version, however often the rotation is interrupted and resumed.
     ///
-    /// The intent is recorded in the secret's `custom_metadata` before anything is changed, and the end
-    /// afterwards. A rotation of the same key that another process left is finished first. Where the token may not
-    /// change the metadata, the rotation is carried out without a record, and the result says so.
+    /// The intent is recorded in the secret's `custom_metadata` before any change, and the outcome afterwards. If
+    /// another process left a rotation of the same key unfinished, that one is finished first. If the token may not
+    /// change the metadata, the rotation runs without a record, and [`Rotated::is_recorded`] is `false`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -247,28 +246,28 @@ impl<H: Host> Client<H> {
     /// let done = client.rotate_with(uri, &rotation).await?;
     /// println!("{} -> {}", done.old_version, done.new_version);
     ///
-    /// // After a crash, in any process: makes no second version.
+    /// // After a crash, any process can resume it without creating a second version.
     /// client.rotate_with(uri, &client.resume_rotation(done.operation_id)).await?;
     /// # Ok(())
     /// # });
     /// ```
     ///
-    /// End points: `GET` and `POST mount/metadata/path`, `GET` and `POST mount/data/path`.
+    /// Endpoints: `GET` and `POST mount/metadata/path`, `GET` and `POST mount/data/path`.
     ///
     /// # Errors
-    /// [`RotationInProgress`](crate::Code::RotationInProgress) where another process is at work on one;
-    /// [`CasConflict`](crate::Code::CasConflict) where a writer came in between, who did not ask;
-    /// [`RotationUnknown`](crate::Code::RotationUnknown) where the one to be resumed is not the last one of the
-    /// secret; [`Indeterminate`](crate::Code::Indeterminate) where the outcome is not known: resume it.
+    /// [`RotationInProgress`](crate::Code::RotationInProgress) if another process is rotating the secret;
+    /// [`CasConflict`](crate::Code::CasConflict) if an ordinary write conflicted with the rotation;
+    /// [`RotationUnknown`](crate::Code::RotationUnknown) if the rotation to resume isn't the secret's latest;
+    /// [`Indeterminate`](crate::Code::Indeterminate) if the outcome is unknown, in which case resume the rotation.
     pub async fn rotate_with(&self, uri: impl AsRef<str>, rotation: &Rotation) -> Result<Rotated> {
-        self.rotate_in(uri.as_ref(), rotation, None::<&Nothing>).await
+        self.run_rotation(uri.as_ref(), rotation, None::<&NoApply>).await
     }
 
     /// Rotates a secret together with something outside OpenBao, such as a database's password; see [`Apply`]. All
     /// steps share the client's deadline. If applying and testing take longer, they are undone.
     ///
-    /// End points: those of [`Client::rotate_with`]; `GET` and `POST mount/data/path.baokit-stage` and
-    /// `DELETE mount/metadata/path.baokit-stage`, where the new value is kept meanwhile.
+    /// Endpoints: those of [`Client::rotate_with`]; `GET` and `POST mount/data/path.baokit-stage` and
+    /// `DELETE mount/metadata/path.baokit-stage`, where the new value is staged.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -284,7 +283,7 @@ impl<H: Host> Client<H> {
     ///     }
     ///
     ///     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
-    ///         Err(ApplyError::new("the new password does not let anybody in"))
+    ///         Err(ApplyError::new("login with the new password failed"))
     ///     }
     ///
     ///     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
@@ -296,28 +295,28 @@ impl<H: Host> Client<H> {
     /// # client.write(uri, "old").await?;
     /// let failed = client.rotate_applied(uri, &client.rotation(), &Database).await.unwrap_err();
     /// assert_eq!(failed.code(), Code::RotationFailed);
-    /// assert_eq!(client.read(uri).await?.version(), 1); // as it was
+    /// assert_eq!(client.read(uri).await?.version(), 1); // unchanged
     /// # Ok(())
     /// # });
     /// ```
     ///
-    /// The program `rotate-postgres` among the examples does it for real, with [`Rotation::make`] for a secret
-    /// that names one of two database users in turn.
+    /// The `rotate-postgres` example is a complete implementation. It uses [`Rotation::make`] to alternate between two
+    /// database users.
     ///
     /// # Errors
-    /// Those of [`Client::rotate_with`]; [`RotationFailed`](crate::Code::RotationFailed) where a step outside
-    /// failed; [`PermissionDenied`](crate::Code::PermissionDenied) where the token may not change the metadata or
-    /// the stage, without which nothing outside is touched.
+    /// Those of [`Client::rotate_with`]; [`RotationFailed`](crate::Code::RotationFailed) if an external step failed;
+    /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token may not change the metadata or the stage, in
+    /// which case the external system is left untouched.
     pub async fn rotate_applied<A: Apply>(
         &self,
         uri: impl AsRef<str>,
         rotation: &Rotation,
         apply: &A,
     ) -> Result<Rotated> {
-        self.rotate_in(uri.as_ref(), rotation, Some(apply)).await
+        self.run_rotation(uri.as_ref(), rotation, Some(apply)).await
     }
 
-    async fn rotate_in<A: Apply>(&self, uri: &str, rotation: &Rotation, apply: Option<&A>) -> Result<Rotated> {
+    async fn run_rotation<A: Apply>(&self, uri: &str, rotation: &Rotation, apply: Option<&A>) -> Result<Rotated> {
         let admitted = self.admit_without_version(uri)?;
         let uri = admitted.uri();
         rotation.check(self, uri)?;
@@ -328,8 +327,8 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// 16 random bytes as hexadecimal text.
-pub(super) fn random_text<H: Host>(host: &H) -> Result<String> {
+/// Returns 16 random bytes in hexadecimal.
+pub(super) fn random_id<H: Host>(host: &H) -> Result<String> {
     let mut random = [0; 16];
     fill_random(host, &mut random)?;
     Ok(format!("{:032x}", u128::from_be_bytes(random)))

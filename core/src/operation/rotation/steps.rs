@@ -1,7 +1,7 @@
-//! The steps of a rotation whose lease this call has: the change outside OpenBao, and the one write.
+//! The steps of a rotation once this call holds the lease: the external change and the single write.
 //!
-//! If the version that follows the base is there already, its value tells whether it is this rotation's: the value was
-//! given, or is staged, or has its mark in the record.
+//! If the version after the base already exists, it belongs to this rotation if its value matches the caller's value,
+//! the staged value, or a mark in the record.
 
 use super::apply::{Apply, ApplyError};
 use super::protocol::{Intent, Protocol};
@@ -13,31 +13,31 @@ use crate::operation::change::new_data;
 use crate::operation::confirm::is_stored_as;
 use crate::secret::{Secret, SecretValue};
 
-/// What the steps came to.
+/// The outcome of the steps.
 pub(super) enum Outcome {
-    /// Its version is there.
+    /// The rotation's version exists.
     Written,
-    /// Its version is not there and will not be; what is outside is as it was.
+    /// The rotation will never write its version, and the external system has its old value.
     Abandoned(Error),
-    /// It must be resumed.
+    /// The rotation must be resumed.
     Unfinished(Error),
 }
 
-/// Who has written the version that follows the base.
+/// The writer of the version after the base.
 enum Writer {
     ThisRotation,
     Another(Error),
-    /// Nobody can say, and perhaps nobody ever will.
+    /// It can't be determined, possibly ever.
     Unknown(Error),
-    /// It can't be said now, or another process is at work on the rotation.
+    /// It can't be determined right now, or another process has taken over the rotation.
     Unclear(Error),
 }
 
 impl<H: Host, A: Apply> Protocol<'_, H, A> {
-    /// Makes the version that follows the base, unless it is there.
-    pub async fn carry_out(&self, intent: Intent) -> Outcome {
+    /// Writes the version after the base, unless it already exists.
+    pub async fn run_steps(&self, intent: Intent) -> Outcome {
         let Intent { record, is_new, held, value } = intent;
-        let Some(mut value) = value else { return self.look_at_next(&record).await };
+        let Some(mut value) = value else { return self.resolve_existing_version(&record).await };
         if let Some((stage, _)) = &self.outside {
             let staged = match self.is_known_by_stage(&record) {
                 true => stage.staged(self.operation, &record.op).await,
@@ -45,7 +45,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             };
             value = match staged {
                 Ok(Some(value)) => value,
-                // Nothing was staged, so nothing outside was changed.
+                // Nothing was staged, so the external system is unchanged.
                 Ok(None) => {
                     return Outcome::Abandoned(self.error(Code::CasConflict, "it stopped before it changed anything"));
                 }
@@ -55,15 +55,15 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 }
                 Err(error) => return Outcome::Unfinished(error),
             };
-            // Another process may have resumed and finished it meanwhile. Then the stage was gone, and this value is a
-            // new one.
+            // Another process may have resumed and finished the rotation in the meantime. It would have removed the
+            // stage, so this value would be a new one that must not be applied.
             match self.operation.version_at_leader(self.at, None).await {
                 Ok(newest) if newest.version() == record.base => {}
-                Ok(_) => return self.look_at_next(&record).await,
+                Ok(_) => return self.resolve_existing_version(&record).await,
                 Err(error) => return Outcome::Unfinished(error),
             }
-            if self.is_late(&record) {
-                return Outcome::Unfinished(self.late());
+            if self.is_lease_expired(&record) {
+                return Outcome::Unfinished(self.lease_lost());
             }
         }
         let (base, old) = (held.observation(), readable(&held).cloned());
@@ -79,8 +79,8 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             if let Err(error) = apply.test(&data).await {
                 return self.undo(&record, old, &data, self.failed("test", &error)).await;
             }
-            if self.is_late(&record) {
-                return Outcome::Unfinished(self.late());
+            if self.is_lease_expired(&record) {
+                return Outcome::Unfinished(self.lease_lost());
             }
         }
         match self.operation.write(self.at, &data, Some(base)).await {
@@ -88,20 +88,20 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             Err(error) if error.code() == Code::Indeterminate => Outcome::Unfinished(error),
             Err(error) if error.code() == Code::CasConflict => match self.writer_of_next(&record, Some(&value)).await {
                 Writer::ThisRotation => Outcome::Written,
-                // This call's write was refused for good, whatever became of the other version.
+                // This call's write was definitely rejected, regardless of who wrote the other version.
                 Writer::Another(error) | Writer::Unknown(error) => self.undo(&record, old, &data, error).await,
                 Writer::Unclear(error) => Outcome::Unfinished(error),
             },
-            // The value was not written, so it must not stay in force outside.
+            // The value wasn't written, so the external system must not keep it.
             Err(error) if self.outside.is_some() => self.undo(&record, old, &data, error).await,
             Err(error) if is_final_refusal(&error) => Outcome::Abandoned(error),
             Err(error) => Outcome::Unfinished(error),
         }
     }
 
-    /// The base is not the newest version any more: the rotation was cut off after its write, or another writer came in
-    /// between.
-    async fn look_at_next(&self, record: &Record) -> Outcome {
+    /// Handles a base that is no longer the newest version: either the rotation was interrupted after its write, or
+    /// another writer intervened.
+    async fn resolve_existing_version(&self, record: &Record) -> Outcome {
         let mut staged = None;
         if let Some((stage, _)) = &self.outside {
             staged = match stage.staged(self.operation, &record.op).await {
@@ -126,7 +126,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         };
         let old = readable(&base).cloned();
         if is_lost && record.base > 0 && old.is_none() {
-            // There is no old value to go back to, and the stage has the only copy of a value that may be in use.
+            // There is no old value to restore, and the stage has the only copy of a value that may be in use.
             return Outcome::Unfinished(error);
         }
         match new_data(self.uri, base, &staged) {
@@ -135,20 +135,19 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         }
     }
 
-    /// Finds out who has written the version that follows the base. `value` is what this rotation writes, if that is
-    /// known.
+    /// Determines who wrote the version after the base. `value` is this rotation's value, if known.
     async fn writer_of_next(&self, record: &Record, value: Option<&SecretValue>) -> Writer {
         let found = match self.metadata().await {
             Ok(found) => found,
             Err(error) => return Writer::Unclear(error),
         };
-        // Another process may have the lease by now, and have written a value of its own.
+        // Another process may hold the lease by now, and may have written its own value.
         match self.record_in(&found) {
             Ok(Some(theirs)) if theirs.op == record.op && theirs.phase == Phase::Finished => {
                 return Writer::ThisRotation;
             }
-            // This includes a later rotation that has begun by now.
-            Ok(Some(theirs)) if self.is_lost(record, &theirs) => return Writer::Unclear(self.late()),
+            // This includes the case that a later rotation has started.
+            Ok(Some(theirs)) if self.is_lost(record, &theirs) => return Writer::Unclear(self.lease_lost()),
             _ => {}
         }
         let follower = record.base.saturating_add(1);
@@ -170,7 +169,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 let reason = format!("version {follower} is deleted, destroyed or pruned, so its writer is unknown");
                 let error = self.error(Code::Indeterminate, reason);
                 match held {
-                    // If it is undeleted, the value outside must be the same.
+                    // The version may be undeleted later, and must then still match the external system.
                     VersionState::Deleted { .. } if self.outside.is_some() => Writer::Unclear(error),
                     _ => Writer::Unknown(error),
                 }
@@ -186,9 +185,9 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             None => Some(secret.value.expose()),
         };
         let Some(stored) = stored else { return Ok(false) };
-        // The staged value counts, even if this call was given another one.
+        // The staged value takes precedence over one that was passed to this call.
         let value = value.or_else(|| self.rotation.given.as_ref().filter(|_| record.op == self.rotation.op));
-        if value.is_some_and(|value| is_stored_as(value.expose(), stored)) || record.knows(stored) {
+        if value.is_some_and(|value| is_stored_as(value.expose(), stored)) || record.has_mark_of(stored) {
             return Ok(true);
         }
         if value.is_some() || !record.marks.is_empty() {
@@ -201,7 +200,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                  here",
             ));
         }
-        // The value was given to a process that is gone. Here it is only known that the rotation changed no other key.
+        // The value was supplied to a process that is gone. All that can be checked is that no other key changed.
         let Some(fragment) = fragment else { return Ok(true) };
         let base = self.operation.version_at_leader(self.at, Some(record.base)).await?;
         let Some(base) = readable(&base) else { return Ok(true) };
@@ -213,14 +212,14 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         Ok(is_stored_as(others(base).expose(), others(secret).expose()))
     }
 
-    /// Brings the old value back outside OpenBao, because of this error. If that fails, the new one stays staged.
+    /// Restores the old value in the external system after `error`. If that fails, the new value stays staged.
     async fn undo(&self, record: &Record, old: Option<&Secret>, data: &SecretValue, error: Error) -> Outcome {
         let Some((_, apply)) = &self.outside else { return Outcome::Abandoned(error) };
-        // A process that has taken the rotation over needs the new value. If the record can't be read, the lease
-        // counts.
+        // Don't undo if another process has taken over, since it needs the new value. If the record can't be read, rely
+        // on the lease's expiry.
         let holder = self.metadata().await.and_then(|found| self.record_in(&found));
-        if self.is_late(record) || holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it))) {
-            return Outcome::Unfinished(self.late());
+        if self.is_lease_expired(record) || holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it))) {
+            return Outcome::Unfinished(self.lease_lost());
         }
         match apply.undo(old, data).await {
             Ok(()) => Outcome::Abandoned(error),
@@ -235,18 +234,18 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         self.error(Code::RotationFailed, format!("{step} failed: {error}"))
     }
 
-    fn late(&self) -> Error {
+    fn lease_lost(&self) -> Error {
         let reason = "its lease expired, or it was resumed: another process may be working on it";
         self.error(Code::RotationInProgress, reason)
     }
 }
 
-/// Whether another try of the request would fail too, and nothing was changed.
+/// Returns `true` if the request changed nothing and a retry would fail too.
 fn is_final_refusal(error: &Error) -> bool {
     !error.code().is_retryable() && error.code() != Code::Indeterminate
 }
 
-/// The secret, where it can be read.
+/// Returns the secret if the version has data.
 pub(super) fn readable(held: &VersionState) -> Option<&Secret> {
     match held {
         VersionState::Data(secret) => Some(secret),

@@ -1,4 +1,4 @@
-//! AppRole: its roles, their role ids, and the secret ids that are given out.
+//! AppRole roles, role IDs and secret IDs.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::secret::SecretValue;
 use crate::uri::path::ApiPath;
 
-/// The operations on AppRole at one mount. [`Sys::app_role`] returns them.
+/// The AppRole operations for one mount, returned by [`Sys::app_role`].
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -37,14 +37,14 @@ pub struct AppRole<'a, H> {
 }
 
 impl<H: Host> AppRole<'_, H> {
-    /// The path of a role, or what lies below it.
+    /// Returns the API path of a role.
     fn path(&self, role: &str) -> Result<String> {
         Ok(format!("auth/{}/role/{}", self.mount.wire(), ApiPath::parse(role)?.wire()))
     }
 
     /// Lists the names of the roles.
     ///
-    /// End point: `LIST auth/mount/role`.
+    /// Endpoint: `LIST auth/mount/role`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -66,7 +66,7 @@ impl<H: Host> AppRole<'_, H> {
 
     /// Reads a role.
     ///
-    /// End point: `GET auth/mount/role/name`.
+    /// Endpoint: `GET auth/mount/role/name`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -88,9 +88,9 @@ impl<H: Host> AppRole<'_, H> {
         self.sys.run(Call::get(&self.path(name)?, Answer::data)?).await
     }
 
-    /// Creates or changes a role. Its role id and existing secret ids stay valid.
+    /// Creates or updates a role. Its role ID and existing secret IDs stay valid.
     ///
-    /// End point: `POST auth/mount/role/name`.
+    /// Endpoint: `POST auth/mount/role/name`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -113,7 +113,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected);
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_role(&self, name: &str, role: &Role) -> Result<()> {
-        // A late one would undo a later change.
+        // A delayed retry could undo a later change.
         let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), Answer::nothing)?
             .with_time("token_ttl", role.token_ttl)?
             .with_time("token_max_ttl", role.token_max_ttl)?
@@ -121,9 +121,9 @@ impl<H: Host> AppRole<'_, H> {
         self.sys.run(call).await
     }
 
-    /// Deletes a role with its secret ids. Deleting a role that doesn't exist is no error.
+    /// Deletes a role and its secret IDs. Succeeds if there is no such role.
     ///
-    /// End point: `DELETE auth/mount/role/name`.
+    /// Endpoint: `DELETE auth/mount/role/name`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -144,9 +144,9 @@ impl<H: Host> AppRole<'_, H> {
         self.sys.run(Call::delete(&self.path(name)?)?).await
     }
 
-    /// Reads a role's id.
+    /// Reads a role's ID.
     ///
-    /// End point: `GET auth/mount/role/name/role-id`.
+    /// Endpoint: `GET auth/mount/role/name/role-id`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -162,15 +162,15 @@ impl<H: Host> AppRole<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`NotFound`](crate::Code::NotFound) where there is no such role.
+    /// [`NotFound`](crate::Code::NotFound) if there is no such role.
     pub async fn role_id(&self, name: &str) -> Result<SecretValue> {
         let path = self.path(name)? + "/role-id";
         self.sys.run(Call::get(&path, |spec, answer| answer.field(spec, "role_id"))?).await
     }
 
-    /// Creates a secret id.
+    /// Creates a secret ID.
     ///
-    /// End point: `POST auth/mount/role/name/secret-id`.
+    /// Endpoint: `POST auth/mount/role/name/secret-id`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -179,30 +179,29 @@ impl<H: Host> AppRole<'_, H> {
     /// # client.sys().enable_auth("approle", &baokit_core::sys::MountConfig::new("approle")).await?;
     /// # let app_role = client.sys().app_role("approle")?;
     /// # app_role.put_role("app", &baokit_core::sys::Role::new(["default"])).await?;
-    /// let made = app_role.secret_id("app").await?;
-    /// println!("accessor {}, {} s, {} log-ins", made.accessor, made.ttl, made.num_uses);
-    /// # assert!(!made.secret_id.expose_str()?.is_empty());
+    /// let issued = app_role.secret_id("app").await?;
+    /// println!("accessor {}, {} s, {} logins", issued.accessor, issued.ttl, issued.num_uses);
+    /// # assert!(!issued.secret_id.expose_str()?.is_empty());
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`NotFound`](crate::Code::NotFound) where there is no such role;
-    /// [`Indeterminate`](crate::Code::Indeterminate) where the answer was lost: a secret id that
-    /// nobody knows may be there.
+    /// [`NotFound`](crate::Code::NotFound) if there is no such role;
+    /// [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, which may leave an orphaned secret ID.
     pub async fn secret_id(&self, name: &str) -> Result<SecretId> {
         self.sys.run(self.new_secret_id(name, Answer::data)?).await
     }
 
-    /// It is sent once: a secret id that nobody knows may live for ever.
+    /// Never retried, because an orphaned secret ID may never expire.
     fn new_secret_id<T>(&self, role: &str, read: Parser<T>) -> Result<Call<T>> {
         Call::post(&(self.path(role)? + "/secret-id"), Replay::Unsafe, json!({}), read)
     }
 
-    /// Creates a secret id and wraps it for this long, so that it can be passed on to the program that unwraps it. The
-    /// time is rounded up to whole seconds, and must be above 0.
+    /// Creates a secret ID and wraps it, for delivery to the application that will unwrap it. `ttl` is the wrapping
+    /// token's lifetime. It must be above 0, and is rounded up to whole seconds.
     ///
-    /// End point: `POST auth/mount/role/name/secret-id`, wrapped.
+    /// Endpoint: `POST auth/mount/role/name/secret-id`, wrapped.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -220,19 +219,19 @@ impl<H: Host> AppRole<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// As [`AppRole::secret_id`]; [`Code::RequestRejected`] for a time of zero, by which the
-    /// server would wrap nothing and show the secret id.
+    /// As [`AppRole::secret_id`]; [`Code::RequestRejected`] if `ttl` is zero, because the server would then return the
+    /// secret ID unwrapped.
     pub async fn wrapped_secret_id(&self, name: &str, ttl: Duration) -> Result<Wrapped> {
         if ttl.is_zero() {
-            let reason = "a wrapped secret id must live for at least a second";
+            let reason = "a wrapped secret ID needs a TTL of at least one second";
             return Err(Error::new(Code::RequestRejected).about("ttl").because(reason));
         }
         self.sys.run(self.new_secret_id(name, Wrapped::read)?.wrapped(ttl)).await
     }
 
-    /// Lists the accessors of a role's secret ids.
+    /// Lists the accessors of a role's secret IDs.
     ///
-    /// End point: `LIST auth/mount/role/name/secret-id`.
+    /// Endpoint: `LIST auth/mount/role/name/secret-id`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -241,8 +240,8 @@ impl<H: Host> AppRole<'_, H> {
     /// # client.sys().enable_auth("approle", &baokit_core::sys::MountConfig::new("approle")).await?;
     /// # let app_role = client.sys().app_role("approle")?;
     /// # app_role.put_role("app", &baokit_core::sys::Role::new(["default"])).await?;
-    /// let made = app_role.secret_id("app").await?;
-    /// assert_eq!(app_role.secret_id_accessors("app").await?, [made.accessor]);
+    /// let issued = app_role.secret_id("app").await?;
+    /// assert_eq!(app_role.secret_id_accessors("app").await?, [issued.accessor]);
     /// # Ok(())
     /// # });
     /// ```
@@ -253,9 +252,9 @@ impl<H: Host> AppRole<'_, H> {
         self.sys.run(Call::list(&(self.path(name)? + "/secret-id"), Answer::names)?).await
     }
 
-    /// Reads how long a secret id is valid, by its accessor.
+    /// Looks up a secret ID by its accessor.
     ///
-    /// End point: `POST auth/mount/role/name/secret-id-accessor/lookup`.
+    /// Endpoint: `POST auth/mount/role/name/secret-id-accessor/lookup`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -264,28 +263,28 @@ impl<H: Host> AppRole<'_, H> {
     /// # client.sys().enable_auth("approle", &baokit_core::sys::MountConfig::new("approle")).await?;
     /// # let app_role = client.sys().app_role("approle")?;
     /// # app_role.put_role("app", &baokit_core::sys::Role::new(["default"])).await?;
-    /// let made = app_role.secret_id("app").await?;
-    /// let info = app_role.secret_id_info("app", &made.accessor).await?;
-    /// assert_eq!((info.ttl, info.expiration_time), (0, None)); // valid for ever
+    /// let issued = app_role.secret_id("app").await?;
+    /// let info = app_role.secret_id_info("app", &issued.accessor).await?;
+    /// assert_eq!((info.ttl, info.expiration_time), (0, None)); // never expires
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`NotFound`](crate::Code::NotFound) where there is no such secret id, for example because it has expired.
+    /// [`NotFound`](crate::Code::NotFound) if there is no such secret ID, for example because it has expired.
     pub async fn secret_id_info(&self, name: &str, accessor: &str) -> Result<SecretIdInfo> {
         let (path, body) = (self.path(name)? + "/secret-id-accessor/lookup", json!({ "secret_id_accessor": accessor }));
         let call = Call::post(&path, Replay::Harmless, body, |spec, answer| match answer.is_deleted_version() {
-            // Its text is in a document, as if it were a success.
+            // OpenBao puts this error in a data document, shaped like a success.
             true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
             false => Answer::data(spec, answer),
         })?;
         self.sys.run(call).await
     }
 
-    /// Destroys a secret id, by its accessor.
+    /// Destroys a secret ID, by its accessor.
     ///
-    /// End point: `POST auth/mount/role/name/secret-id-accessor/destroy`.
+    /// Endpoint: `POST auth/mount/role/name/secret-id-accessor/destroy`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -294,15 +293,15 @@ impl<H: Host> AppRole<'_, H> {
     /// # client.sys().enable_auth("approle", &baokit_core::sys::MountConfig::new("approle")).await?;
     /// # let app_role = client.sys().app_role("approle")?;
     /// # app_role.put_role("app", &baokit_core::sys::Role::new(["default"])).await?;
-    /// let made = app_role.secret_id("app").await?;
-    /// app_role.destroy_secret_id("app", &made.accessor).await?;
+    /// let issued = app_role.secret_id("app").await?;
+    /// app_role.destroy_secret_id("app", &issued.accessor).await?;
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`NotFound`](crate::Code::NotFound) or [`ServerError`](crate::Code::ServerError), by the
-    /// server's version, where there is no such accessor; the latter after it was tried until the deadline.
+    /// If there is no such accessor, [`NotFound`](crate::Code::NotFound) or [`ServerError`](crate::Code::ServerError),
+    /// depending on the server version. The latter is retried until the deadline.
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
         let (path, body) =
             (self.path(name)? + "/secret-id-accessor/destroy", json!({ "secret_id_accessor": accessor }));
@@ -310,10 +309,10 @@ impl<H: Host> AppRole<'_, H> {
     }
 }
 
-/// The settings of a role: the policies of its tokens, and how long tokens and secret ids live.
+/// The settings of a role: its token policies, and the lifetimes of its tokens and secret IDs.
 ///
-/// To change a role, read it, change it, and put it. Times are seconds; 0 stands for the mount's
-/// own setting, or for no limit.
+/// To update a role, read it, change its fields, and put it back. Durations are in seconds; 0 means the mount's
+/// default, or no limit.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -330,23 +329,23 @@ impl<H: Host> AppRole<'_, H> {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Role {
-    /// The names of the policies that its tokens get.
+    /// The policies attached to the role's tokens.
     #[serde(deserialize_with = "super::null_as_empty")]
     pub token_policies: Vec<String>,
-    /// How long a token lives at first, in seconds.
+    /// The initial TTL of a token, in seconds.
     pub token_ttl: u64,
-    /// How long it lives at most, with its renewals, in seconds.
+    /// The maximum lifetime of a token, including renewals, in seconds.
     pub token_max_ttl: u64,
-    /// How many requests a token is good for; 0 for any number.
+    /// The number of uses per token, or 0 for unlimited.
     pub token_num_uses: u64,
-    /// How long a secret id lives, in seconds; 0 for ever.
+    /// The TTL of a secret ID in seconds, or 0 for no expiry.
     pub secret_id_ttl: u64,
-    /// How many log-ins a secret id is good for; 0 for any number.
+    /// The number of logins per secret ID, or 0 for unlimited.
     pub secret_id_num_uses: u64,
 }
 
 impl Role {
-    /// A role whose tokens get these policies.
+    /// Creates a role whose tokens get `policies`.
     #[must_use]
     pub fn new<I>(policies: I) -> Self
     where
@@ -356,29 +355,29 @@ impl Role {
         Self { token_policies: policies.into_iter().map(Into::into).collect(), ..Self::default() }
     }
 
-    /// How long a token lives at first, in whole seconds, rounded up; 0, the default, as the mount says.
+    /// Sets the initial TTL of a token, rounded up to whole seconds. The default, 0, uses the mount's setting.
     #[must_use]
     pub fn token_ttl(mut self, ttl: Duration) -> Self {
         self.token_ttl = whole_seconds(ttl);
         self
     }
 
-    /// How long a token lives at most, with its renewals, in whole seconds, rounded up; 0, the default, as the mount
-    /// says.
+    /// Sets the maximum lifetime of a token, including renewals, rounded up to whole seconds. The default, 0, uses the
+    /// mount's setting.
     #[must_use]
     pub fn token_max_ttl(mut self, ttl: Duration) -> Self {
         self.token_max_ttl = whole_seconds(ttl);
         self
     }
 
-    /// How long a secret id lives, in whole seconds, rounded up; 0, the default, for ever.
+    /// Sets the TTL of a secret ID, rounded up to whole seconds. The default, 0, means no expiry.
     #[must_use]
     pub fn secret_id_ttl(mut self, ttl: Duration) -> Self {
         self.secret_id_ttl = whole_seconds(ttl);
         self
     }
 
-    /// How many log-ins a secret id is good for; 0, the default, for any number.
+    /// Sets the number of logins per secret ID. The default, 0, means unlimited.
     #[must_use]
     pub fn secret_id_num_uses(mut self, uses: u64) -> Self {
         self.secret_id_num_uses = uses;
@@ -386,19 +385,19 @@ impl Role {
     }
 }
 
-/// A secret id, told once. See [`AppRole::secret_id`](crate::sys::AppRole::secret_id).
+/// A new secret ID, which is returned only once. See [`AppRole::secret_id`](crate::sys::AppRole::secret_id).
 #[derive(Clone, Deserialize)]
 #[non_exhaustive]
 pub struct SecretId {
-    /// The secret id.
+    /// The secret ID.
     pub secret_id: SecretValue,
-    /// Its accessor, which names it without being one.
+    /// The accessor, which identifies the secret ID but can't be used to log in.
     #[serde(rename = "secret_id_accessor")]
     pub accessor: String,
-    /// Seconds that it lives; 0 for ever.
+    /// The TTL in seconds, or 0 for no expiry.
     #[serde(rename = "secret_id_ttl")]
     pub ttl: u64,
-    /// How many log-ins it is good for; 0 for any number.
+    /// The number of logins allowed, or 0 for unlimited.
     #[serde(rename = "secret_id_num_uses")]
     pub num_uses: u64,
 }
@@ -409,27 +408,27 @@ impl fmt::Debug for SecretId {
     }
 }
 
-/// How long a secret id is valid. See [`AppRole::secret_id_info`](crate::sys::AppRole::secret_id_info).
+/// The properties of a secret ID. See [`AppRole::secret_id_info`](crate::sys::AppRole::secret_id_info).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SecretIdInfo {
-    /// Its accessor.
+    /// The accessor.
     #[serde(rename(deserialize = "secret_id_accessor"))]
     pub accessor: String,
-    /// When it was created: RFC 3339.
+    /// When the secret ID was created (RFC 3339).
     pub creation_time: String,
-    /// When it expires: RFC 3339; none if it never does.
-    #[serde(deserialize_with = "some_time")]
+    /// When the secret ID expires (RFC 3339). Absent if it never expires.
+    #[serde(deserialize_with = "zero_time_as_none")]
     pub expiration_time: Option<String>,
-    /// For how many seconds it was valid at first; 0 for ever.
+    /// The initial TTL in seconds, or 0 for no expiry.
     #[serde(rename(deserialize = "secret_id_ttl"))]
     pub ttl: u64,
-    /// How many log-ins are left; 0 for any number.
+    /// The number of logins left, or 0 for unlimited.
     #[serde(rename(deserialize = "secret_id_num_uses"))]
     pub num_uses: u64,
 }
 
-/// Go writes the year 1 for a time that isn't set.
-fn some_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+/// Deserializes Go's zero time (year 1) as `None`.
+fn zero_time_as_none<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
     Ok(Some(String::deserialize(deserializer)?).filter(|time| !time.starts_with("0001-")))
 }

@@ -1,4 +1,4 @@
-//! The state of the nodes, and how they are initialised, unsealed and sealed.
+//! Node status, initialisation, sealing and unsealing.
 
 use std::fmt;
 
@@ -12,10 +12,10 @@ use crate::host::Host;
 use crate::secret::SecretValue;
 
 impl<H: Host> Sys<'_, H> {
-    /// Reads the state of a node, even if it is sealed. Each node is asked at most once, without a token, and without
-    /// waiting for a slot of `VAULT_MAX_CONCURRENT_OPERATIONS`.
+    /// Reads the state of a node, even if it is sealed. Each node is queried at most once, without a token, and without
+    /// waiting for a `VAULT_MAX_CONCURRENT_OPERATIONS` slot.
     ///
-    /// End point: `GET sys/health`.
+    /// Endpoint: `GET sys/health`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -28,14 +28,14 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// Those of the network, such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one try, 5 s at most.
+    /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt of at most 5 s.
     pub async fn health(self) -> Result<Health> {
         self.run(health(Answer::document)).await
     }
 
-    /// Reads whether a node is sealed, and how many unseal keys are missing. It is requested like [`Sys::health`].
+    /// Reads a node's seal status and unseal progress. The request is sent like that of [`Sys::health`].
     ///
-    /// End point: `GET sys/seal-status`.
+    /// Endpoint: `GET sys/seal-status`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -54,9 +54,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::get("sys/seal-status", Answer::document)?.of_node()).await
     }
 
-    /// Reads which node is the leader, as one node sees it. It is requested like [`Sys::health`].
+    /// Reads which node is the leader, as one node sees it. The request is sent like that of [`Sys::health`].
     ///
-    /// End point: `GET sys/leader`.
+    /// Endpoint: `GET sys/leader`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -74,7 +74,7 @@ impl<H: Host> Sys<'_, H> {
         self.leader_and_close(false).await
     }
 
-    /// The same; whether the connection is closed after it.
+    /// Like `leader`, and closes the connection afterwards if `closes` is set.
     pub(super) async fn leader_and_close(self, closes: bool) -> Result<Leader> {
         let call = Call::get("sys/leader", Answer::document)?.of_node();
         self.run(call.with(|spec| spec.closes = closes)).await
@@ -82,7 +82,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Lists the unsealed nodes, as the leader sees them.
     ///
-    /// End point: `GET sys/ha-status`.
+    /// Endpoint: `GET sys/ha-status`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -103,7 +103,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
     ///
-    /// End point: `LIST sys/version-history`.
+    /// Endpoint: `LIST sys/version-history`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -133,71 +133,70 @@ impl<H: Host> Sys<'_, H> {
         self.run(call?.of_cluster()).await
     }
 
-    /// Initialises a new cluster at one node: makes an unseal key in so many shares, of which
-    /// `threshold` unseal a node, and a root token. Both are told once. There are 1 to 255 shares; the threshold is 2
-    /// to their number, or 1 of a single one. It takes some six seconds on Raft storage: leave the deadline above 10 s.
+    /// Initialises a new cluster at one node. Generates a root token and an unseal key split into `shares` shares, of
+    /// which `threshold` unseal a node. Both are returned only once. `shares` is 1 to 255, and `threshold` is 2 to
+    /// `shares`, or 1 for a single share. This takes about six seconds on Raft storage, so use a deadline above 10 s.
     ///
-    /// A node with auto-unseal unseals itself. There the shares are those of the recovery key, in
-    /// [`recovery_shares`](Initialization::recovery_shares), and 0 of 0 makes none.
+    /// With auto-unseal, the node unseals itself and the shares belong to the recovery key. They are returned in
+    /// [`recovery_shares`](Initialization::recovery_shares). Pass 0 for both arguments to generate none.
     ///
-    /// End points: `GET sys/seal-status`, which tells the kind of seal, and `POST sys/init`.
+    /// Endpoints: `GET sys/seal-status` for the seal type, and `POST sys/init`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
     /// # run(async {
     /// # let client = answering(r#"{"keys_base64":["c2hhcmUtMQ==","c2hhcmUtMg==","c2hhcmUtMw=="],"root_token":"hvs.root"}"#);
-    /// # fn hand_over(_: &str) {}
-    /// let made = client.sys().init(3, 2).await?; // three shares, of which two open a node
-    /// for share in made.shares.iter().chain(&made.recovery_shares) {
-    ///     hand_over(share.expose_str()?);
+    /// # fn distribute(_: &str) {}
+    /// let keys = client.sys().init(3, 2).await?; // three shares, any two of which unseal a node
+    /// for share in keys.shares.iter().chain(&keys.recovery_shares) {
+    ///     distribute(share.expose_str()?);
     /// }
-    /// assert_eq!(made.root_token.expose_str()?, "hvs.root");
+    /// assert_eq!(keys.root_token.expose_str()?, "hvs.root");
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where it was initialised already, or for numbers that don't
-    /// fit;
-    /// [`Indeterminate`](crate::Code::Indeterminate) where the answer was lost: then nobody has the keys, and the node
-    /// has to begin anew with empty storage. [`InvalidNode`](crate::Code::InvalidNode).
+    /// [`RequestRejected`](crate::Code::RequestRejected) if the cluster is already initialised or the numbers are
+    /// invalid; [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, in which case the keys are lost
+    /// too and the node must start over with empty storage; [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn init(self, shares: u8, threshold: u8) -> Result<Initialization> {
         let node = self.at_one_node()?;
-        // Where the status can't be had, the server says which kind of shares it takes.
+        // If the status is unavailable, assume Shamir. The server's error names the kind of shares that it expects.
         let is_recovery = node.seal_status().await.is_ok_and(|status| status.recovery_seal);
         let key = if is_recovery { "recovery" } else { "secret" };
         let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
-        // The answer to a second request would hold no keys.
+        // Never retried: the second response would contain no keys.
         let call = Call::post("sys/init", Replay::Unsafe, body, Answer::document)?.of_cluster().unauthenticated();
         node.run(call.expensive()).await
     }
 
-    /// Gives a node one share of the unseal key. The last one unseals it; a share that comes twice
-    /// counts once. If the shares don't fit together, the node forgets them all.
+    /// Submits one share of the unseal key to a node. The node unseals when the threshold is reached. Duplicate shares
+    /// are ignored. If the shares don't combine into the key, the node discards them all.
     ///
-    /// End point: `POST sys/unseal`.
+    /// Endpoint: `POST sys/unseal`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
     /// # run(async {
     /// # let client = answering(r#"{"type":"shamir","initialized":true,"sealed":true,"t":3,"n":5,"progress":1,"version":"2.7.2","storage_type":"raft"}"#);
-    /// let status = client.sys().unseal("c2hhcmUtMQ==").await?; // base64 as `init` told it, or hexadecimal
+    /// let status = client.sys().unseal("c2hhcmUtMQ==").await?; // base64, as `init` returns it, or hexadecimal
     /// assert_eq!((status.progress, status.threshold, status.sealed), (1, 3, true));
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) for what is no share, and where the shares do not fit;
+    /// [`RequestRejected`](crate::Code::RequestRejected) if the share is malformed or the shares don't combine;
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn unseal(self, share: impl Into<SecretValue>) -> Result<SealStatus> {
         let share = share.into();
-        self.give_share(json!({ "key": share, "reset": false })).await
+        self.post_unseal(json!({ "key": share, "reset": false })).await
     }
 
     /// Discards the unseal keys that a sealed node has received so far.
     ///
-    /// End point: `POST sys/unseal` with `reset`.
+    /// Endpoint: `POST sys/unseal` with `reset`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -212,18 +211,18 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn reset_unseal(self) -> Result<SealStatus> {
-        self.give_share(json!({ "reset": true })).await
+        self.post_unseal(json!({ "reset": true })).await
     }
 
-    /// A share that comes twice counts once.
-    async fn give_share(self, body: Value) -> Result<SealStatus> {
+    /// Safe to retry, because the server ignores a duplicate share.
+    async fn post_unseal(self, body: Value) -> Result<SealStatus> {
         let call = Call::post("sys/unseal", Replay::Harmless, body, Answer::document)?;
         self.at_one_node()?.run(call.of_cluster().unauthenticated()).await
     }
 
     /// Seals one node. It serves no secrets until it is unsealed.
     ///
-    /// End point: `POST sys/seal`.
+    /// Endpoint: `POST sys/seal`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -239,15 +238,15 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate);
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn seal(self) -> Result<()> {
-        // A late one would close a node that was opened meanwhile.
+        // A delayed retry could seal a node that has since been unsealed.
         let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, Answer::nothing)?;
         self.at_one_node()?.run(call.of_cluster()).await
     }
 
     /// Makes the leader step down, so that another one is elected. A standby forwards the request to the leader. A
-    /// deposed leader that hasn't noticed answers as if it had stepped down.
+    /// deposed leader that hasn't noticed yet responds as if it had stepped down.
     ///
-    /// End point: `POST sys/step-down`.
+    /// Endpoint: `POST sys/step-down`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -261,7 +260,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
-        // A late one would depose another leader.
+        // A delayed retry could depose the next leader.
         self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, Answer::nothing)?.of_cluster()).await
     }
 }
@@ -270,82 +269,82 @@ impl<H: Host> Sys<'_, H> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Health {
-    /// Whether the cluster was initialised.
+    /// Whether the cluster is initialised.
     pub initialized: bool,
     /// Whether the node is sealed.
     pub sealed: bool,
-    /// Whether the node is a standby. A leader that was deposed reports false until it notices.
+    /// Whether the node is a standby. A deposed leader reports false until it notices.
     pub standby: bool,
     /// The version of the server.
     pub version: String,
-    /// The name of the cluster; none while the node is sealed.
+    /// The name of the cluster. Absent while the node is sealed.
     pub cluster_name: Option<String>,
-    /// The id of the cluster; none while the node is sealed.
+    /// The ID of the cluster. Absent while the node is sealed.
     pub cluster_id: Option<String>,
     /// The node's clock, in seconds since the Unix epoch.
     pub server_time_utc: u64,
 }
 
-/// How far a node is from being unsealed. See [`Sys::seal_status`](crate::Sys::seal_status).
+/// A node's seal status and unseal progress. See [`Sys::seal_status`](crate::Sys::seal_status).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SealStatus {
-    /// The kind of seal: `shamir`, or where the key is kept.
+    /// The seal type: `shamir`, or the name of the auto-unseal provider.
     #[serde(rename(deserialize = "type"))]
     pub kind: String,
-    /// Whether the cluster was initialised.
+    /// Whether the cluster is initialised.
     pub initialized: bool,
     /// Whether the node is sealed.
     pub sealed: bool,
-    /// How many shares unseal it, or are its recovery key.
+    /// The number of shares needed to reconstruct the unseal key or the recovery key.
     #[serde(rename(deserialize = "t"))]
     pub threshold: u8,
-    /// How many shares there are.
+    /// The total number of shares.
     #[serde(rename(deserialize = "n"))]
     pub shares: u8,
-    /// Whether the node unseals itself with a key that is kept elsewhere (auto-unseal). The shares are those of the
-    /// recovery key then, which unseals nothing.
+    /// Whether the node unseals itself with an external key (auto-unseal). If so, the shares belong to the recovery
+    /// key, which can't unseal a node.
     #[serde(default)]
     pub recovery_seal: bool,
-    /// How many shares it was given since it was sealed.
+    /// The number of shares submitted since the node was sealed.
     pub progress: u8,
     /// The version of the server.
     pub version: String,
-    /// The storage, such as `raft`.
+    /// The storage backend, such as `raft`.
     pub storage_type: String,
-    /// The name of the cluster; none while the node is sealed.
+    /// The name of the cluster. Absent while the node is sealed.
     pub cluster_name: Option<String>,
-    /// The id of the cluster; none while the node is sealed.
+    /// The ID of the cluster. Absent while the node is sealed.
     pub cluster_id: Option<String>,
-    /// The kind of seal that protects the recovery key; none without auto-unseal.
+    /// The type of seal that protects the recovery key. Absent without auto-unseal.
     pub recovery_seal_type: Option<String>,
-    /// Whether the node waits for the shares that move the cluster to another kind of seal.
+    /// Whether the node is waiting for shares to migrate the cluster to another seal type.
     #[serde(default)]
     pub migration: bool,
 }
 
-/// Who leads, as a node believes. See [`Sys::leader`](crate::Sys::leader).
-// OpenBao leaves out what is empty, and up to 2.6 also what is false.
+/// The leader, as one node sees it. See [`Sys::leader`](crate::Sys::leader).
+// OpenBao omits empty fields, and up to 2.6 also those that are false.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Leader {
-    /// Whether there are several nodes.
+    /// Whether high availability is enabled.
     pub ha_enabled: bool,
-    /// Whether the node that answered is the leader.
+    /// Whether the responding node is the leader.
     #[serde(default)]
     pub is_self: bool,
-    /// The leader's address for clients; empty while there is none.
+    /// The leader's API address. Empty if there is no leader.
     #[serde(default)]
     pub leader_address: String,
-    /// The leader's address for the other nodes; empty while there is none.
+    /// The leader's cluster address, used by the other nodes. Empty if there is no leader.
     #[serde(default)]
     pub leader_cluster_address: String,
-    /// Since when the node that answered has been leading: RFC 3339.
+    /// When the responding node became the leader (RFC 3339).
     pub active_time: Option<String>,
-    /// The newest entry of the Raft log that the node knows to be committed.
+    /// The index of the last Raft log entry that the node knows to be committed.
     #[serde(default)]
     pub raft_committed_index: u64,
-    /// The newest entry that it has applied.
+    /// The index of the last Raft log entry that the node has applied.
     #[serde(default)]
     pub raft_applied_index: u64,
 }
@@ -354,43 +353,44 @@ pub struct Leader {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct HaNode {
-    /// The name of its machine.
+    /// The node's host name.
     pub hostname: String,
-    /// Its address for clients.
+    /// The node's API address.
     pub api_address: String,
-    /// Its address for the other nodes.
+    /// The node's cluster address, used by the other nodes.
     pub cluster_address: String,
-    /// Whether it is the leader.
+    /// Whether the node is the leader.
     pub active_node: bool,
-    /// When it was last heard of: RFC 3339; none for the leader.
+    /// The time of the node's last heartbeat (RFC 3339). Absent for the leader.
     pub last_echo: Option<String>,
-    /// The version of its server.
+    /// The version of the server.
     pub version: String,
 }
 
-/// A version that the cluster ran. See [`Sys::version_history`](crate::Sys::version_history).
+/// An OpenBao version that the cluster has run. See [`Sys::version_history`](crate::Sys::version_history).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct InstalledVersion {
     /// The version.
     pub version: String,
-    /// When it was first run: RFC 3339.
+    /// When this version first ran (RFC 3339).
     pub installed: String,
-    /// The version before it; none for the first.
+    /// The previous version. Absent for the first one.
     pub previous: Option<String>,
 }
 
-/// The keys of a new cluster. They are told once; without them the cluster is lost. See [`Sys::init`](crate::Sys::init).
+/// The keys of a new cluster. They are returned only once, and the cluster can't be recovered without them.
+/// See [`Sys::init`](crate::Sys::init).
 #[derive(Deserialize)]
 #[non_exhaustive]
 pub struct Initialization {
-    /// The shares of the unseal key, in base64, each for another person; none if the node unseals itself.
+    /// The shares of the unseal key, in base64. Give each to a different person. Empty with auto-unseal.
     #[serde(rename = "keys_base64")]
     pub shares: Vec<SecretValue>,
-    /// The shares of the recovery key, if the node unseals itself.
+    /// The shares of the recovery key, with auto-unseal.
     #[serde(rename = "recovery_keys_base64", default)]
     pub recovery_shares: Vec<SecretValue>,
-    /// A token that may do everything.
+    /// The initial root token, which has unlimited permissions.
     pub root_token: SecretValue,
 }
 

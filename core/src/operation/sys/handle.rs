@@ -7,8 +7,8 @@ use crate::error::Result;
 use crate::host::Host;
 use crate::operation::Client;
 
-/// An owned [`Sys`], for a struct, a task or an object of another language: a client, optionally one of its nodes, and
-/// the AppRole mount.
+/// An owned [`Sys`] that can be stored in a struct, a task or a binding's object. It holds a client, an optional node,
+/// and the AppRole mount.
 ///
 /// `C` holds the client, for example `baokit::Client` or `Arc<Client<H>>`. Operations use that client's deadline. The
 /// node and the mount are validated when [`sys`](Self::sys) or [`app_role`](Self::app_role) borrows the operations.
@@ -69,7 +69,7 @@ impl<C> SysHandle<C> {
 }
 
 impl<H: Host, C: Deref<Target = Client<H>>> SysHandle<C> {
-    /// Borrows the operations for operators.
+    /// Borrows the administrative operations.
     ///
     /// # Errors
     /// Those of [`Sys::at`].

@@ -1,4 +1,4 @@
-//! The keys that protect the storage: the encryption key, and the shares that unseal it.
+//! The keys that protect the storage: the encryption key and the unseal key.
 
 use std::fmt;
 
@@ -12,9 +12,9 @@ use crate::host::Host;
 use crate::secret::SecretValue;
 
 impl<'a, H: Host> Sys<'a, H> {
-    /// Reads the age and use of the key that encrypts what the server stores.
+    /// Reads the age and usage of the storage encryption key.
     ///
-    /// End point: `GET sys/key-status`.
+    /// Endpoint: `GET sys/key-status`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -33,11 +33,11 @@ impl<'a, H: Host> Sys<'a, H> {
         self.run(Call::get("sys/key-status", Answer::data)?.of_cluster()).await
     }
 
-    /// Rotates the encryption key: the server encrypts with a new one from then on, and keeps the old ones to decrypt what
-    /// is there. Nobody needs a share for it, and nothing is interrupted. OpenBao also does this by itself before a key
-    /// was used too often.
+    /// Rotates the storage encryption key. The server encrypts new data with the new key, and keeps the old keys for
+    /// decryption. This needs no shares and causes no downtime. OpenBao also rotates the key automatically before it
+    /// reaches its usage limit.
     ///
-    /// End point: `POST sys/rotate`.
+    /// Endpoint: `POST sys/rotate`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -51,19 +51,19 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
-        // A second one does no harm.
+        // A second rotation is harmless.
         self.run(Call::post("sys/rotate", Replay::Repeatable, Value::Null, Answer::nothing)?.of_cluster()).await
     }
 
-    /// Starts to replace the unseal key by a new one in so many shares, of which `threshold` unseal a node. With
-    /// auto-unseal it replaces the recovery key.
+    /// Starts a rekey, which replaces the unseal key. The new key has `shares` shares, of which `threshold` unseal a
+    /// node. With auto-unseal, this replaces the recovery key.
     ///
-    /// Then give the shares of today's key to [`Sys::rekey`]. The last one returns the new shares: hand them out, and give
-    /// `threshold` of them to [`Sys::rekey`] too. Only then the new key counts, so that no lost answer costs the cluster.
-    /// The leader keeps the progress in memory: after an election, start again.
+    /// Next, submit the shares of the current key to [`Sys::rekey`]. The last call returns the new shares. Distribute
+    /// them, and submit `threshold` of them to [`Sys::rekey`] too. The new key takes effect only then, so a lost
+    /// response can't lock you out. The leader keeps the progress in memory, so start again after an election.
     ///
-    /// End points: `GET sys/leader`, `GET sys/seal-status`, `POST sys/rotate/root/init`; with auto-unseal `recovery` instead
-    /// of `root`.
+    /// Endpoints: `GET sys/leader`, `GET sys/seal-status`, `POST sys/rotate/root/init`; with auto-unseal `recovery`
+    /// instead of `root`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -83,19 +83,19 @@ impl<'a, H: Host> Sys<'a, H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where one is under way, or for numbers that don't fit;
-    /// [`InvalidNode`](crate::Code::InvalidNode) behind a load balancer, since only the leader can do it.
+    /// [`RequestRejected`](crate::Code::RequestRejected) if a rekey is in progress or the numbers are invalid;
+    /// [`InvalidNode`](crate::Code::InvalidNode) behind a load balancer, because only the leader can rekey.
     pub async fn start_rekey(self, shares: u8, threshold: u8) -> Result<Rekey> {
-        let place = self.rekeying().await?;
+        let target = self.rekey_target().await?;
         let body = json!({ "secret_shares": shares, "secret_threshold": threshold, "require_verification": true });
-        Ok(Rekey::new(shares, threshold).after(place.post("init", body).await?))
+        Ok(Rekey::new(shares, threshold).after(target.post("init", body).await?))
     }
 
-    /// Gives one share to a rekeying: first those of today's key, then the new ones. `nonce` names the rekeying, so that no
-    /// share gets into another one; each answer has the nonce for the next share.
+    /// Submits one share to a rekey: first those of the current key, then the new ones. `nonce` identifies the rekey,
+    /// so that a share can't end up in a different one. Each result has the nonce for the next share.
     ///
-    /// End points: `GET sys/leader`, `GET sys/seal-status`, `GET sys/rotate/root/init`, and `POST sys/rotate/root/update` or
-    /// `POST sys/rotate/root/verify`; with auto-unseal `recovery` instead of `root`.
+    /// Endpoints: `GET sys/leader`, `GET sys/seal-status`, `GET sys/rotate/root/init`, and
+    /// `POST sys/rotate/root/update` or `POST sys/rotate/root/verify`; with auto-unseal `recovery` instead of `root`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -110,28 +110,28 @@ impl<'a, H: Host> Sys<'a, H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) for another rekeying's nonce, a share that was given already, and
-    /// where the shares don't fit together; [`Indeterminate`](crate::Code::Indeterminate) where the answer was lost: if it
-    /// had the new shares, cancel the rekeying and start again. [`InvalidNode`](crate::Code::InvalidNode).
+    /// [`RequestRejected`](crate::Code::RequestRejected) for a wrong nonce, a duplicate share, or shares that don't
+    /// combine; [`Indeterminate`](crate::Code::Indeterminate) if the response was lost (if it contained the new shares,
+    /// cancel the rekey and start again); [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn rekey(self, share: impl Into<SecretValue>, nonce: &str) -> Result<Rekey> {
-        let place = self.rekeying().await?;
-        let (state, verifies) = place.state().await?;
+        let target = self.rekey_target().await?;
+        let (state, verifies) = target.state().await?;
         if !state.started || state.nonce != nonce {
             let reason =
-                if state.started { "the nonce belongs to another rekeying" } else { "no rekeying is under way" };
-            return Err(Error::new(Code::RequestRejected).about(place.path).because(reason));
+                if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
+            return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
         }
         let mut body = json!({ "nonce": nonce });
         if let Some(body) = body.as_object_mut() {
             body.insert("key".to_owned(), share.into().take());
         }
-        Ok(state.after(place.post(if verifies { "verify" } else { "update" }, body).await?))
+        Ok(state.after(target.post(if verifies { "verify" } else { "update" }, body).await?))
     }
 
-    /// Reads how far a rekeying is.
+    /// Reads the progress of a rekey.
     ///
-    /// End points: `GET sys/leader`, `GET sys/seal-status`, `GET sys/rotate/root/init`, `GET sys/rotate/root/verify`; with
-    /// auto-unseal `recovery` instead of `root`.
+    /// Endpoints: `GET sys/leader`, `GET sys/seal-status`, `GET sys/rotate/root/init`, `GET sys/rotate/root/verify`;
+    /// with auto-unseal `recovery` instead of `root`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -145,13 +145,13 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn rekey_status(self) -> Result<Rekey> {
-        Ok(self.rekeying().await?.state().await?.0)
+        Ok(self.rekey_target().await?.state().await?.0)
     }
 
-    /// Cancels a rekeying, if one is under way. Today's key stays valid.
+    /// Cancels the rekey in progress, if any. The current key stays valid.
     ///
-    /// End points: `GET sys/leader`, `GET sys/seal-status`, `DELETE sys/rotate/root/init`; with auto-unseal `recovery` instead
-    /// of `root`.
+    /// Endpoints: `GET sys/leader`, `GET sys/seal-status`, `DELETE sys/rotate/root/init`; with auto-unseal `recovery`
+    /// instead of `root`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -165,49 +165,49 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// As [`Sys::rekey_status`].
     pub async fn cancel_rekey(self) -> Result<()> {
-        let Rekeying { leader, path } = self.rekeying().await?;
+        let RekeyTarget { leader, path } = self.rekey_target().await?;
         leader.run(Call::delete(&format!("{path}/init"))?.of_cluster()).await
     }
 
-    /// Where rekeying takes place. Standbys would keep a progress of their own.
-    async fn rekeying(self) -> Result<Rekeying<'a, H>> {
+    /// Returns the node and path for rekey requests. It must be the leader: a standby would track separate progress.
+    async fn rekey_target(self) -> Result<RekeyTarget<'a, H>> {
         let leader = self.at_leader().await?;
         let is_recovery = leader.seal_status().await?.recovery_seal;
-        Ok(Rekeying { leader, path: if is_recovery { "sys/rotate/recovery" } else { "sys/rotate/root" } })
+        Ok(RekeyTarget { leader, path: if is_recovery { "sys/rotate/recovery" } else { "sys/rotate/root" } })
     }
 }
 
-struct Rekeying<'a, H> {
+struct RekeyTarget<'a, H> {
     leader: Sys<'a, H>,
     path: &'static str,
 }
 
-impl<H: Host> Rekeying<'_, H> {
-    /// A share that comes twice is an error, and so is a second start.
-    async fn post(&self, end_point: &str, body: Value) -> Result<Told> {
-        let call = Call::post(&format!("{}/{end_point}", self.path), Replay::Unsafe, body, Answer::data)?;
+impl<H: Host> RekeyTarget<'_, H> {
+    /// Never retried, because the server rejects a duplicate share or a second start.
+    async fn post(&self, endpoint: &str, body: Value) -> Result<RekeyResponse> {
+        let call = Call::post(&format!("{}/{endpoint}", self.path), Replay::Unsafe, body, Answer::data)?;
         self.leader.run(call.of_cluster()).await
     }
 
-    async fn get(&self, end_point: &str) -> Result<Told> {
-        self.leader.run(Call::get(&format!("{}/{end_point}", self.path), Answer::data)?.of_cluster()).await
+    async fn get(&self, endpoint: &str) -> Result<RekeyResponse> {
+        self.leader.run(Call::get(&format!("{}/{endpoint}", self.path), Answer::data)?.of_cluster()).await
     }
 
-    /// How far it is, and whether the new shares are being given.
+    /// Returns the progress, and whether the rekey is verifying the new shares.
     async fn state(&self) -> Result<(Rekey, bool)> {
-        let mut told = self.get("init").await?;
-        let verifies = !told.verification_nonce.is_empty();
+        let mut response = self.get("init").await?;
+        let verifies = !response.verification_nonce.is_empty();
         if verifies {
-            told = self.get("verify").await?;
+            response = self.get("verify").await?;
         }
-        Ok((Rekey::new(0, 0).after(told), verifies))
+        Ok((Rekey::new(0, 0).after(response), verifies))
     }
 }
 
-/// What the server says of a rekeying. Each end point leaves some of it out.
+/// The response of a rekey endpoint. Each endpoint omits some of the fields.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Told {
+struct RekeyResponse {
     started: bool,
     complete: bool,
     nonce: String,
@@ -219,11 +219,11 @@ struct Told {
     keys_base64: Vec<SecretValue>,
 }
 
-/// How far a rekeying is. See [`Sys::start_rekey`](crate::Sys::start_rekey).
+/// The progress of a rekey. See [`Sys::start_rekey`](crate::Sys::start_rekey).
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Rekey {
-    /// Whether one is under way. False once the new key counts.
+    /// Whether a rekey is in progress. False once the new key has taken effect.
     pub started: bool,
     /// The nonce for the next share.
     pub nonce: String,
@@ -231,11 +231,11 @@ pub struct Rekey {
     pub shares: u8,
     /// How many of them will unseal a node.
     pub threshold: u8,
-    /// How many shares were given: of today's key, or of the new one once that has been made.
+    /// The number of shares submitted: of the current key, or of the new key once it has been generated.
     pub progress: u8,
-    /// How many are needed.
+    /// The number of shares required.
     pub required: u8,
-    /// The shares of the new key, in base64. They are told once, in the answer to the last share of today's key.
+    /// The shares of the new key, in base64. Returned only once, for the last share of the current key.
     pub new_shares: Vec<SecretValue>,
 }
 
@@ -245,21 +245,21 @@ impl Rekey {
         Self { started: false, nonce, shares, threshold, progress: 0, required: 0, new_shares }
     }
 
-    /// The state after this answer.
-    fn after(self, told: Told) -> Self {
-        let is_made = !told.keys_base64.is_empty();
-        if told.complete && !is_made {
+    /// Returns the state updated from `response`.
+    fn after(self, response: RekeyResponse) -> Self {
+        let has_new_shares = !response.keys_base64.is_empty();
+        if response.complete && !has_new_shares {
             return Self { started: false, nonce: String::new(), progress: self.required, ..self };
         }
-        let (shares, threshold) = if told.t > 0 { (told.n, told.t) } else { (self.shares, self.threshold) };
+        let (shares, threshold) = if response.t > 0 { (response.n, response.t) } else { (self.shares, self.threshold) };
         Self {
-            started: told.started || is_made,
-            nonce: if is_made { told.verification_nonce } else { told.nonce },
+            started: response.started || has_new_shares,
+            nonce: if has_new_shares { response.verification_nonce } else { response.nonce },
             shares,
             threshold,
-            progress: told.progress,
-            required: if told.required > 0 { told.required } else { threshold },
-            new_shares: told.keys_base64,
+            progress: response.progress,
+            required: if response.required > 0 { response.required } else { threshold },
+            new_shares: response.keys_base64,
         }
     }
 }
@@ -270,14 +270,14 @@ impl fmt::Debug for Rekey {
     }
 }
 
-/// The key that encrypts what the server stores. See [`Sys::encryption_key`](crate::Sys::encryption_key).
+/// The status of the storage encryption key. See [`Sys::encryption_key`](crate::Sys::encryption_key).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct EncryptionKey {
-    /// Its number; each rotation adds one.
+    /// The key's sequence number, which each rotation increments.
     pub term: u64,
-    /// Since when it is used: RFC 3339.
+    /// When the key was installed (RFC 3339).
     pub install_time: String,
-    /// How often it was used.
+    /// The number of encryptions performed with the key.
     pub encryptions: u64,
 }

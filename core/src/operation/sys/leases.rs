@@ -1,4 +1,4 @@
-//! Leases of dynamic secrets by their ids, and the answer that holds one.
+//! Leases of dynamic secrets, and the responses that carry them.
 
 use std::fmt;
 use std::ops::Deref;
@@ -14,10 +14,10 @@ use crate::host::Host;
 use crate::secret::SecretValue;
 
 impl<H: Host> Sys<'_, H> {
-    /// Renews a lease for this long from now, up to the engine's limit, or for its original length if no increment is
-    /// given. The time is rounded up to whole seconds. A short increment shortens the lease.
+    /// Renews a lease. It then expires `increment` from now, up to the engine's limit, so a short increment shortens
+    /// it. `increment` is rounded up to whole seconds, and defaults to the lease's original duration.
     ///
-    /// End point: `POST sys/leases/renew`. It may be sent again.
+    /// Endpoint: `POST sys/leases/renew`. It is safe to retry.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -26,25 +26,25 @@ impl<H: Host> Sys<'_, H> {
     /// use std::time::Duration;
     ///
     /// let lease = client.sys().renew_lease("database/creds/app/x", Some(Duration::from_secs(3600))).await?;
-    /// println!("good for {} s more", lease.lease_duration); // what the engine allowed
+    /// println!("valid for another {} s", lease.lease_duration); // what the engine allowed
     /// # assert_eq!(lease.lease_duration, 3600);
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`Code::NotFound`](crate::Code::NotFound) where there is no such lease, or no more;
-    /// [`Code::RequestRejected`](crate::Code::RequestRejected) where it can't be renewed, as those of tokens.
+    /// [`Code::NotFound`](crate::Code::NotFound) if the lease doesn't exist or has expired;
+    /// [`Code::RequestRejected`](crate::Code::RequestRejected) if it isn't renewable, such as a token's lease.
     pub async fn renew_lease(self, lease_id: &str, increment: Option<Duration>) -> Result<Lease> {
-        // An increment counts from the renewal, so a second one lengthens the lease no further. 0 is as if none were given.
+        // The increment is measured from the renewal, so retries don't add up. 0 means no increment.
         let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, whole_seconds) });
         self.run(Call::post("sys/leases/renew", Replay::Repeatable, body, Answer::document)?).await
     }
 
-    /// Revokes a lease and what belongs to it, such as a database user. The server does this after it has answered, and
-    /// retries if it fails. A missing lease is no error.
+    /// Revokes a lease and its resource, such as a database user. The server does this asynchronously, and retries on
+    /// failure. Succeeds if there is no such lease.
     ///
-    /// End point: `POST sys/leases/revoke`. It may be sent again.
+    /// Endpoint: `POST sys/leases/revoke`. It is safe to retry.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -62,9 +62,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::post("sys/leases/revoke", Replay::Repeatable, body, Answer::nothing)?).await
     }
 
-    /// Reads what the server knows about a lease.
+    /// Looks up a lease.
     ///
-    /// End point: `POST sys/leases/lookup`.
+    /// Endpoint: `POST sys/leases/lookup`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -77,45 +77,45 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::NotFound`](crate::Code::NotFound) where there is no such lease, or no more.
+    /// [`Code::NotFound`](crate::Code::NotFound) if the lease doesn't exist or has expired.
     pub async fn lookup_lease(self, lease_id: &str) -> Result<LeaseInfo> {
         let body = json!({ "lease_id": lease_id });
         self.run(Call::post("sys/leases/lookup", Replay::Harmless, body, Answer::data)?).await
     }
 }
 
-/// The lease of a dynamic secret, as the answer that made or renewed it says.
+/// The lease of a dynamic secret, as returned when it was issued or renewed.
 /// See [`Sys::renew_lease`](crate::Sys::renew_lease).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Lease {
-    /// Its id, by which it is renewed and revoked. It is no secret, and tells what it was made for.
+    /// The ID used to renew or revoke the lease. It isn't secret, and shows what the lease was issued for.
     pub lease_id: String,
     /// Seconds until it expires. It is revoked earlier if the token that created it expires.
     pub lease_duration: u64,
-    /// Whether a renewal can lengthen it.
+    /// Whether the lease can be renewed.
     pub renewable: bool,
 }
 
-/// What the server knows about a lease. See [`Sys::lookup_lease`](crate::Sys::lookup_lease).
+/// The properties of a lease. See [`Sys::lookup_lease`](crate::Sys::lookup_lease).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LeaseInfo {
-    /// The id.
+    /// The lease ID.
     pub id: String,
-    /// When it was made: RFC 3339.
+    /// When the lease was issued (RFC 3339).
     pub issue_time: String,
-    /// When it ends: RFC 3339; none where it does not.
+    /// When the lease expires (RFC 3339). Absent if it never expires.
     pub expire_time: Option<String>,
-    /// When it was last renewed: RFC 3339; none where it never was.
+    /// When the lease was last renewed (RFC 3339). Absent if it never was.
     pub last_renewal: Option<String>,
-    /// Whether a renewal can lengthen it.
+    /// Whether the lease can be renewed.
     pub renewable: bool,
-    /// Seconds that are left, 0 or less where it is over and about to be revoked.
+    /// The remaining TTL in seconds. 0 or less if the lease has expired and is about to be revoked.
     pub ttl: i64,
 }
 
-/// The answer to any request: the whole JSON document, and its lease if there is one.
+/// The response to a generic request: the whole JSON document, and its lease if there is one.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -131,14 +131,14 @@ pub struct LeaseInfo {
 pub struct Reply(SecretValue);
 
 impl Reply {
-    /// The id of the lease, for [`Sys::renew_lease`] and [`Sys::revoke_lease`]; none where there is no lease, as of
-    /// what KV stores.
+    /// Returns the lease ID for [`Sys::renew_lease`] and [`Sys::revoke_lease`], or `None` if there is no lease, as with
+    /// KV secrets.
     #[must_use]
     pub fn lease_id(&self) -> Option<&str> {
         self.0.expose().get("lease_id")?.as_str().filter(|id| !id.is_empty())
     }
 
-    /// Seconds that the answer is good for, 0 where nobody says. An engine may name a time without a lease.
+    /// Returns how many seconds the response is valid, or 0 if unspecified. An engine may set this without a lease.
     ///
     /// This is the server's figure. A lease is revoked earlier if the token that created it expires.
     #[must_use]
@@ -146,13 +146,13 @@ impl Reply {
         self.0.expose().get("lease_duration").and_then(serde_json::Value::as_u64).unwrap_or_default()
     }
 
-    /// Whether the lease can be renewed.
+    /// Returns `true` if the lease can be renewed.
     #[must_use]
     pub fn is_renewable(&self) -> bool {
         self.0.expose().get("renewable").and_then(serde_json::Value::as_bool).unwrap_or_default()
     }
 
-    /// The document alone.
+    /// Returns the JSON document.
     #[must_use]
     pub fn into_document(self) -> SecretValue {
         self.0

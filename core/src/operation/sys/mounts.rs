@@ -1,4 +1,4 @@
-//! What is mounted: secrets engines, auth methods and audit devices.
+//! Secrets engines, auth methods and audit devices.
 
 use std::collections::BTreeMap;
 
@@ -12,9 +12,9 @@ use crate::host::Host;
 use crate::uri::path::ApiPath;
 
 impl<H: Host> Sys<'_, H> {
-    /// Lists the secrets engines by their mounts, which end in a slash.
+    /// Lists the secrets engines by mount path. Each path ends in a slash.
     ///
-    /// End point: `GET sys/mounts`.
+    /// Endpoint: `GET sys/mounts`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -32,9 +32,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::get("sys/mounts", Answer::data)?).await
     }
 
-    /// Mounts a secrets engine. Standbys know it about a second later.
+    /// Mounts a secrets engine. Standbys see it about a second later.
     ///
-    /// End point: `POST sys/mounts/path`.
+    /// Endpoint: `POST sys/mounts/path`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -50,7 +50,7 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where something is mounted there, or the type is unknown;
+    /// [`RequestRejected`](crate::Code::RequestRejected) if the path is in use or the type is unknown;
     /// [`IllegalSegment`](crate::Code::IllegalSegment); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn enable_mount(self, path: &str, config: &MountConfig) -> Result<()> {
         self.run(Call::post(
@@ -62,9 +62,9 @@ impl<H: Host> Sys<'_, H> {
         .await
     }
 
-    /// Unmounts a secrets engine and deletes all its data. A missing mount is no error.
+    /// Unmounts a secrets engine and deletes all its data. Succeeds if there is no such mount.
     ///
-    /// End point: `DELETE sys/mounts/path`.
+    /// Endpoint: `DELETE sys/mounts/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -83,9 +83,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::delete(&format!("sys/mounts/{}", ApiPath::parse(path)?.wire()))?).await
     }
 
-    /// Lists the auth methods by their mounts, which end in a slash.
+    /// Lists the auth methods by mount path. Each path ends in a slash.
     ///
-    /// End point: `GET sys/auth`.
+    /// Endpoint: `GET sys/auth`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -105,7 +105,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Mounts an auth method below `auth/`.
     ///
-    /// End point: `POST sys/auth/path`.
+    /// Endpoint: `POST sys/auth/path`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -134,7 +134,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Unmounts an auth method and revokes the tokens that it issued.
     ///
-    /// End point: `DELETE sys/auth/path`.
+    /// Endpoint: `DELETE sys/auth/path`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -153,9 +153,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::delete(&format!("sys/auth/{}", ApiPath::parse(path)?.wire()))?).await
     }
 
-    /// Lists the audit devices by their paths, which end in a slash. OpenBao enables them in its configuration file.
+    /// Lists the audit devices by path. Each path ends in a slash. Devices are enabled in OpenBao's configuration file.
     ///
-    /// End point: `GET sys/audit`.
+    /// Endpoint: `GET sys/audit`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -174,47 +174,47 @@ impl<H: Host> Sys<'_, H> {
     }
 }
 
-/// An audit device: where OpenBao logs its requests and answers. See [`Sys::audit_devices`](crate::Sys::audit_devices).
+/// An audit device, which logs requests and responses. See [`Sys::audit_devices`](crate::Sys::audit_devices).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AuditDevice {
-    /// The kind of device: `file`, `syslog`, `socket` or `http`.
+    /// The device type: `file`, `syslog`, `socket` or `http`.
     #[serde(rename(deserialize = "type"))]
     pub kind: String,
-    /// A description for people.
+    /// A human-readable description.
     #[serde(default)]
     pub description: String,
-    /// Its options, such as `file_path`.
+    /// The device's options, such as `file_path`.
     #[serde(default, deserialize_with = "super::null_as_empty")]
     pub options: BTreeMap<String, String>,
 }
 
-/// A secrets engine or auth method that is mounted. See [`Sys::mounts`](crate::Sys::mounts).
+/// A mounted secrets engine or auth method. See [`Sys::mounts`](crate::Sys::mounts).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Mount {
-    /// What is mounted: `kv`, `approle`, …
+    /// The type, such as `kv` or `approle`.
     #[serde(rename(deserialize = "type"))]
     pub kind: String,
     /// The accessor. It stays the same when the mount moves to another path.
     pub accessor: String,
-    /// A description for people.
+    /// A human-readable description.
     #[serde(default)]
     pub description: String,
-    /// Its options; KVv2 is `kv` with `version` at `2`.
+    /// The mount's options. KVv2 has the type `kv` and the option `version` set to `2`.
     #[serde(default, deserialize_with = "super::null_as_empty")]
     pub options: BTreeMap<String, String>,
 }
 
 impl Mount {
-    /// Whether it is the KVv2 engine.
+    /// Returns `true` if this is a KVv2 engine.
     #[must_use]
     pub fn is_kv2(&self) -> bool {
         self.kind == "kv" && self.options.get("version").is_some_and(|version| version == "2")
     }
 }
 
-/// What to mount.
+/// The configuration of a new mount.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -235,17 +235,17 @@ pub struct MountConfig {
 }
 
 impl MountConfig {
-    /// An engine or method of this type, as OpenBao names it: `kv`, `approle`, …
+    /// Creates the configuration for an engine or method of type `kind`, such as `kv` or `approle`.
     pub fn new(kind: impl Into<String>) -> Self {
         Self { kind: kind.into(), description: String::new(), options: BTreeMap::new() }
     }
 
-    /// The KVv2 engine.
+    /// Creates the configuration for a KVv2 engine.
     pub fn kv2() -> Self {
         Self::new("kv").option("version", "2")
     }
 
-    /// Sets a description for people.
+    /// Sets a human-readable description.
     pub fn description(mut self, text: impl Into<String>) -> Self {
         self.description = text.into();
         self

@@ -1,4 +1,4 @@
-//! ACL policies: what the holders of tokens may do.
+//! ACL policies.
 
 use serde_json::json;
 
@@ -11,7 +11,7 @@ use crate::uri::path::ApiPath;
 impl<H: Host> Sys<'_, H> {
     /// Lists the names of the ACL policies.
     ///
-    /// End point: `LIST sys/policies/acl`.
+    /// Endpoint: `LIST sys/policies/acl`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -30,9 +30,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::list("sys/policies/acl", Answer::names)?).await
     }
 
-    /// Reads the text of a policy, in HCL or JSON as it was written.
+    /// Reads a policy's source, in HCL or JSON as it was written.
     ///
-    /// End point: `GET sys/policies/acl/name`.
+    /// Endpoint: `GET sys/policies/acl/name`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -54,7 +54,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Creates or replaces a policy. Standbys apply it up to 100 ms later.
     ///
-    /// End point: `POST sys/policies/acl/name`.
+    /// Endpoint: `POST sys/policies/acl/name`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -68,17 +68,17 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where the text is no policy;
+    /// [`RequestRejected`](crate::Code::RequestRejected) if `policy` isn't a valid policy;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_policy(self, name: &str, policy: &str) -> Result<()> {
-        // A late one would undo a later change.
+        // A delayed retry could undo a later change.
         let (path, body) = (format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()), json!({ "policy": policy }));
         self.run(Call::post(&path, Replay::Unsafe, body, Answer::nothing)?).await
     }
 
-    /// Deletes a policy. A missing policy is no error.
+    /// Deletes a policy. Succeeds if there is no such policy.
     ///
-    /// End point: `DELETE sys/policies/acl/name`.
+    /// Endpoint: `DELETE sys/policies/acl/name`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -94,7 +94,7 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) for those that can't be deleted;
+    /// [`RequestRejected`](crate::Code::RequestRejected) for a built-in policy that can't be deleted;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn delete_policy(self, name: &str) -> Result<()> {
         self.run(Call::delete(&format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()))?).await

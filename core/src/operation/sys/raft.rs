@@ -1,4 +1,4 @@
-//! The Raft cluster as an operator sees it: members, autopilot, snapshots.
+//! Raft administration: members, autopilot and snapshots.
 
 mod verify;
 
@@ -20,10 +20,10 @@ use crate::host::Host;
 use crate::http::{Sink, Source, Transfer};
 use crate::session::nodes::NodeId;
 
-/// How many new connections to one address must all reach the leader before it counts as the leader's own.
+/// How many new connections must all reach the leader before an address is assumed not to be a load balancer.
 const CONNECTIONS: usize = 4;
 
-/// The operations on the Raft cluster. [`Sys::raft`] returns them.
+/// The Raft operations, returned by [`Sys::raft`].
 ///
 /// ```
 /// # use baokit_core_testing::{answering, run};
@@ -38,10 +38,10 @@ const CONNECTIONS: usize = 4;
 pub struct Raft<'a, H>(pub(super) Sys<'a, H>);
 
 impl<H: Host> Raft<'_, H> {
-    /// Joins one node to a cluster, through any node of that cluster. It stays sealed, and gets a vote only after
-    /// autopilot has seen it healthy for about ten seconds.
+    /// Joins a node to a cluster, through any of the cluster's nodes. The node stays sealed, and becomes a voter only
+    /// after autopilot has seen it healthy for about ten seconds.
     ///
-    /// End point: `POST sys/storage/raft/join`.
+    /// Endpoint: `POST sys/storage/raft/join`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -57,10 +57,10 @@ impl<H: Host> Raft<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::RequestRejected`] where the other node can't be reached, its certificate is not
-    /// trusted, or it has no cluster yet; [`Code::InvalidNode`].
+    /// [`Code::RequestRejected`] if the other node is unreachable, has an untrusted certificate, or isn't part of a
+    /// cluster yet; [`Code::InvalidNode`].
     pub async fn join(&self, leader: impl Into<Join>) -> Result<()> {
-        // A node that has joined answers a second request as the first.
+        // Idempotent: a node that has already joined returns the same response.
         let join = json!(leader.into());
         let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, Answer::nothing)?;
         self.0.at_one_node()?.run(call.of_cluster().unauthenticated()).await
@@ -68,8 +68,8 @@ impl<H: Host> Raft<'_, H> {
 
     /// Lists the members of the cluster.
     ///
-    /// End point: `GET sys/storage/raft/configuration`. Each node answers from its own log, so one that was
-    /// removed tells the members of that moment.
+    /// Endpoint: `GET sys/storage/raft/configuration`. Each node responds from its own log, so a removed node reports
+    /// the members at the time of its removal.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -88,16 +88,16 @@ impl<H: Host> Raft<'_, H> {
         self.0.run(call.of_cluster()).await
     }
 
-    /// Removes a member by its id. A missing member is no error. Stop the node first: otherwise it keeps answering
-    /// reads with old data, and keeps forwarding writes.
+    /// Removes a member by its ID. Succeeds if there is no such member. Stop the node first, or it will keep serving
+    /// stale reads and forwarding writes.
     ///
-    /// End point: `POST sys/storage/raft/remove-peer`.
+    /// Endpoint: `POST sys/storage/raft/remove-peer`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
     /// # run(async {
     /// # let client = answering(r#"null"#);
-    /// client.sys().raft().remove_peer("n3").await?; // the node was stopped before
+    /// client.sys().raft().remove_peer("n3").await?; // after stopping the node
     /// # Ok(())
     /// # });
     /// ```
@@ -105,14 +105,14 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`]; [`Code::Indeterminate`].
     pub async fn remove_peer(&self, id: &str) -> Result<()> {
-        // A late one would remove a node that joined anew.
+        // A delayed retry could remove a node that has rejoined.
         self.change("remove-peer", json!({ "server_id": id })).await
     }
 
-    /// Allows a member to vote. Autopilot applies this some seconds later, once the member has been healthy for long
-    /// enough.
+    /// Promotes a member to a voter. Autopilot applies this a few seconds later, once the member has been healthy for
+    /// long enough.
     ///
-    /// End point: `POST sys/storage/raft/promote`.
+    /// Endpoint: `POST sys/storage/raft/promote`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -124,14 +124,14 @@ impl<H: Host> Raft<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::RequestRejected`] where it is no member, or has one; [`Code::Indeterminate`].
+    /// [`Code::RequestRejected`] if the node isn't a member or is already a voter; [`Code::Indeterminate`].
     pub async fn promote(&self, id: &str) -> Result<()> {
         self.change("promote", json!({ "server_id": id })).await
     }
 
-    /// Takes a member's vote away. Autopilot applies this some seconds later.
+    /// Demotes a member to a non-voter. Autopilot applies this a few seconds later.
     ///
-    /// End point: `POST sys/storage/raft/demote`.
+    /// Endpoint: `POST sys/storage/raft/demote`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -143,7 +143,7 @@ impl<H: Host> Raft<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::RequestRejected`] where it has none, though that passes too at times;
+    /// [`Code::RequestRejected`] if the member isn't a voter, although the server sometimes accepts that;
     /// [`Code::Indeterminate`].
     pub async fn demote(&self, id: &str) -> Result<()> {
         self.change("demote", json!({ "server_id": id })).await
@@ -151,7 +151,7 @@ impl<H: Host> Raft<'_, H> {
 
     /// Reads the state of the cluster, as autopilot sees it.
     ///
-    /// End point: `GET sys/storage/raft/autopilot/state`.
+    /// Endpoint: `GET sys/storage/raft/autopilot/state`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -169,9 +169,9 @@ impl<H: Host> Raft<'_, H> {
         self.0.run(Call::get("sys/storage/raft/autopilot/state", Answer::data)?.of_cluster()).await
     }
 
-    /// Reads the settings of autopilot.
+    /// Reads the autopilot configuration.
     ///
-    /// End point: `GET sys/storage/raft/autopilot/configuration`.
+    /// Endpoint: `GET sys/storage/raft/autopilot/configuration`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -189,9 +189,9 @@ impl<H: Host> Raft<'_, H> {
         self.0.run(Call::get("sys/storage/raft/autopilot/configuration", Answer::data)?.of_cluster()).await
     }
 
-    /// Changes the settings of autopilot.
+    /// Updates the autopilot configuration.
     ///
-    /// End point: `POST sys/storage/raft/autopilot/configuration`.
+    /// Endpoint: `POST sys/storage/raft/autopilot/configuration`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -206,27 +206,27 @@ impl<H: Host> Raft<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::RequestRejected`] where a field is malformed; [`Code::Indeterminate`].
+    /// [`Code::RequestRejected`] if a field is malformed; [`Code::Indeterminate`].
     pub async fn set_autopilot_configuration(&self, configuration: &AutopilotConfiguration) -> Result<()> {
         self.change("autopilot/configuration", json!(configuration)).await
     }
 
-    /// Changes the cluster. It is never repeated, since a late change would undo a newer one.
-    async fn change(&self, end_point: &str, body: Value) -> Result<()> {
-        let path = format!("sys/storage/raft/{end_point}");
+    /// Sends a change to the cluster. It is never retried, because a delayed change could undo a newer one.
+    async fn change(&self, endpoint: &str, body: Value) -> Result<()> {
+        let path = format!("sys/storage/raft/{endpoint}");
         self.0.run(Call::post(&path, Replay::Unsafe, body, Answer::nothing)?.of_cluster()).await
     }
 
     /// Writes a snapshot of the cluster's whole storage, and returns the writer. It contains every secret, encrypted
     /// with the key that the unseal key protects. The download is verified with a [`SnapshotVerifier`].
     ///
-    /// It is the leader's where the client has the leader among its nodes. Any other node, behind a load
-    /// balancer or named with [`Sys::at`], gives what it has itself: the last writes may be missing.
+    /// The snapshot comes from the leader if that is one of the client's nodes. Any other node, behind a load balancer
+    /// or selected with [`Sys::at`], returns its own state, which may lack the latest writes.
     ///
-    /// The writer is called between two reads from the network and should not block for long. The
-    /// client's deadline holds for the whole of it.
+    /// `writer` is called between network reads and should not block for long. The client's deadline applies to the
+    /// whole download.
     ///
-    /// End point: `GET sys/storage/raft/snapshot`.
+    /// Endpoint: `GET sys/storage/raft/snapshot`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -239,55 +239,55 @@ impl<H: Host> Raft<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::ConnectionLost`] if the transfer was interrupted; [`Code::MalformedAnswer`] if the archive is incomplete or
-    /// damaged; [`Code::LocalIo`] if the writer failed; [`Code::PermissionDenied`]. After an error, discard the output.
+    /// [`Code::ConnectionLost`] if the transfer was interrupted; [`Code::MalformedAnswer`] if the archive is incomplete
+    /// or damaged; [`Code::LocalIo`] if the writer failed; [`Code::PermissionDenied`]. Discard the output on any error.
     pub async fn snapshot<W: Write + Send + 'static>(&self, writer: W) -> Result<W> {
         let (sink, writer) = Sink::new(VerifyingWriter::new(writer));
         let node = match (self.0.node, self.0.client.settings.nodes()) {
-            (None, [_, _, ..]) => self.0.leading().await.ok(),
+            (None, [_, _, ..]) => self.0.find_leader().await.ok(),
             (named, _) => named,
         };
         let call = Call::get("sys/storage/raft/snapshot", |spec, answer| {
             if answer.is_success() { Ok(()) } else { Err(answer.into_error(spec)) }
         })?;
-        Sys { node, ..self.0 }.run(transferred(call, Transfer::Download(sink))).await?;
+        Sys { node, ..self.0 }.run(with_transfer(call, Transfer::Download(sink))).await?;
         let writer = Arc::into_inner(writer).ok_or_else(|| {
-            Error::new(Code::Internal).because("the host kept the writer of a snapshot that is complete")
+            Error::new(Code::Internal).because("the host didn't release the writer after the snapshot download")
         })?;
         writer.into_inner().unwrap_or_else(PoisonError::into_inner).finish()
     }
 
-    /// Replaces the cluster's whole storage by one of its snapshots. Later writes are lost, and version numbers of
-    /// secrets repeat.
+    /// Restores the cluster's whole storage from one of its snapshots. Later writes are lost, and their version numbers
+    /// will be reused.
     ///
-    /// It is sent to the leader, which must be one of the client's nodes, or the one that [`Sys::at`] names: a standby
-    /// would say that the snapshot is restored, and seal itself. So each node is asked whether it leads, and an
-    /// address behind which several nodes take turns is refused.
+    /// The request must reach the leader, which must be one of the client's nodes, or the node selected with
+    /// [`Sys::at`]. A standby would report success and then seal itself. So the client checks which node is the leader,
+    /// and rejects an address that balances across several nodes.
     ///
-    /// End points: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot`.
+    /// Endpoints: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
     /// # run(async {
     /// # let client = answering(r#"{"ha_enabled":true,"is_self":true,"initialized":true,"sealed":false,"standby":false,"version":"2.7.2","server_time_utc":1}"#);
     /// # let file = std::io::Cursor::new(b"a snapshot".to_vec());
-    /// client.sys().raft().restore(file).await?; // a std::fs::File, say
+    /// client.sys().raft().restore(file).await?; // for example a std::fs::File
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`Code::RequestRejected`] where it is no snapshot, [`Code::ServerError`] where it is another
-    /// cluster's; [`Code::LocalIo`] where the reader failed; [`Code::NoLeader`];
-    /// [`Code::InvalidNode`] where the leader is not among the client's nodes;
-    /// [`Code::Indeterminate`].
+    /// [`Code::RequestRejected`] if the input isn't a snapshot; [`Code::ServerError`] if it is from another cluster;
+    /// [`Code::LocalIo`] if the reader failed; [`Code::NoLeader`]; [`Code::InvalidNode`] if the leader isn't one of the
+    /// client's nodes; [`Code::Indeterminate`].
     pub async fn restore(&self, snapshot: impl Read + Seek + Send + 'static) -> Result<()> {
-        self.put_back(snapshot, "snapshot").await
+        self.upload_snapshot(snapshot, "snapshot").await
     }
 
-    /// Replaces the cluster's whole storage by a snapshot of another cluster, whose unseal key is valid from then on.
+    /// Restores the cluster's whole storage from another cluster's snapshot. That cluster's unseal key applies from
+    /// then on.
     ///
-    /// End points: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot-force`.
+    /// Endpoints: `GET sys/leader`, `GET sys/health`, `POST sys/storage/raft/snapshot-force`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -302,36 +302,36 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// As [`Raft::restore`].
     pub async fn restore_force(&self, snapshot: impl Read + Seek + Send + 'static) -> Result<()> {
-        self.put_back(snapshot, "snapshot-force").await
+        self.upload_snapshot(snapshot, "snapshot-force").await
     }
 
-    async fn put_back(&self, snapshot: impl Read + Seek + Send + 'static, end_point: &str) -> Result<()> {
+    async fn upload_snapshot(&self, snapshot: impl Read + Seek + Send + 'static, endpoint: &str) -> Result<()> {
         let leader = self.0.at_leader().await?;
-        // A late one would undo what was written meanwhile.
-        let path = format!("sys/storage/raft/{end_point}");
+        // A delayed retry would discard the writes made since the first attempt.
+        let path = format!("sys/storage/raft/{endpoint}");
         let call = Call::post(&path, Replay::Unsafe, Value::Null, Answer::nothing)?;
-        leader.run(transferred(call, Transfer::Upload(Source::new(snapshot)))).await
+        leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
     }
 }
 
 impl<H: Host> Sys<'_, H> {
-    /// The same operations at the leader alone. An address behind which several nodes take turns is refused.
+    /// Restricts the operations to the leader. Rejects an address that balances across several nodes.
     pub(in crate::operation) async fn at_leader(self) -> Result<Self> {
-        let leader = Self { node: Some(self.leading().await?), ..self };
-        // Each question closes its connection. The last one leaves it open for what comes next.
+        let leader = Self { node: Some(self.find_leader().await?), ..self };
+        // Each check closes its connection, except the last, which the next request reuses.
         for left in (0..CONNECTIONS).rev() {
             if !leader.leader_and_close(left > 0).await?.is_self {
-                // The leader can't be told from the standbys beside it.
-                let reason = "several nodes answer at this address; this operation needs the leader's own address";
+                // The address also reaches standbys, so requests can't be directed to the leader.
+                let reason = "several nodes respond at this address; this operation needs the leader's own address";
                 return Err(Error::new(Code::InvalidNode).because(reason));
             }
         }
         Ok(leader)
     }
 
-    /// The client's node that leads, or the one that is named. The nodes themselves are asked: the cluster may know
-    /// them by addresses that the client doesn't have, such as those of pods.
-    async fn leading(self) -> Result<NodeId> {
+    /// Finds the leader among the client's nodes, or checks the selected node. Each node is queried directly, because
+    /// the cluster may advertise addresses that the client doesn't use, such as pod addresses.
+    async fn find_leader(self) -> Result<NodeId> {
         let Self { client, node } = self;
         let nodes = node.map_or_else(|| client.shared.with(|session| session.nodes.in_order()), |node| vec![node]);
         let mut found = None;
@@ -339,7 +339,7 @@ impl<H: Host> Sys<'_, H> {
         for node in nodes {
             match (Self { client, node: Some(node) }).leader().await {
                 Ok(leader) if leader.is_self => {
-                    // A leader that slept through an election says so too. It is behind the new one.
+                    // A deposed leader that missed the election also claims to lead, but has a lower committed index.
                     let index = leader.raft_committed_index;
                     found = found.filter(|(furthest, _)| *furthest >= index).or(Some((index, node)));
                 }
@@ -358,15 +358,15 @@ impl<H: Host> Sys<'_, H> {
     }
 }
 
-/// A call of the cluster with a snapshot, which is larger than memory and takes its time.
-fn transferred(call: Call<()>, transfer: Transfer) -> Call<()> {
+/// Attaches a snapshot transfer to a call. Snapshots are streamed, since they can exceed memory, and may be slow.
+fn with_transfer(call: Call<()>, transfer: Transfer) -> Call<()> {
     call.of_cluster().with(|spec| {
         spec.transfer = Some(transfer);
         spec.takes_long = true;
     })
 }
 
-/// How a node is to join a cluster.
+/// Options for joining a cluster.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -386,18 +386,18 @@ pub struct Join {
 }
 
 impl Join {
-    /// Through this node of the cluster, by its address for clients. It need not be the leader.
+    /// Joins through the node with this API address. It need not be the leader.
     pub fn to(url: impl Into<String>) -> Self {
         Self { leader_api_addr: url.into(), leader_ca_cert: None, non_voter: false, retry: false }
     }
 
-    /// The authority that signed that node's certificate, as PEM text; the system's where none is given.
+    /// Sets the PEM-encoded CA certificate that verifies that node. The system's CAs are used by default.
     pub fn ca_pem(mut self, pem: impl Into<String>) -> Self {
         self.leader_ca_cert = Some(pem.into());
         self
     }
 
-    /// As a node that has no vote and never leads.
+    /// Joins as a non-voter, which never becomes the leader.
     pub fn non_voter(mut self) -> Self {
         self.non_voter = true;
         self
@@ -420,9 +420,9 @@ impl<T: Into<String>> From<T> for Join {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RaftConfiguration {
-    /// The members, in no certain order.
+    /// The members, in no particular order.
     pub servers: Vec<RaftServer>,
-    /// The entry of the Raft log that this stands in; 0 where the server does not say.
+    /// The Raft log index of this configuration, or 0 if the server doesn't report it.
     #[serde(default)]
     pub index: u64,
 }
@@ -431,74 +431,74 @@ pub struct RaftConfiguration {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RaftServer {
-    /// Its id.
+    /// The node ID.
     pub node_id: String,
-    /// Its address for the other nodes.
+    /// The cluster address, used by the other nodes.
     pub address: String,
-    /// Whether it leads.
+    /// Whether the member is the leader.
     pub leader: bool,
-    /// Whether it has a vote.
+    /// Whether the member is a voter.
     pub voter: bool,
 }
 
-/// How autopilot sees the cluster. See [`Raft::autopilot_state`](crate::sys::Raft::autopilot_state).
+/// The cluster's state according to autopilot. See [`Raft::autopilot_state`](crate::sys::Raft::autopilot_state).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AutopilotState {
-    /// Whether every member is well.
+    /// Whether every member is healthy.
     pub healthy: bool,
     /// How many voters may fail before the quorum is lost.
     pub failure_tolerance: u64,
-    /// The id of the leader.
+    /// The ID of the leader.
     pub leader: String,
-    /// The ids of those that have a vote.
+    /// The IDs of the voters.
     #[serde(default)]
     pub voters: Vec<String>,
-    /// The members by their ids.
+    /// The members, keyed by ID.
     pub servers: BTreeMap<String, AutopilotServer>,
 }
 
-/// How autopilot sees one member.
+/// A member's state according to autopilot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AutopilotServer {
-    /// Its id.
+    /// The node ID.
     pub id: String,
-    /// Its address for the other nodes.
+    /// The cluster address, used by the other nodes.
     pub address: String,
-    /// Whether it is heard of: `alive`, or `left`.
+    /// The member's liveness: `alive` or `left`.
     pub node_status: String,
-    /// Its role: `leader`, `voter` or `non-voter`.
+    /// The member's role: `leader`, `voter` or `non-voter`.
     pub status: String,
-    /// Whether it is well.
+    /// Whether the member is healthy.
     pub healthy: bool,
-    /// When it was last heard of before now, in Go's notation, as `1.01s`.
+    /// The time since the last contact, as a Go duration such as `1.01s`.
     pub last_contact: String,
-    /// The newest entry of its Raft log.
+    /// The index of the member's last Raft log entry.
     pub last_index: u64,
-    /// The version of its server.
+    /// The version of the server.
     #[serde(default)]
     pub version: String,
 }
 
-/// The settings of autopilot. To change them, read them, change fields, and set them.
+/// The autopilot configuration. To update it, read it, change its fields, and set it.
 /// See [`Raft::set_autopilot_configuration`](crate::sys::Raft::set_autopilot_configuration).
 ///
-/// Durations are in Go's notation, such as `10s` or `24h0m0s`.
+/// Durations use Go's format, such as `10s` or `24h0m0s`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AutopilotConfiguration {
     /// Whether dead members are removed.
     pub cleanup_dead_servers: bool,
-    /// After what silence a member counts as dead; at least a minute.
+    /// The time without contact after which a member is considered dead. At least one minute.
     pub dead_server_last_contact_threshold: String,
-    /// After what silence a member counts as unwell.
+    /// The time without contact after which a member is considered unhealthy.
     pub last_contact_threshold: String,
-    /// How many entries behind the leader's a member counts as unwell.
+    /// How many log entries a member may lag behind the leader before it is considered unhealthy.
     pub max_trailing_logs: u64,
-    /// How many voters are kept when dead ones are removed; at least 3 then.
+    /// The minimum number of voters to keep when removing dead members. At least 3 if removal is enabled.
     pub min_quorum: u64,
-    /// How long a member must have been well before it is given a vote.
+    /// How long a member must be healthy before it becomes a voter.
     pub server_stabilization_time: String,
 }
 

@@ -1,4 +1,4 @@
-//! All tokens of the server, by their accessors.
+//! Token lookups by accessor.
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -11,7 +11,7 @@ use crate::host::Host;
 impl<H: Host> Sys<'_, H> {
     /// Lists the accessors of all tokens.
     ///
-    /// End point: `LIST auth/token/accessors`.
+    /// Endpoint: `LIST auth/token/accessors`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -29,9 +29,9 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::list("auth/token/accessors", Answer::names)?).await
     }
 
-    /// Reads what the server knows about a token, by its accessor.
+    /// Looks up a token by its accessor.
     ///
-    /// End point: `POST auth/token/lookup-accessor`.
+    /// Endpoint: `POST auth/token/lookup-accessor`.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -45,37 +45,37 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where there is no such token, for example because it has expired.
+    /// [`RequestRejected`](crate::Code::RequestRejected) if there is no such token, for example because it has expired.
     pub async fn token(self, accessor: &str) -> Result<Token> {
         let body = json!({ "accessor": accessor });
         self.run(Call::post("auth/token/lookup-accessor", Replay::Harmless, body, Answer::data)?).await
     }
 }
 
-/// What the server knows about a token. See [`Sys::token`](crate::Sys::token).
+/// The properties of a token. See [`Sys::token`](crate::Sys::token).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Token {
-    /// The accessor. It names the token, and nobody can log in with it.
+    /// The accessor, which identifies the token but can't be used to authenticate.
     pub accessor: String,
-    /// Who has it, as the log-in named them: `root`, `approle`, `userpass-ada`, …
+    /// The display name that the login assigned, such as `root`, `approle` or `userpass-ada`.
     pub display_name: String,
-    /// The end point that created it, such as `auth/approle/login`.
+    /// The endpoint that created it, such as `auth/approle/login`.
     pub path: String,
     /// The names of its policies.
     pub policies: Vec<String>,
     /// When it was created, in seconds since the Unix epoch.
     pub creation_time: u64,
-    /// When it expires, if nobody renews it: RFC 3339; none if it never does.
+    /// When it expires unless it is renewed (RFC 3339). Absent if it never expires.
     pub expire_time: Option<String>,
-    /// The seconds that are left; 0 if it never expires.
+    /// The remaining TTL in seconds, or 0 if it never expires.
     pub ttl: u64,
-    /// The seconds from one renewal to the next, by which it can live for ever; 0 if it has a last day.
+    /// The renewal period in seconds of a periodic token, which can be renewed forever; otherwise 0.
     #[serde(default)]
     pub period: u64,
-    /// The seconds after which it ends even if it is renewed; 0 for the limit of the server.
+    /// The maximum lifetime in seconds, including renewals, or 0 for the server's limit.
     pub explicit_max_ttl: u64,
-    /// How many requests are left; 0 for any number.
+    /// The number of uses left, or 0 for unlimited.
     pub num_uses: u64,
     /// Whether it stays valid when the token that created it is revoked.
     pub orphan: bool,

@@ -1,4 +1,4 @@
-//! Wrapped answers, which can be had once.
+//! Response wrapping with single-use tokens.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,10 +14,10 @@ use crate::host::Host;
 use crate::secret::{MAX_DEPTH, SecretValue, require_depth};
 
 impl<H: Host> Sys<'_, H> {
-    /// Wraps a JSON object for this long: whoever has the token can read the object once. The time is above 0, and is
-    /// rounded up to whole seconds.
+    /// Wraps a JSON object in a single-use token. Anyone with the token can read the object once. `ttl` must be above
+    /// 0, and is rounded up to whole seconds.
     ///
-    /// End point: `POST sys/wrapping/wrap`. Standbys answer 500 to it, so it goes on to the leader.
+    /// Endpoint: `POST sys/wrapping/wrap`. Standbys respond with 500, so the request fails over to the leader.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -33,7 +33,7 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::InvalidValue`] where it is no object; [`Code::RequestRejected`] for a time of 0.
+    /// [`Code::InvalidValue`] if `object` isn't a JSON object; [`Code::RequestRejected`] if `ttl` is 0.
     pub async fn wrap(self, object: impl Into<SecretValue>, ttl: Duration) -> Result<Wrapped> {
         let object = object.into();
         if !object.expose().is_object() {
@@ -41,14 +41,14 @@ impl<H: Host> Sys<'_, H> {
         }
         require_depth(&object, MAX_DEPTH)?;
         require_readable(object.expose(), "sys/wrapping/wrap")?;
-        // It may be sent again: the first token, which nobody knows, ends with its time to live.
+        // Safe to retry: the token from a lost response is never used, and expires with its TTL.
         let call = Call::post("sys/wrapping/wrap", Replay::Harmless, object, Wrapped::read)?;
         self.run(call.wrapped(ttl)).await
     }
 
-    /// Reads what the server knows about a wrapping token, without using it up.
+    /// Looks up a wrapping token without consuming it.
     ///
-    /// End point: `POST sys/wrapping/lookup`.
+    /// Endpoint: `POST sys/wrapping/lookup`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -63,7 +63,7 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::WrappingTokenSpent`] where it was unwrapped, or its time is over.
+    /// [`Code::WrappingTokenSpent`] if the token was already unwrapped or has expired.
     pub async fn wrapping_lookup(self, token: impl Into<SecretValue>) -> Result<WrappingInfo> {
         let token = token.into();
         let body = json!({ "token": token });
@@ -72,7 +72,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Exchanges a wrapping token for a new one with the same time to live.
     ///
-    /// End point: `POST sys/wrapping/rewrap`.
+    /// Endpoint: `POST sys/wrapping/rewrap`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -95,10 +95,10 @@ impl<H: Host> Sys<'_, H> {
         self.run(Call::post("sys/wrapping/rewrap", Replay::Unsafe, body, Wrapped::read)?).await
     }
 
-    /// Unwraps the answer behind a wrapping token, once, as the whole JSON document; the wrapped object is its `data`.
-    /// No other token is needed.
+    /// Unwraps a response, consuming the wrapping token. Returns the whole JSON document, with the wrapped object in
+    /// `data`. No other token is needed.
     ///
-    /// End point: `POST sys/wrapping/unwrap`.
+    /// Endpoint: `POST sys/wrapping/unwrap`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -118,28 +118,28 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// As [`Sys::wrapping_lookup`]: somebody else may have unwrapped it. [`Code::Indeterminate`] where
-    /// the answer was lost, and what it held with it.
+    /// As [`Sys::wrapping_lookup`]: another party may have unwrapped it. [`Code::Indeterminate`] if the response was
+    /// lost, and the wrapped data with it.
     pub async fn unwrap(self, token: impl Into<SecretValue>) -> Result<SecretValue> {
         self.run(wrapping::unwrap(&token.into())?).await
     }
 }
 
-/// A token that stands for an answer. Whoever unwraps it first has the answer, and nobody else.
+/// A single-use token for a wrapped response. Only the first caller to unwrap it gets the response.
 /// See [`Sys::wrap`](crate::Sys::wrap).
 #[derive(Clone, Deserialize)]
 #[non_exhaustive]
 pub struct Wrapped {
     /// The wrapping token.
     pub token: SecretValue,
-    /// Its accessor.
+    /// The token's accessor.
     pub accessor: String,
-    /// Seconds that it lives.
+    /// The token's TTL in seconds.
     pub ttl: u64,
-    /// When it was made: RFC 3339.
+    /// When the token was created (RFC 3339).
     pub creation_time: String,
-    /// The path whose answer is wrapped. Check it before unwrapping: another one means that somebody
-    /// put a token of his own in its place.
+    /// The path whose response is wrapped. Check it before unwrapping: an unexpected path means that the token was
+    /// substituted.
     pub creation_path: String,
 }
 
@@ -150,7 +150,7 @@ impl fmt::Debug for Wrapped {
 }
 
 impl Wrapped {
-    /// Reads an answer that was asked for wrapped.
+    /// Parses a wrapped response.
     pub(super) fn read(spec: &RequestSpec, answer: Answer) -> Result<Self> {
         #[derive(Deserialize)]
         struct Document {
@@ -160,15 +160,15 @@ impl Wrapped {
     }
 }
 
-/// What a wrapping token says of itself without being used up.
+/// The properties of a wrapping token.
 /// See [`Sys::wrapping_lookup`](crate::Sys::wrapping_lookup).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct WrappingInfo {
-    /// The path whose answer is wrapped.
+    /// The path whose response is wrapped.
     pub creation_path: String,
-    /// When it was made: RFC 3339.
+    /// When the token was created (RFC 3339).
     pub creation_time: String,
-    /// Seconds that it lives from then on.
+    /// The token's TTL in seconds, from its creation.
     pub creation_ttl: u64,
 }

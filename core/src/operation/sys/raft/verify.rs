@@ -1,7 +1,7 @@
 //! Verification of Raft snapshots: gzip-compressed tar archives of `meta.json`, `state.bin`, their SHA-256 checksums
 //! (`SHA256SUMS`), and the checksums encrypted by the seal (`SHA256SUMS.sealed`).
 //!
-//! OpenBao streams the archive after it has sent status 200, so only the content shows whether it failed on the way.
+//! OpenBao streams the archive after sending status 200, so only the content shows whether it failed midway.
 
 mod tar;
 
@@ -19,10 +19,10 @@ const MAX_SMALL_FILE: u64 = 8192;
 
 const NOT_A_SNAPSHOT: &str = "it is not an OpenBao snapshot";
 
-/// Verifies a snapshot piece by piece, in constant memory.
+/// Verifies a snapshot incrementally, in constant memory.
 ///
-/// [`Raft::snapshot`](crate::sys::Raft::snapshot) verifies each download. Use this type for a stored file. Only a server
-/// can check that the sealed checksums decrypt with its key.
+/// [`Raft::snapshot`](crate::sys::Raft::snapshot) verifies each download. Use this type for a stored file. Only a
+/// server can check that the sealed checksums decrypt with its key.
 ///
 /// ```
 /// # use baokit_core as baokit;
