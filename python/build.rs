@@ -7,7 +7,7 @@ fn main() -> Result<()> {
     // maturin moves the Python files in a source distribution, where there is nothing to update.
     for (path, text) in python::files(&core)?.into_iter().filter(|(path, _)| path.exists()) {
         println!("cargo::rerun-if-changed={}", path.display());
-        // By lines, because git may check the file out with CRLF.
+        // Compare line by line, because git may check the file out with CRLF.
         if !std::fs::read_to_string(&path)?.lines().eq(text.lines()) {
             println!("cargo::error={} is stale: run `cargo run -p baokit-codegen`", path.display());
         }

@@ -1,4 +1,4 @@
-//! What calls answer: how a result becomes an object of Python, and the type that the stubs give it.
+//! Converts results to Python objects, and declares their types for the stubs.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -13,55 +13,55 @@ use pyo3::types::{IntoPyDict, PyBytes};
 use pyo3::{IntoPyObjectExt, PyTypeInfo, type_hint_identifier, type_hint_subscript, type_hint_union};
 use serde_json::Value;
 
-use crate::run::{self, Answer};
+use crate::run::{self, ObjectResult};
 use crate::send::ApiResponse;
 use crate::uris::uri_parts;
 use crate::values::{self, SecretValue, from_json};
 
-/// The result of a call.
-pub trait Shown: Send + Sized + 'static {
-    /// Its type in Python.
+/// A result that can be converted to a Python object.
+pub trait IntoPython: Send + Sized + 'static {
+    /// The Python type in the stubs.
     const TYPE: PyStaticExpr;
 
-    fn show(self, py: Python<'_>) -> Answer;
+    fn into_python(self, py: Python<'_>) -> ObjectResult;
 }
 
-/// What a method of `Client` returns.
-pub struct Made<T>(Py<PyAny>, PhantomData<T>);
+/// The return type of `Client` methods.
+pub struct Blocking<T>(Py<PyAny>, PhantomData<T>);
 
-/// What a method of `AsyncClient` returns.
+/// The return type of `AsyncClient` methods.
 pub struct Coroutine<T>(Py<PyAny>, PhantomData<T>);
 
-impl<T: Shown> Made<T> {
-    /// Waits for a call.
+impl<T: IntoPython> Blocking<T> {
+    /// Blocks until the call completes.
     pub fn run<C, F: Future<Output = Result<T, Error>> + Send + 'static>(
         py: Python<'_>,
         client: C,
         call: impl FnOnce(C) -> F,
     ) -> PyResult<Self> {
-        run::block(py, client, |py, it: T| it.show(py), call).map(|it| Self(it, PhantomData))
+        run::block(py, client, |py, it: T| it.into_python(py), call).map(|it| Self(it, PhantomData))
     }
 
-    /// Shows what needs no call.
+    /// Converts a value that is already available.
     pub fn of(py: Python<'_>, it: T) -> PyResult<Self> {
-        it.show(py).map(|it| Self(it, PhantomData))
+        it.into_python(py).map(|it| Self(it, PhantomData))
     }
 }
 
-impl<T: Shown> Coroutine<T> {
-    /// Makes the coroutine of a call.
+impl<T: IntoPython> Coroutine<T> {
+    /// Wraps the call in a coroutine.
     pub fn run<C, F: Future<Output = Result<T, Error>> + Send + 'static>(
         py: Python<'_>,
         client: C,
         call: impl FnOnce(C) -> F,
     ) -> PyResult<Self> {
-        run::coroutine(py, client, |py, it: T| it.show(py), call).map(|it| Self(it, PhantomData))
+        run::coroutine(py, client, |py, it: T| it.into_python(py), call).map(|it| Self(it, PhantomData))
     }
 }
 
 macro_rules! returned {
     ($($name:ident: $type:expr;)*) => {
-        $(impl<'py, T: Shown> IntoPyObject<'py> for $name<T> {
+        $(impl<'py, T: IntoPython> IntoPyObject<'py> for $name<T> {
             type Target = PyAny;
             type Output = Bound<'py, PyAny>;
             type Error = Infallible;
@@ -77,34 +77,34 @@ macro_rules! returned {
 const ANY: PyStaticExpr = type_hint_identifier!("typing", "Any");
 
 returned! {
-    Made: T::TYPE;
+    Blocking: T::TYPE;
     Coroutine: type_hint_subscript!(type_hint_identifier!("collections.abc", "Coroutine"), ANY, ANY, T::TYPE);
 }
 
 /// Creates an instance of one of the package's classes.
-fn instance(py: Python<'_>, module: &str, class: &str, fields: &[(&str, Py<PyAny>)]) -> Answer {
+fn instance(py: Python<'_>, module: &str, class: &str, fields: &[(&str, Py<PyAny>)]) -> ObjectResult {
     py.import(module)?.getattr(class)?.call((), Some(&fields.into_py_dict(py)?)).map(Bound::unbind)
 }
 
 // The build script generates the conversions of core's structs.
 include!(concat!(env!("OUT_DIR"), "/results.rs"));
 
-/// Answers that Python has a type for, or that are classes of Rust's.
+/// Implements [`IntoPython`] for types that map directly to a Python type or a pyclass.
 macro_rules! direct {
-    ($($type:ty: $shown:expr, |$py:ident, $it:ident| $show:expr;)*) => {
-        $(impl Shown for $type {
-            const TYPE: PyStaticExpr = $shown;
+    ($($type:ty: $hint:expr, |$py:ident, $it:ident| $into_python:expr;)*) => {
+        $(impl IntoPython for $type {
+            const TYPE: PyStaticExpr = $hint;
 
-            fn show(self, $py: Python<'_>) -> Answer {
+            fn into_python(self, $py: Python<'_>) -> ObjectResult {
                 let $it = self;
-                $show
+                $into_python
             }
         })*
     };
 }
 
-/// The settings of a client by their names.
-pub struct Described(pub Value);
+/// A JSON object, returned as a dict.
+pub struct JsonObject(pub Value);
 
 /// The content of a file.
 pub struct Bytes(pub Vec<u8>);
@@ -126,47 +126,47 @@ direct! {
     SecretUri: type_hint_identifier!("baokit._uris", "SecretUri"),
         |py, it| py.import("baokit._uris")?.getattr("SecretUri")?.call_method1("_of", uri_parts(&it)).map(Bound::unbind);
     Bytes: type_hint_identifier!("builtins", "bytes"), |py, it| PyBytes::new(py, &it.0).into_py_any(py);
-    Described: type_hint_subscript!(type_hint_identifier!("builtins", "dict"), STR, ANY),
+    JsonObject: type_hint_subscript!(type_hint_identifier!("builtins", "dict"), STR, ANY),
         |py, it| from_json(py, &it.0).map(Bound::unbind);
     baokit::Secret: values::Secret::TYPE_HINT, |py, it| values::secret(py, it);
     baokit::SecretValue: SecretValue::TYPE_HINT, |py, it| SecretValue::from(it).into_py_any(py);
     Response: ApiResponse::TYPE_HINT, |py, it| ApiResponse::from(it).into_py_any(py);
 }
 
-impl<T: Shown> Shown for Option<T> {
+impl<T: IntoPython> IntoPython for Option<T> {
     const TYPE: PyStaticExpr = type_hint_union!(T::TYPE, NONE);
 
-    fn show(self, py: Python<'_>) -> Answer {
-        self.map_or_else(|| Ok(py.None()), |it| it.show(py))
+    fn into_python(self, py: Python<'_>) -> ObjectResult {
+        self.map_or_else(|| Ok(py.None()), |it| it.into_python(py))
     }
 }
 
-impl<T: Shown> Shown for Vec<T> {
+impl<T: IntoPython> IntoPython for Vec<T> {
     const TYPE: PyStaticExpr = type_hint_subscript!(type_hint_identifier!("builtins", "list"), T::TYPE);
 
-    fn show(self, py: Python<'_>) -> Answer {
-        self.into_iter().map(|it| it.show(py)).collect::<PyResult<Vec<_>>>()?.into_py_any(py)
+    fn into_python(self, py: Python<'_>) -> ObjectResult {
+        self.into_iter().map(|it| it.into_python(py)).collect::<PyResult<Vec<_>>>()?.into_py_any(py)
     }
 }
 
-impl<T: Shown> Shown for BTreeMap<String, T> {
+impl<T: IntoPython> IntoPython for BTreeMap<String, T> {
     const TYPE: PyStaticExpr = type_hint_subscript!(type_hint_identifier!("builtins", "dict"), STR, T::TYPE);
 
-    fn show(self, py: Python<'_>) -> Answer {
-        let shown = self.into_iter().map(|(key, it)| Ok((key, it.show(py)?)));
-        shown.collect::<PyResult<BTreeMap<_, _>>>()?.into_py_any(py)
+    fn into_python(self, py: Python<'_>) -> ObjectResult {
+        let converted = self.into_iter().map(|(key, it)| Ok((key, it.into_python(py)?)));
+        converted.collect::<PyResult<BTreeMap<_, _>>>()?.into_py_any(py)
     }
 }
 
-impl<T: PyTypeInfo + Send + Sync + 'static> Shown for Py<T> {
+impl<T: PyTypeInfo + Send + Sync + 'static> IntoPython for Py<T> {
     const TYPE: PyStaticExpr = T::TYPE_HINT;
 
-    fn show(self, _: Python<'_>) -> Answer {
+    fn into_python(self, _: Python<'_>) -> ObjectResult {
         Ok(self.into_any())
     }
 }
 
-/// The names in a folder, or more about each.
+/// The items of a folder listing: names or detailed entries.
 pub struct Names<T = String> {
     names: Vec<T>,
     is_complete: bool,
@@ -179,13 +179,13 @@ direct! {
     Entries: type_hint_identifier!("baokit._lists", "Entries"), |py, it| it.instance(py, "Entries", "entries");
 }
 
-impl<T: Shown> Names<T> {
-    fn instance(self, py: Python<'_>, class: &str, items: &str) -> Answer {
+impl<T: IntoPython> Names<T> {
+    fn instance(self, py: Python<'_>, class: &str, items: &str) -> ObjectResult {
         instance(
             py,
             "baokit._lists",
             class,
-            &[(items, self.names.show(py)?), ("is_complete", self.is_complete.show(py)?)],
+            &[(items, self.names.into_python(py)?), ("is_complete", self.is_complete.into_python(py)?)],
         )
     }
 }

@@ -1,5 +1,5 @@
-//! Converts arguments of methods and settings. Only their Python types are checked here: an error names the argument,
-//! and has the code that core would give. Core decides which values are legal.
+//! Converts method arguments and settings. Only Python types are checked here, and core validates the values. Errors
+//! name the argument and use the code that core would use.
 
 use std::time::Duration;
 
@@ -12,22 +12,22 @@ use pyo3::types::{PyBool, PyBytes, PyDict, PyInt, PyString};
 use pyo3::{PyTypeInfo, type_hint_identifier, type_hint_subscript, type_hint_union};
 use serde::de::DeserializeOwned;
 
-use crate::answers::Shown;
+use crate::answers::IntoPython;
 use crate::durations::{seconds, timedelta, whole_seconds};
 use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
 use crate::rotation::Rotation;
 use crate::values::{SecretValue, from_json, secret_value};
 
-/// Converts the argument of this name. The code is for errors.
-pub type Read<T> = fn(&str, &Bound<'_, PyAny>, Code) -> PyResult<T>;
+/// Converts an argument. The label and the code are used in errors.
+pub type Converter<T> = fn(&str, &Bound<'_, PyAny>, Code) -> PyResult<T>;
 
-/// Text, without the lone surrogates that UTF-8 does not have. Python's own error for these carries the whole text
-/// along, which may be a secret.
-pub fn text(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
-    let string = value.cast::<PyString>().map_err(|_| wrong_type(place, "str", value, code))?;
+/// Converts a str. Lone surrogates get a custom error, because Python's would contain the whole string, which may be a
+/// secret.
+pub fn text(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
+    let string = value.cast::<PyString>().map_err(|_| wrong_type(label, "str", value, code))?;
     let text = string
         .to_cow()
-        .map_err(|_| wrong_value(value.py(), place, "it contains a lone surrogate, which UTF-8 can't encode", code))?;
+        .map_err(|_| wrong_value(value.py(), label, "it contains a lone surrogate, which UTF-8 can't encode", code))?;
     Ok(text.into_owned())
 }
 
@@ -36,172 +36,173 @@ pub fn is_path_like(value: &Bound<'_, PyAny>) -> PyResult<bool> {
     value.get_type().hasattr("__fspath__")
 }
 
-/// The name of a file or directory: a str or an `os.PathLike`.
-pub fn file_path(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
+/// Converts a str or an `os.PathLike` to a file path.
+pub fn file_path(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<String> {
     if !value.is_instance_of::<PyString>() && !is_path_like(value)? {
-        return Err(wrong_type(place, "str or os.PathLike", value, code));
+        return Err(wrong_type(label, "str or os.PathLike", value, code));
     }
-    text(place, &value.py().import("os")?.call_method1("fsdecode", (value,))?, code)
+    text(label, &value.py().import("os")?.call_method1("fsdecode", (value,))?, code)
 }
 
-/// A list of texts.
-pub fn texts(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<String>> {
-    sequence(place, "a list of str", value, code, text)
+/// Converts an iterable of str.
+pub fn texts(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<String>> {
+    sequence(label, "a list of str", value, code, text)
 }
 
-pub fn flag(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<bool> {
-    value.extract().map_err(|_| wrong_type(place, "bool", value, code))
+pub fn flag(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<bool> {
+    value.extract().map_err(|_| wrong_type(label, "bool", value, code))
 }
 
-/// A number of a setting. An int may be too large for a float, and a bool is an int in Python.
-pub fn number(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64> {
+/// Converts a numeric setting. An int too large for a float becomes infinity. Rejects bool, which subclasses int.
+pub fn number(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64> {
     match value.extract() {
         Ok(number) if !value.is_instance_of::<PyBool>() => Ok(number),
         Err(error) if error.is_instance_of::<PyOverflowError>(value.py()) => Ok(f64::INFINITY),
-        _ => Err(wrong_type(place, "a number", value, code)),
+        _ => Err(wrong_type(label, "a number", value, code)),
     }
 }
 
-/// A number of a setting that counts something.
-pub fn count(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64> {
+/// Converts an integer setting.
+pub fn count(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64> {
     if !value.is_instance_of::<PyInt>() || value.is_instance_of::<PyBool>() {
-        return Err(wrong_type(place, "int", value, code));
+        return Err(wrong_type(label, "int", value, code));
     }
-    number(place, value, code)
+    number(label, value, code)
 }
 
-/// A version, or a number of seconds: an int, or what Python takes for an index, but no bool.
-pub fn unsigned(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
+/// Converts a version or a number of seconds. Accepts int and types with `__index__`, but not bool.
+pub fn unsigned(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
     let py = value.py();
     match value.extract() {
         Ok(number) if !value.is_instance_of::<PyBool>() => Ok(number),
         Err(error) if error.is_instance_of::<PyOverflowError>(py) => Err(with_code::<PyOverflowError>(
             py,
-            format!("{place} is out of range: it must be from 0 to 2**64 - 1"),
+            format!("{label} is out of range: it must be from 0 to 2**64 - 1"),
             code,
         )),
         Err(error) if !error.is_instance_of::<PyTypeError>(py) => Err(error),
-        _ => Err(wrong_type(place, "int", value, code)),
+        _ => Err(wrong_type(label, "int", value, code)),
     }
 }
 
-/// A number of shares.
-fn small(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u8> {
-    let number = unsigned(place, value, code)?;
-    u8::try_from(number).map_err(|_| wrong_value(value.py(), place, "it must be from 0 to 255", code))
+/// Converts a number of key shares.
+fn unsigned_u8(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u8> {
+    let number = unsigned(label, value, code)?;
+    u8::try_from(number).map_err(|_| wrong_value(value.py(), label, "it must be from 0 to 255", code))
 }
 
-fn unsigned_list(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<u64>> {
-    sequence(place, "a list of int", value, code, unsigned)
+fn unsigned_list(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<u64>> {
+    sequence(label, "a list of int", value, code, unsigned)
 }
 
-/// Converts each item of an iterable. Text is refused: it is iterable too, but never what is meant.
-fn sequence<T>(place: &str, expected: &str, value: &Bound<'_, PyAny>, code: Code, each: Read<T>) -> PyResult<Vec<T>> {
-    let wrong = || wrong_type(place, expected, value, code);
+/// Converts each item of an iterable. Rejects str and bytes, which are iterable but always passed by mistake.
+fn sequence<T>(label: &str, expected: &str, value: &Bound<'_, PyAny>, code: Code, each: Converter<T>) -> PyResult<Vec<T>> {
+    let wrong = || wrong_type(label, expected, value, code);
     if value.is_instance_of::<PyString>() || value.is_instance_of::<PyBytes>() {
         return Err(wrong());
     }
     let items = value.try_iter().map_err(|error| with_cause(value.py(), wrong(), error))?;
-    items.enumerate().map(|(index, item)| each(&format!("{place}[{index}]"), &item?, code)).collect()
+    items.enumerate().map(|(index, item)| each(&format!("{label}[{index}]"), &item?, code)).collect()
 }
 
-/// Names and values of a mapping.
-fn items<T>(place: &str, value: &Bound<'_, PyAny>, code: Code, each: Read<T>) -> PyResult<Vec<(String, T)>> {
-    let wrong = |error| with_cause(value.py(), wrong_type(place, "a mapping of str to str", value, code), error);
+/// Converts the items of a mapping.
+fn items<T>(label: &str, value: &Bound<'_, PyAny>, code: Code, each: Converter<T>) -> PyResult<Vec<(String, T)>> {
+    let wrong = |error| with_cause(value.py(), wrong_type(label, "a mapping of str to str", value, code), error);
     let items = value.call_method0("items").and_then(|items| items.try_iter()).map_err(wrong)?;
     let item = |item: PyResult<Bound<'_, PyAny>>| {
         let (name, value) = item?.extract::<(Bound<'_, PyAny>, Bound<'_, PyAny>)>()?;
-        let name = text(&format!("a name of {place}"), &name, code)?;
-        let value = each(&format!("{place}[{name:?}]"), &value, code)?;
+        let name = text(&format!("a key of {label}"), &name, code)?;
+        let value = each(&format!("{label}[{name:?}]"), &value, code)?;
         Ok((name, value))
     };
     items.map(item).collect()
 }
 
-/// Names and texts. A number is written as text.
-fn pairs(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(String, String)>> {
-    items(place, value, code, |place, value, code| {
+/// Converts a mapping to string pairs. Integer values are formatted as strings.
+fn pairs(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(String, String)>> {
+    items(label, value, code, |label, value, code| {
         let is_number = value.is_instance_of::<PyInt>() && !value.is_instance_of::<PyBool>();
-        if is_number { text(place, value.str()?.as_any(), code) } else { text(place, value, code) }
+        if is_number { text(label, value.str()?.as_any(), code) } else { text(label, value, code) }
     })
 }
 
-/// Keys of custom_metadata. One that is None is to be removed.
-pub fn custom_metadata(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(String, Option<String>)>> {
+/// Converts `custom_metadata`. A value of `None` removes its key.
+pub fn custom_metadata(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(String, Option<String>)>> {
     items(
-        place,
+        label,
         value,
         code,
-        |place, value, code| {
-            if value.is_none() { Ok(None) } else { text(place, value, code).map(Some) }
+        |label, value, code| {
+            if value.is_none() { Ok(None) } else { text(label, value, code).map(Some) }
         },
     )
 }
 
-fn recorded(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::Rotation> {
-    let rotation = value.cast::<Rotation>().map_err(|_| wrong_type(place, "a Rotation", value, code))?;
+fn recorded(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::Rotation> {
+    let rotation = value.cast::<Rotation>().map_err(|_| wrong_type(label, "a Rotation", value, code))?;
     Ok(rotation.get().0.clone())
 }
 
-/// The settings of a mount, as the class Kv2Config has them.
-fn kv2_config(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Kv2Config> {
-    let field = |name| value.getattr(name).map_err(|_| wrong_type(place, "a Kv2Config", value, code));
+/// Converts an instance of the Python class `Kv2Config`.
+fn kv2_config(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Kv2Config> {
+    let field = |name| value.getattr(name).map_err(|_| wrong_type(label, "a Kv2Config", value, code));
     let mut config = Kv2Config::default();
     config.max_versions = unsigned("max_versions", &field("max_versions")?, code)?;
     config.cas_required = flag("cas_required", &field("cas_required")?, code)?;
     config.metadata_cas_required = flag("metadata_cas_required", &field("metadata_cas_required")?, code)?;
     let after = field("delete_version_after")?;
     config.delete_version_after = match timedelta(&after)? {
-        // Rounded away from 0, which has a meaning of its own.
+        // Round away from zero, because 0 has a special meaning.
         Some(seconds) => seconds.abs().ceil().copysign(seconds),
         None => count("delete_version_after", &after, code)?,
     } as i64;
     Ok(config)
 }
 
-fn role(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Role> {
-    object(place, value, code, |name, seconds| name.ends_with("_ttl").then(|| seconds.into()))
+fn role(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Role> {
+    object(label, value, code, |name, seconds| name.ends_with("_ttl").then(|| seconds.into()))
 }
 
-fn autopilot(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<AutopilotConfiguration> {
-    object(place, value, code, |_, seconds| Some(format!("{seconds}s").into()))
+fn autopilot(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<AutopilotConfiguration> {
+    object(label, value, code, |_, seconds| Some(format!("{seconds}s").into()))
 }
 
-/// Converts a named tuple of settings. `duration` gives the JSON for a `timedelta` in the named field, if one is allowed.
-fn object<T: Shown + DeserializeOwned>(
-    place: &str,
+/// Converts a named tuple of settings. `duration` gives the JSON for a `timedelta` in the named field, if one is
+/// allowed.
+fn object<T: IntoPython + DeserializeOwned>(
+    label: &str,
     value: &Bound<'_, PyAny>,
     code: Code,
     duration: fn(&str, u64) -> Option<serde_json::Value>,
 ) -> PyResult<T> {
-    let wrong = || wrong_type(place, &format!("a {}", T::TYPE), value, code);
+    let wrong = || wrong_type(label, &format!("a {}", T::TYPE), value, code);
     let fields = value.call_method0("_asdict").map_err(|_| wrong())?.cast_into::<PyDict>().map_err(|_| wrong())?;
     for (name, field) in fields.copy()? {
         if timedelta(&field)?.is_some() {
-            let name = text(place, &name, code)?;
+            let name = text(label, &name, code)?;
             if let Some(json) = duration(&name, whole_seconds(&name, &field, code)?) {
                 fields.set_item(name, from_json(value.py(), &json)?)?;
             }
         }
     }
-    let fields = secret_value(place, &fields, code)?;
+    let fields = secret_value(label, &fields, code)?;
     let read = serde_json::from_value(fields.expose().clone());
-    read.map_err(|_| wrong_value(value.py(), place, "a field has a value of another type", code))
+    read.map_err(|_| wrong_value(value.py(), label, "a field has the wrong type", code))
 }
 
-/// A token or a key: a text, or the value that holds it.
-fn secret_text(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
-    let secret = secret_value(place, value, code)?;
-    if secret.expose().is_string() { Ok(secret) } else { Err(wrong_type(place, "str or SecretValue", value, code)) }
+/// Converts a token or key share, given as a str or as a `SecretValue` that contains one.
+fn secret_text(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
+    let secret = secret_value(label, value, code)?;
+    if secret.expose().is_string() { Ok(secret) } else { Err(wrong_type(label, "str or SecretValue", value, code)) }
 }
 
-/// A binary file. Whether it is one turns out when it is used.
-#[allow(clippy::unnecessary_wraps, reason = "the others can fail")]
+/// Accepts any object as a binary file. A wrong type fails on first use.
+#[allow(clippy::unnecessary_wraps, reason = "all converters share one signature")]
 fn file(_: &str, value: &Bound<'_, PyAny>, _: Code) -> PyResult<Py<PyAny>> {
     Ok(value.clone().unbind())
 }
 
-/// A binary file, or bytes as one.
+/// Accepts a binary file, or wraps bytes in one.
 fn file_or_bytes(_: &str, value: &Bound<'_, PyAny>, _: Code) -> PyResult<Py<PyAny>> {
     if !value.is_instance_of::<PyBytes>() {
         return Ok(value.clone().unbind());
@@ -209,16 +210,16 @@ fn file_or_bytes(_: &str, value: &Bound<'_, PyAny>, _: Code) -> PyResult<Py<PyAn
     value.py().import("io")?.call_method1("BytesIO", (value,)).map(Bound::unbind)
 }
 
-/// What a request carries: a document, or bytes as they are.
+/// A request body: JSON or raw bytes.
 pub enum Content {
     Json(baokit::SecretValue),
     Bytes(Vec<u8>),
 }
 
-fn content(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Content> {
+fn content(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Content> {
     match value.cast::<PyBytes>() {
         Ok(bytes) => Ok(Content::Bytes(bytes.as_bytes().to_vec())),
-        Err(_) => secret_value(place, value, code).map(Content::Json),
+        Err(_) => secret_value(label, value, code).map(Content::Json),
     }
 }
 
@@ -231,7 +232,7 @@ const VALUE: PyStaticExpr = type_hint_identifier!("baokit._settings", "Value");
 const ITERABLE: PyStaticExpr = type_hint_identifier!("collections.abc", "Iterable");
 const MAPPING: PyStaticExpr = type_hint_identifier!("collections.abc", "Mapping");
 
-/// The type that the stubs give an argument, by the function that converts it.
+/// Maps a converter to the argument's type in the stubs.
 macro_rules! hint {
     (text $inner:ty) => {
         STR
@@ -242,7 +243,7 @@ macro_rules! hint {
     (flag $inner:ty) => {
         type_hint_identifier!("builtins", "bool")
     };
-    (small $inner:ty) => {
+    (unsigned_u8 $inner:ty) => {
         INT
     };
     (unsigned $inner:ty) => {
@@ -283,9 +284,9 @@ macro_rules! hint {
     };
 }
 
-/// Makes a type for each argument, so that a method's signature says what it takes.
+/// Defines a newtype for each argument, so that a method's signature determines the conversion.
 macro_rules! arguments {
-    ($($name:ident($inner:ty) = $read:ident($place:literal, $code:ident);)*) => {
+    ($($name:ident($inner:ty) = $read:ident($label:literal, $code:ident);)*) => {
         $(pub struct $name(pub $inner);
 
         impl FromPyObject<'_, '_> for $name {
@@ -293,7 +294,7 @@ macro_rules! arguments {
             const INPUT_TYPE: PyStaticExpr = hint!($read $inner);
 
             fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-                $read($place, &value, Code::$code).map(Self)
+                $read($label, &value, Code::$code).map(Self)
             }
         })*
     };
@@ -330,8 +331,8 @@ arguments! {
     Autopilot(AutopilotConfiguration) = autopilot("configuration", InvalidValue);
     File(Py<PyAny>) = file("file", InvalidValue);
     Snapshot(Py<PyAny>) = file_or_bytes("snapshot", InvalidValue);
-    Shares(u8) = small("shares", InvalidValue);
-    Threshold(u8) = small("threshold", InvalidValue);
+    Shares(u8) = unsigned_u8("shares", InvalidValue);
+    Threshold(u8) = unsigned_u8("threshold", InvalidValue);
     Share(baokit::SecretValue) = secret_text("share", InvalidValue);
     LeaseId(String) = text("lease_id", InvalidValue);
     Extension(Duration) = seconds("increment", InvalidValue);

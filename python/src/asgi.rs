@@ -1,4 +1,4 @@
-//! The Secrets API for `baokit/asgi.py`, which passes the parts of each request and answer on.
+//! The Secrets API for `baokit/asgi.py`, which forwards request and response chunks.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,14 +21,14 @@ use tower_service::Service;
 
 use crate::answers::Coroutine;
 use crate::enforcer::Enforcer;
-use crate::run::{Answer, coroutine};
+use crate::run::{ObjectResult, coroutine};
 
-/// The end points of the Secrets API.
+/// The routes of the Secrets API.
 #[pyclass(name = "_SecretsApi", module = "baokit._baokit", frozen)]
 pub struct SecretsApi {
     api: baokit::SecretsApi,
     router: Router,
-    /// Ends last.
+    /// Declared last so that it is dropped last.
     _enforcer: Py<Enforcer>,
 }
 
@@ -38,11 +38,11 @@ impl SecretsApi {
     fn new(enforcer: Py<Enforcer>) -> Self {
         let api = baokit::SecretsApi::new(enforcer.get().enforcer.clone());
         let (router, other) = (baokit::axum::router(api.clone()), api.clone());
-        let nothing_there = || async move { refusal(&other, Code::RouteNotFound) };
-        Self { api, router: router.fallback(nothing_there), _enforcer: enforcer }
+        let not_found = || async move { error_response(&other, Code::RouteNotFound) };
+        Self { api, router: router.fallback(not_found), _enforcer: enforcer }
     }
 
-    /// Begins a request. `path` is escaped, and `peer` the address of the other end.
+    /// Starts a request. `path` is percent-encoded, and `peer` is the client's IP address.
     fn begin(&self, method: &str, path: &str, query: &[u8], headers: Vec<(Vec<u8>, Vec<u8>)>, peer: &str) -> Exchange {
         let (sender, receiver) = mpsc::unbounded_channel();
         let parts = stream::unfold(receiver, |mut parts| async { Some((parts.recv().await?, parts)) });
@@ -62,7 +62,7 @@ impl SecretsApi {
                 }
                 Ok(request)
             }
-            _ => Err(refusal(&self.api, Code::InvalidRequest)),
+            _ => Err(error_response(&self.api, Code::InvalidRequest)),
         };
         Exchange {
             router: self.router.clone(),
@@ -72,7 +72,7 @@ impl SecretsApi {
         }
     }
 
-    /// Waits until all requests have ended, also those whose callers have hung up.
+    /// Waits for all requests to finish, including those whose clients have disconnected.
     fn finished(&self, py: Python<'_>) -> PyResult<Coroutine<()>> {
         Coroutine::run(py, self.api.clone(), |api| async move {
             api.finished().await;
@@ -81,48 +81,48 @@ impl SecretsApi {
     }
 }
 
-/// The answer to a request that reaches no end point.
-fn refusal(api: &baokit::SecretsApi, code: Code) -> Response {
+/// Builds the error response for a request that reaches no endpoint.
+fn error_response(api: &baokit::SecretsApi, code: Code) -> Response {
     let mut response = baokit::axum::to_axum(api.turn_away(code));
-    // Outside the router, nobody else adds it.
+    // The router normally adds this header.
     if let Some(length) = response.body().size_hint().exact() {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
     response
 }
 
-/// A part of a request's body. An error stands for a caller who hung up before its end.
-type Part = Result<Vec<u8>, std::io::Error>;
+/// A chunk of a request body. An error means that the client disconnected before sending all of it.
+type Chunk = Result<Vec<u8>, std::io::Error>;
 
-/// A request and its answer.
+/// A request and its response.
 #[pyclass(name = "_Exchange", module = "baokit._baokit", frozen)]
 pub struct Exchange {
     router: Router,
     request: Mutex<Option<Result<Request, Response>>>,
-    body: Mutex<Option<mpsc::UnboundedSender<Part>>>,
-    /// What is left of an answer that has no end yet.
+    body: Mutex<Option<mpsc::UnboundedSender<Chunk>>>,
+    /// The remainder of a streaming response body.
     rest: Arc<tokio::sync::Mutex<Option<BodyDataStream>>>,
 }
 
 #[pymethods]
 impl Exchange {
-    /// Passes a part of the body on. What follows a body that is refused early is thrown away.
+    /// Forwards a chunk of the request body. Discards it if the request was already rejected.
     fn push(&self, part: &[u8], has_more: bool) {
         self.send(Ok(part.to_vec()), has_more);
     }
 
-    /// The caller hung up. If the body wasn't complete, the request is refused.
+    /// Reports that the client disconnected. The request fails if its body was incomplete.
     fn hang_up(&self) {
         self.send(Err(std::io::ErrorKind::ConnectionAborted.into()), false);
     }
 
-    /// Returns the status, the headers, and the body; None stands for a body that comes in parts.
+    /// Returns the status, the headers and the body. The body is None for a streaming response.
     ///
-    /// The request runs to its end even if this is cancelled, so that no change is left half done.
-    fn answer(&self, py: Python<'_>) -> Answer {
+    /// The request runs to completion even if this is cancelled, so that no write is left half done.
+    fn respond(&self, py: Python<'_>) -> ObjectResult {
         let request = self.request.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let request = request.ok_or_else(|| PyRuntimeError::new_err("this request was already answered"))?;
-        coroutine(py, (self.router.clone(), self.rest.clone()), show, |(mut router, rest)| async move {
+        let request = request.ok_or_else(|| PyRuntimeError::new_err("this request was already handled"))?;
+        coroutine(py, (self.router.clone(), self.rest.clone()), convert, |(mut router, rest)| async move {
             let response = match request {
                 Ok(request) => router.call(request).await.into_response(),
                 Err(refused) => refused,
@@ -139,10 +139,10 @@ impl Exchange {
         })
     }
 
-    /// The next part of the body; None at its end.
-    fn next(&self, py: Python<'_>) -> Answer {
-        let show = |py: Python<'_>, part: Option<Bytes>| part.map(|it| PyBytes::new(py, &it)).into_py_any(py);
-        coroutine(py, self.rest.clone(), show, |rest| async move {
+    /// Returns the next chunk of the response body, or None at the end.
+    fn next(&self, py: Python<'_>) -> ObjectResult {
+        let convert = |py: Python<'_>, part: Option<Bytes>| part.map(|it| PyBytes::new(py, &it)).into_py_any(py);
+        coroutine(py, self.rest.clone(), convert, |rest| async move {
             let mut rest = rest.lock().await;
             let Some(parts) = rest.as_mut() else { return Ok(None) };
             Ok(parts.next().await.and_then(Result::ok))
@@ -151,17 +151,17 @@ impl Exchange {
 }
 
 impl Exchange {
-    fn send(&self, part: Part, has_more: bool) {
+    fn send(&self, part: Chunk, has_more: bool) {
         let mut body = self.body.lock().unwrap_or_else(PoisonError::into_inner);
         let is_taken = body.as_ref().is_some_and(|body| body.send(part).is_ok());
         if !(is_taken && has_more) {
-            // The end of the body.
+            // Dropping the sender ends the body.
             *body = None;
         }
     }
 }
 
-fn show(py: Python<'_>, (head, body): (Parts, Option<Bytes>)) -> Answer {
+fn convert(py: Python<'_>, (head, body): (Parts, Option<Bytes>)) -> ObjectResult {
     let bytes = |bytes| PyBytes::new(py, bytes);
     let headers = head.headers.iter().map(|(name, value)| (bytes(name.as_str().as_bytes()), bytes(value.as_bytes())));
     let headers: Vec<_> = headers.collect();

@@ -1,5 +1,5 @@
-//! How a blocked thread waits for its call: it moves the bytes itself. To wake another thread for that, and to be woken
-//! by it, would take longer than all the rest.
+//! Runs blocking calls. The calling thread drives the I/O itself, because a handoff to another thread and back would
+//! cost more than the rest of the call.
 
 use std::io;
 use std::pin::pin;
@@ -12,10 +12,10 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 
-/// How long after a call [`Connections::keep`] goes on.
+/// How long [`Connections::keep`] pauses after a call starts.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// The connections of all blocking calls. One thread at a time moves their bytes.
+/// The connections of all blocking calls. One thread at a time drives their I/O.
 pub struct Connections {
     runtime: Runtime,
     called: Notify,
@@ -26,16 +26,16 @@ impl Connections {
         Ok(Self { runtime: Builder::new_current_thread().enable_all().build()?, called: Notify::new() })
     }
 
-    /// Waits for a call.
+    /// Blocks until `call` completes.
     pub fn wait<T>(&self, call: impl Future<Output = T>) -> T {
         let _runtime = self.runtime.enter();
         self.called.notify_one();
-        // What has come since the last call is seen first, such as the end of a connection.
+        // First process events that arrived since the last call, such as a closed connection.
         self.runtime.block_on(yield_now());
         let (mut call, woken) = (pin!(call), Arc::new(Woken::default()));
         let waker = Waker::from(woken.clone());
         loop {
-            // Outside of `block_on`: a call may wait for the interpreter lock, and others must not wait with it.
+            // Poll outside `block_on`: a call may wait for the GIL, and must not stall other calls meanwhile.
             if let Poll::Ready(result) = call.as_mut().poll(&mut Context::from_waker(&waker)) {
                 return result;
             }
@@ -43,7 +43,7 @@ impl Connections {
         }
     }
 
-    /// Moves bytes between calls, so that idle connections end when the server closes them.
+    /// Drives I/O between calls, so that idle connections are released when the server closes them.
     pub fn keep(&self) {
         loop {
             self.runtime.block_on(self.called.notified());

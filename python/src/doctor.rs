@@ -8,8 +8,8 @@ use pyo3::prelude::*;
 use crate::client::Client;
 use crate::run::block;
 
-/// Examines a cluster, a file of settings and a folder of snapshots, if they are given. Returns the report as text, as JSON,
-/// and the exit status.
+/// Checks a cluster, an env file and a snapshot directory, each if given. Returns the text report, the JSON report and
+/// the exit status.
 #[pyfunction]
 pub fn _doctor(
     py: Python<'_>,
@@ -25,12 +25,12 @@ pub fn _doctor(
     if let Some(path) = snapshots {
         facts.add_snapshots(&path).map_err(|error| named(&path, error))?;
     }
-    let show = |report: &Report| (report.to_string(), report.to_json(), report.exit_status());
-    let Some(client) = client else { return Ok(show(&facts.report())) };
-    let show = move |py: Python<'_>, report: Report| Ok(show(&report).into_pyobject(py)?.into_any().unbind());
-    let answer = block(py, client.0.get(py)?, show, |client| async move {
+    let convert = |report: &Report| (report.to_string(), report.to_json(), report.exit_status());
+    let Some(client) = client else { return Ok(convert(&facts.report())) };
+    let convert = move |py: Python<'_>, report: Report| Ok(convert(&report).into_pyobject(py)?.into_any().unbind());
+    let result = block(py, client.0.get(py)?, convert, |client| async move {
         facts.ask(&client).await;
         Ok(facts.report())
     })?;
-    answer.extract(py)
+    result.extract(py)
 }

@@ -19,24 +19,24 @@ pub fn timedelta(value: &Bound<'_, PyAny>) -> PyResult<Option<f64>> {
 }
 
 /// Converts the duration of a setting. Core checks its range.
-pub fn float_seconds(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64> {
+pub fn float_seconds(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<f64> {
     match timedelta(value)? {
         Some(seconds) => Ok(seconds),
-        None => number(place, value, code).map_err(|_| wrong_type(place, "a number or a timedelta", value, code)),
+        None => number(label, value, code).map_err(|_| wrong_type(label, "a number or a timedelta", value, code)),
     }
 }
 
 /// Converts a duration that must not be negative.
-pub fn seconds(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Duration> {
-    let seconds = float_seconds(place, value, code)?;
-    let wrong = || wrong_value(value.py(), place, "it must be a number of seconds from 0 on", code);
+pub fn seconds(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Duration> {
+    let seconds = float_seconds(label, value, code)?;
+    let wrong = || wrong_value(value.py(), label, "it must be a non-negative number of seconds", code);
     Duration::try_from_secs_f64(seconds).map_err(|_| wrong())
 }
 
 /// Converts an int or a `timedelta`. Fractions of a second are rounded up, because 0 often means "no expiry".
-pub fn whole_seconds(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
+pub fn whole_seconds(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u64> {
     match timedelta(value)? {
-        Some(_) => Ok(seconds(place, value, code)?.as_secs_f64().ceil() as u64),
-        None => unsigned(place, value, code),
+        Some(_) => Ok(seconds(label, value, code)?.as_secs_f64().ceil() as u64),
+        None => unsigned(label, value, code),
     }
 }

@@ -1,4 +1,4 @@
-//! Policy enforcement for `baokit.crudservice` and `baokit.asgi`, which have its classes as theirs.
+//! Policy enforcement behind the classes of `baokit.crudservice` and `baokit.asgi`.
 
 use std::cell::Cell;
 
@@ -14,15 +14,15 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 use serde_json::json;
 
-use crate::answers::{Coroutine, Described, Shown};
+use crate::answers::{Coroutine, JsonObject, IntoPython};
 use crate::arguments::{Data, Uri, text, texts};
 use crate::client::AsyncClient;
 use crate::errors;
-use crate::run::Answer;
+use crate::run::ObjectResult;
 use crate::settings;
 
-/// Checks callers by the settings of the environment, and carries out what they may do. The audit goes to the logger
-/// `baokit.audit`.
+/// Authorizes callers as configured by the environment, and runs permitted operations. Writes audit events to the
+/// logger `baokit.audit`.
 #[pyclass(name = "_Enforcer", module = "baokit._baokit", frozen)]
 pub struct Enforcer {
     pub enforcer: baokit::Enforcer,
@@ -32,7 +32,7 @@ pub struct Enforcer {
 impl Drop for Enforcer {
     fn drop(&mut self) {
         if self.process != std::process::id() {
-            // Never dropped in a fork: that would end the parent's connections.
+            // Leak it in a forked child: dropping it would close the parent's connections.
             std::mem::forget(self.enforcer.clone());
         }
     }
@@ -40,7 +40,7 @@ impl Drop for Enforcer {
 
 #[pymethods]
 impl Enforcer {
-    /// `providers` are the names of those whose secrets Python reads, so that they need a decision alone.
+    /// `providers` names the providers whose secrets are read in Python and only need an authorization decision.
     #[new]
     fn new(
         py: Python<'_>,
@@ -61,38 +61,38 @@ impl Enforcer {
         }
         let builder = builder.map_err(|error| errors::raise(py, error))?.sink(AuditLog);
         let builder = builder.check_spelling(variable_names(&env)?, &[]);
-        let enforcer = providers.into_iter().fold(builder, |builder, name| builder.provider(name, Elsewhere)).build();
+        let enforcer = providers.into_iter().fold(builder, |builder, name| builder.provider(name, ExternalProvider)).build();
         let enforcer = errors::logged(py, enforcer)?;
         if enforcer.settings().audit_required {
             let error = baokit::Error::new(baokit::Code::InvalidSetting).about("AUDIT_REQUIRED");
-            let error = error.because("it can't be kept here: Python's logging hides whether an event was written");
+            let error = error.because("it isn't supported here: Python's logging doesn't report failed writes");
             return Err(errors::raise(py, error));
         }
         Ok(Self { enforcer, process: std::process::id() })
     }
 
     /// Reads a secret or one key of it.
-    fn read(&self, py: Python<'_>, uri: Uri, caller: Known) -> PyResult<Coroutine<Checked<baokit::SecretValue>>> {
+    fn read(&self, py: Python<'_>, uri: Uri, caller: CallerState) -> PyResult<Coroutine<ServiceResult<baokit::SecretValue>>> {
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
-            Ok(Checked(enforcer.get_credentials(uri.0, &caller.0).await))
+            Ok(ServiceResult(enforcer.get_credentials(uri.0, &caller.0).await))
         })
     }
 
     /// Replaces a secret or one key of it.
-    fn rotate(&self, py: Python<'_>, uri: Uri, value: Data, caller: Known) -> PyResult<Coroutine<Checked<Described>>> {
+    fn rotate(&self, py: Python<'_>, uri: Uri, value: Data, caller: CallerState) -> PyResult<Coroutine<ServiceResult<JsonObject>>> {
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
-            Ok(Checked(rotate(&enforcer, &uri.0, value.0, caller.0).await))
+            Ok(ServiceResult(rotate(&enforcer, &uri.0, value.0, caller.0).await))
         })
     }
 
-    /// Decides whether the caller may do this with each of these secrets.
+    /// Returns an authorization decision for each URI.
     fn authorize(
         &self,
         py: Python<'_>,
         uris: Vec<Uri>,
         purpose: &str,
-        caller: Known,
-    ) -> PyResult<Coroutine<Checked<Vec<Described>>>> {
+        caller: CallerState,
+    ) -> PyResult<Coroutine<ServiceResult<Vec<JsonObject>>>> {
         let Some(purpose) = Purpose::ALL.into_iter().find(|known| known.as_str() == purpose) else {
             let known = Purpose::ALL.map(Purpose::as_str).join(", ");
             let code = baokit::Code::InvalidValue;
@@ -101,11 +101,11 @@ impl Enforcer {
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
             let uris: Vec<_> = uris.into_iter().map(|uri| uri.0).collect();
             let decisions = enforcer.authorize(&mut Who::known(caller.0), purpose, &uris).await;
-            Ok(Checked(decisions.map(|decisions| decisions.iter().map(decision).collect())))
+            Ok(ServiceResult(decisions.map(|decisions| decisions.iter().map(decision).collect())))
         })
     }
 
-    /// The error of a decision that is a denial.
+    /// Returns the exception for a policy denial.
     #[staticmethod]
     fn denial(py: Python<'_>) -> Py<PyBaseException> {
         raise(py, &Error::new(Code::PolicyDenied)).into_value(py)
@@ -124,7 +124,7 @@ async fn rotate(
     uri: &str,
     value: baokit::SecretValue,
     caller: Caller,
-) -> Result<Described> {
+) -> Result<JsonObject> {
     let (mut who, operation) = (Who::known(caller), Operation::Rotate(value));
     let resource = enforcer.admit(&who, uri, &operation)?;
     let resource_ref = enforcer.audit().references().of(resource.as_str());
@@ -132,16 +132,16 @@ async fn rotate(
         return Err(baokit::Error::new(baokit::Code::Internal).into());
     };
     let (old_version, new_version) = (changed.old_version, changed.new_version);
-    Ok(Described(json!({"old_version": old_version, "new_version": new_version, "resource_ref": resource_ref})))
+    Ok(JsonObject(json!({"old_version": old_version, "new_version": new_version, "resource_ref": resource_ref})))
 }
 
-fn decision(decision: &Decision) -> Described {
+fn decision(decision: &Decision) -> JsonObject {
     let mut obligations = serde_json::Map::new();
     if let (Some(ttl), Some(max_uses)) = (decision.ttl, decision.max_uses) {
         obligations.insert("ttl_seconds".to_owned(), ttl.as_secs_f64().into());
         obligations.insert("max_uses".to_owned(), max_uses.into());
     }
-    Described(json!({
+    JsonObject(json!({
         "permit": decision.permit,
         "obligations": obligations,
         "decision_id": decision.decision_id,
@@ -149,37 +149,37 @@ fn decision(decision: &Decision) -> Described {
     }))
 }
 
-/// The result of a call whose errors are the service's.
-struct Checked<T>(Result<T>);
+/// The result of a call that fails with a service error instead of a client error.
+struct ServiceResult<T>(Result<T>);
 
-impl<T: Shown> Shown for Checked<T> {
+impl<T: IntoPython> IntoPython for ServiceResult<T> {
     const TYPE: PyStaticExpr = T::TYPE;
 
-    fn show(self, py: Python<'_>) -> Answer {
-        self.0.map_err(|error| raise(py, &error))?.show(py)
+    fn into_python(self, py: Python<'_>) -> ObjectResult {
+        self.0.map_err(|error| raise(py, &error))?.into_python(py)
     }
 }
 
-/// The exception for an error of the service. Those of checks have codes that the client's table doesn't know.
+/// Converts a service error to an exception. Failed checks have codes that aren't in the client's table.
 fn raise(py: Python<'_>, error: &Error) -> PyErr {
     if let Some(error) = error.core() {
         return errors::raise(py, error.clone());
     }
     let (code, fields) = (error.code(), PyDict::new(py));
     let class = if code.is_refusal() { "PolicyError" } else { "ServerError" };
-    let made = py.import("baokit").and_then(|module| module.getattr(class)?.call1((error.to_string(),)));
-    let made = made.and_then(|made| {
+    let exception = py.import("baokit").and_then(|module| module.getattr(class)?.call1((error.to_string(),)));
+    let exception = exception.and_then(|exception| {
         fields.set_item("code", code.as_str())?;
         fields.set_item("http_status", code.status())?;
         fields.set_item("retryable", code.status() == 503)?;
         fields.set_item("advice", code.advice())?;
-        made.getattr("__dict__")?.call_method1("update", (fields,))?;
-        Ok(made)
+        exception.getattr("__dict__")?.call_method1("update", (fields,))?;
+        Ok(exception)
     });
-    made.map_or_else(|failed| failed, PyErr::from_value)
+    exception.map_or_else(|failed| failed, PyErr::from_value)
 }
 
-/// Sends the audit's events to the logger `baokit.audit`, each as a line of JSON.
+/// Writes each audit event as a line of JSON to the logger `baokit.audit`.
 struct AuditLog;
 
 impl Sink for AuditLog {
@@ -192,28 +192,28 @@ impl Sink for AuditLog {
     }
 }
 
-/// A provider whose secrets Python reads itself, once they are permitted.
-struct Elsewhere;
+/// A placeholder for a provider whose secrets Python reads itself after authorization.
+struct ExternalProvider;
 
-impl Strategy for Elsewhere {
+impl Strategy for ExternalProvider {
     fn read<'a>(&'a self, _: &'a str, _: Option<&'a str>) -> BoxFuture<'a, Result<Found>> {
         Box::pin(async { Err(Error::new(Code::OperationNotSupported)) })
     }
 }
 
-/// The caller, as the `state` of a request describes whom the program has authenticated. What is not there is not known.
-struct Known(Caller);
+/// The caller that the application authenticated, read from a request's `state`. Missing attributes stay unset.
+struct CallerState(Caller);
 
-impl FromPyObject<'_, '_> for Known {
+impl FromPyObject<'_, '_> for CallerState {
     type Error = PyErr;
 
     fn extract(state: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
         const CODE: baokit::Code = baokit::Code::InvalidValue;
-        let there = |name| Ok::<_, PyErr>(state.getattr_opt(name)?.filter(|value| !value.is_none()));
-        let one = |name| there(name)?.map(|value| text(name, &value, CODE)).transpose();
-        // An id may have a type of its own, such as UUID.
-        let id = |name| there(name)?.map(|value| text(name, value.str()?.as_any(), CODE)).transpose();
-        let several = |name| match there(name)? {
+        let attribute = |name| Ok::<_, PyErr>(state.getattr_opt(name)?.filter(|value| !value.is_none()));
+        let one = |name| attribute(name)?.map(|value| text(name, &value, CODE)).transpose();
+        // IDs may have other types than str, such as UUID.
+        let id = |name| attribute(name)?.map(|value| text(name, value.str()?.as_any(), CODE)).transpose();
+        let several = |name| match attribute(name)? {
             Some(value) if value.is_instance_of::<PyString>() => Ok(Some(vec![text(name, &value, CODE)?])),
             Some(value) => texts(name, &value, CODE).map(Some),
             None => Ok::<_, PyErr>(None),

@@ -1,20 +1,20 @@
-//! How calls tell an event loop that they are done: it watches a pipe. No thread has to wait for the interpreter lock.
+//! Notifies an event loop of completed calls through a pipe, so that no thread has to wait for the GIL.
 
 use std::io::{self, PipeReader, PipeWriter, Read, Write, pipe};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::prelude::*;
 
-/// Who waits for a call. It is freed with the interpreter lock held: otherwise pyo3 locks a mutex, which the child of a fork
-/// at that moment finds locked for ever.
+/// A task waiting for a call. Drop it only with the GIL held: otherwise pyo3 locks a mutex, which would stay locked
+/// forever in a child forked at that moment.
 pub struct Waiter {
-    /// Wakes it, on the thread of its event loop.
+    /// Wakes the task. Must run on its event loop's thread.
     pub wake: Py<PyAny>,
-    /// The loop, if it is one of asyncio's.
+    /// The event loop, if the task runs on asyncio.
     pub event_loop: Option<Py<PyAny>>,
 }
 
-/// Whom the loop is to wake.
+/// The queue of tasks that an event loop has to wake.
 #[derive(Clone)]
 #[pyclass(frozen, weakref, from_py_object)]
 pub struct Inbox(Arc<Pipe>);
@@ -31,14 +31,14 @@ impl Inbox {
         Ok(Self(Arc::new(Pipe { waiters: Mutex::default(), reader, writer })))
     }
 
-    /// Has the loop wake this one.
+    /// Queues `waiter` and notifies the loop.
     pub fn put(&self, waiter: Waiter) {
         let is_first = {
             let mut waiters = self.0.waiters.lock().unwrap_or_else(PoisonError::into_inner);
             waiters.push(waiter);
             waiters.len() == 1
         };
-        // One byte for all that come before the loop looks. It can't fail: the pipe has both its ends here, and room.
+        // One byte covers all waiters until the loop drains them. It can't fail: we own both ends, and there is room.
         if is_first {
             let _ = (&self.0.writer).write_all(&[0]);
         }
@@ -52,15 +52,15 @@ impl Inbox {
         std::os::fd::AsRawFd::as_raw_fd(&self.0.reader)
     }
 
-    /// Wakes all. The loop calls this as long as there is a byte to read.
+    /// Wakes all queued tasks. The loop calls this while the pipe is readable.
     fn empty(&self, py: Python<'_>) -> PyResult<()> {
         let waiters = {
-            // A fork may find it locked for ever.
+            // After a fork, the mutex may stay locked forever.
             let Ok(mut waiters) = self.0.waiters.try_lock() else { return Ok(()) };
             let _ = (&self.0.reader).read(&mut [0]);
             std::mem::take(&mut *waiters)
         };
-        // The others too if a signal's handler raises in one: its exception ends the loop.
+        // Wake the rest even if a signal handler raises in one of them. Its exception then stops the loop.
         waiters.iter().map(|it| it.wake.call0(py).map(drop)).fold(Ok(()), Result::and)
     }
 }

@@ -1,10 +1,10 @@
-//! The KVv2 engines of the two clients. Both have the same calls, as the clients do.
+//! `Kv2` and `AsyncKv2`, which have the same methods.
 
 use baokit::{Change, Code, Error, Kv2Config, Metadata, MetadataChange, Secret, Written};
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 
-use crate::answers::{Coroutine, Entries, Made, Names, names};
+use crate::answers::{Coroutine, Entries, Blocking, Names, names};
 use crate::arguments::{
     Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Timeout, Version, Versions, count, custom_metadata,
     flag,
@@ -15,7 +15,7 @@ use crate::process::ProcessClient;
 use crate::settings::Keywords;
 use crate::values::unpicklable;
 
-/// What is to be changed of a secret's metadata, by name.
+/// Builds a metadata change from keyword arguments.
 fn change(py: Python<'_>, keywords: Option<Bound<'_, PyDict>>) -> PyResult<MetadataChange> {
     let keywords = Keywords::new(py, keywords);
     let mut change = MetadataChange::new();
@@ -44,7 +44,7 @@ fn change(py: Python<'_>, keywords: Option<Bound<'_, PyDict>>) -> PyResult<Metad
     Ok(change)
 }
 
-/// Makes the KVv2 engine of a client. `$of` is what its calls return.
+/// Defines a KVv2 engine class. `$of` wraps the return types of its methods.
 macro_rules! kv2 {
     ($kv2:ident, $of:ident) => {
         /// The KVv2 engine at one mount.
@@ -53,8 +53,8 @@ macro_rules! kv2 {
 
         #[pymethods]
         impl $kv2 {
-            /// Reads the newest version of a secret, or this one. With min_version, the secret has that version or a later
-            /// one.
+            /// Reads the given version of a secret, by default the latest. With min_version, the result is at least
+            /// that version.
             #[pyo3(signature = (path, version = None, *, min_version = None, timeout = None))]
             fn read(
                 &self,
@@ -71,7 +71,7 @@ macro_rules! kv2 {
                 $of::run(py, read, |call| call.into_future())
             }
 
-            /// Writes a whole secret. With cas, only if that is the current version (0 for a new secret).
+            /// Writes a whole secret. If cas is given, it must match the current version (0 for a new secret).
             #[pyo3(signature = (path, data, cas = None, *, timeout = None))]
             fn write(
                 &self,
@@ -88,8 +88,8 @@ macro_rules! kv2 {
                 $of::run(py, write, |call| call.into_future())
             }
 
-            /// Merges changes into the newest version: a key that is None is removed, and a dict is merged into the one that
-            /// is there (RFC 7396). With cas, only if that is the current version.
+            /// Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. If
+            /// cas is given, it must match the current version.
             #[pyo3(signature = (path, changes, cas = None, *, timeout = None))]
             fn patch(
                 &self,
@@ -106,7 +106,7 @@ macro_rules! kv2 {
                 $of::run(py, patch, |call| call.into_future())
             }
 
-            /// Deletes these versions, or the newest if there is no list. An empty list fails with INVALID_VERSION.
+            /// Soft-deletes the given versions, by default the latest. An empty list fails with INVALID_VERSION.
             #[pyo3(signature = (path, versions = None, *, timeout = None))]
             fn delete(
                 &self,
@@ -127,19 +127,19 @@ macro_rules! kv2 {
                 })
             }
 
-            /// Brings these deleted versions back.
+            /// Restores soft-deleted versions.
             #[pyo3(signature = (path, versions, *, timeout = None))]
             fn undelete(&self, py: Python<'_>, path: Path, versions: Versions, timeout: Option<Timeout>) -> PyResult<$of<()>> {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.undelete(&path.0, &versions.0).await })
             }
 
-            /// Destroys the data of these versions for good.
+            /// Permanently destroys the data of the given versions.
             #[pyo3(signature = (path, versions, *, timeout = None))]
             fn destroy(&self, py: Python<'_>, path: Path, versions: Versions, timeout: Option<Timeout>) -> PyResult<$of<()>> {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.destroy(&path.0, &versions.0).await })
             }
 
-            /// Deletes a secret with all its versions and its metadata, for good.
+            /// Permanently deletes a secret with all its versions and metadata.
             #[pyo3(signature = (path, *, timeout = None))]
             fn delete_key(&self, py: Python<'_>, path: Path, timeout: Option<Timeout>) -> PyResult<$of<()>> {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.delete_key(&path.0).await })
@@ -161,7 +161,7 @@ macro_rules! kv2 {
                 })
             }
 
-            /// Lists the paths of all secrets below a folder, or in the whole mount, at any depth.
+            /// Recursively lists the paths of all secrets under a folder, or in the whole mount.
             #[pyo3(signature = (folder = None, *, timeout = None))]
             fn scan(&self, py: Python<'_>, folder: Option<Folder>, timeout: Option<Timeout>) -> PyResult<$of<Names>> {
                 let folder = folder.map_or_else(String::new, |it| it.0);
@@ -170,7 +170,7 @@ macro_rules! kv2 {
                 })
             }
 
-            /// Reads the keys of a secret without their values: each is None, or a dict down to this depth.
+            /// Reads a secret's keys without their values: each maps to None, or to a nested dict up to depth levels.
             #[pyo3(signature = (path, *, version = None, depth = None, timeout = None))]
             fn subkeys(
                 &self,
@@ -199,10 +199,10 @@ macro_rules! kv2 {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.metadata(&path.0).await })
             }
 
-            /// Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after (in
-            /// seconds) and custom_metadata, which replaces the one that is there. What isn't named stays as it is. With
-            /// cas, only if the metadata itself is at that version. allow_unguarded lets it through on servers that can't
-            /// compare these versions.
+            /// Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after
+            /// (in seconds) and custom_metadata, which is replaced as a whole. Omitted fields are unchanged. If cas is
+            /// given, it must match the metadata's own version. allow_unguarded permits the write on servers that don't
+            /// support this check.
             #[pyo3(signature = (path, *, cas = None, timeout = None, **change: "Unpack[MetadataChange]"))]
             fn write_metadata(
                 &self,
@@ -219,7 +219,7 @@ macro_rules! kv2 {
                 $of::run(py, write, |call| call.into_future())
             }
 
-            /// Changes metadata as write_metadata does, but merges custom_metadata: other keys stay, and None removes one.
+            /// Like write_metadata, but merges custom_metadata: other keys are kept, and None removes a key.
             #[pyo3(signature = (path, *, cas = None, timeout = None, **change: "Unpack[MetadataChange]"))]
             fn patch_metadata(
                 &self,
@@ -242,7 +242,7 @@ macro_rules! kv2 {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.config().await })
             }
 
-            /// Writes the settings of the mount, all of them: kv2.write_config(kv2.config()._replace(max_versions=5)).
+            /// Replaces all settings of the mount: kv2.write_config(kv2.config()._replace(max_versions=5)).
             #[pyo3(signature = (config, *, timeout = None))]
             fn write_config(&self, py: Python<'_>, config: Config, timeout: Option<Timeout>) -> PyResult<$of<()>> {
                 $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.write_config(&config.0).await })
@@ -263,11 +263,11 @@ macro_rules! kv2 {
             }
 
             fn at(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Kv2> {
-                Ok(self.0.within(py, timeout)?.kv2(self.1.as_str()))
+                Ok(self.0.with_timeout(py, timeout)?.kv2(self.1.as_str()))
             }
         }
     };
 }
 
-kv2!(Kv2, Made);
+kv2!(Kv2, Blocking);
 kv2!(AsyncKv2, Coroutine);

@@ -1,12 +1,12 @@
-//! `baokit._baokit`: the Rust half of the Python package baokit.
+//! `baokit._baokit`: the native extension module of the Python package.
 //!
-//! A shell around the crate `baokit`: it turns Python's values into Rust's and back, waits with the
-//! interpreter lock released, and decides nothing. `client` has the two clients, `kv2` their KVv2 engines, `sys` their
-//! operations for operators, `watch` and `rotation` what else they make, `process` what they share, `run` how their
-//! calls are waited for (by threads in `blocked`, by event loops in `inbox`), `arguments` and `durations` what they take, `answers` what
-//! they return, `send` requests of any kind, `settings` what they are made with, `token` a program's function that
-//! returns the token, `values` JSON and secrets, `uris` URIs, `errors` exceptions, `enforcer` policy enforcement, `asgi`
-//! the Secrets API, `doctor` the examination of a cluster. What needs no Rust, such as the classes of exceptions and answers, is in the package's Python files.
+//! A thin binding over the `baokit` crate: it converts values and waits with the GIL released. Anything that doesn't
+//! need Rust, such as the exception and result classes, is in the package's Python files.
+//!
+//! - Classes: `client`, `kv2`, `sys`, `watch`, `rotation` and `send` (raw requests).
+//! - Conversions: `arguments`, `durations`, `settings`, `answers` (results), `values`, `uris` and `errors`.
+//! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks) and `token` (the token callback).
+//! - Tools: `enforcer` (policy enforcement), `asgi` (the Secrets API) and `doctor` (diagnostics).
 
 mod answers;
 mod arguments;
@@ -30,7 +30,7 @@ mod uris;
 mod values;
 mod watch;
 
-/// Everything that `baokit/__init__.py` exports, and what the package's other files import.
+/// The names that `baokit/__init__.py` re-exports or that the package's other modules import.
 #[pyo3::pymodule]
 mod _baokit {
     use pyo3::prelude::*;

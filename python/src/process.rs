@@ -1,4 +1,4 @@
-//! A client in each process that uses it, and the end of its token.
+//! Gives each process its own client, and revokes tokens on close.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -8,28 +8,28 @@ use pyo3::prelude::*;
 use crate::arguments::Timeout;
 use crate::errors::{logged, raise};
 
-/// A client. After a fork, the child gets one of its own with the same settings: on the connections of the old one, both
-/// processes would read each other's answers.
+/// A fork-safe client. A forked child gets a new client with the same settings, because on shared connections the two
+/// processes would read each other's responses.
 #[derive(Clone)]
 pub struct ProcessClient {
-    own: Arc<Mutex<Own>>,
-    /// Whether closing it revokes a token that it obtained.
+    state: Arc<Mutex<ProcessState>>,
+    /// Whether closing revokes a token obtained by logging in.
     revokes: bool,
 }
 
-/// The client of one process. It is only locked while the interpreter lock is held, which a fork waits for: so no fork
-/// finds it locked.
-struct Own {
+/// The client of one process. Its mutex is only locked with the GIL held, which a fork also needs, so a child never
+/// inherits it locked.
+struct ProcessState {
     process: u32,
     client: baokit::Client,
-    /// What a fork makes its client of. None once the client is closed.
+    /// The settings for a forked child's client. `None` once the client is closed.
     settings: Option<Settings>,
 }
 
-impl Drop for Own {
+impl Drop for ProcessState {
     fn drop(&mut self) {
         if self.process != std::process::id() {
-            // Never dropped in a fork: that would end the parent's connections.
+            // Leak it in a forked child: dropping it would close the parent's connections.
             std::mem::forget(self.client.clone());
         }
     }
@@ -37,40 +37,40 @@ impl Drop for Own {
 
 impl ProcessClient {
     pub fn new(py: Python<'_>, (settings, revokes): (Settings, bool)) -> PyResult<Self> {
-        let own = Own::new(py, settings)?;
-        Ok(Self { own: Arc::new(Mutex::new(own)), revokes })
+        let state = ProcessState::new(py, settings)?;
+        Ok(Self { state: Arc::new(Mutex::new(state)), revokes })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Own> {
-        self.own.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, ProcessState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The client of this process or of its parent, for a look at its settings.
+    /// Returns the stored client, which may be the parent's. Use it only to read settings.
     pub fn any(&self) -> baokit::Client {
         self.lock().client.clone()
     }
 
-    /// The client of this process.
+    /// Returns this process's client, creating it after a fork.
     pub fn get(&self, py: Python<'_>) -> PyResult<baokit::Client> {
         let settings = {
-            let own = self.lock();
-            if own.process == std::process::id() {
-                return Ok(own.client.clone());
+            let state = self.lock();
+            if state.process == std::process::id() {
+                return Ok(state.client.clone());
             }
-            own.settings.clone()
+            state.settings.clone()
         };
         let closed = || raise(py, Error::new(Code::ClientClosed).about("client"));
-        // Not made under the lock, because its warnings let other threads run.
-        let made = Own::new(py, settings.ok_or_else(closed)?)?;
-        let mut own = self.lock();
-        if own.process != made.process {
-            *own = made;
+        // Create it outside the lock, because logging its warnings lets other threads run.
+        let created = ProcessState::new(py, settings.ok_or_else(closed)?)?;
+        let mut state = self.lock();
+        if state.process != created.process {
+            *state = created;
         }
-        Ok(own.client.clone())
+        Ok(state.client.clone())
     }
 
-    /// The client for a call that has a timeout of its own.
-    pub fn within(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Client> {
+    /// Returns the client with a per-call timeout, if given.
+    pub fn with_timeout(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Client> {
         let client = self.get(py)?;
         Ok(match timeout {
             Some(timeout) => client.timeout(timeout.0),
@@ -78,48 +78,48 @@ impl ProcessClient {
         })
     }
 
-    /// The client for a call that closes it.
-    pub fn last(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Client> {
-        let client = self.within(py, timeout)?;
+    /// Returns the client for a call that closes it.
+    pub fn for_closing(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Client> {
+        let client = self.with_timeout(py, timeout)?;
         self.lock().settings = None;
         Ok(client)
     }
 
-    /// The client, if its token is to be revoked at the end. A fork doesn't revoke its parent's token.
+    /// Returns the client if its token should be revoked on close. A forked child doesn't revoke its parent's token.
     pub fn to_revoke(&self) -> Option<baokit::Client> {
-        let mut own = self.lock();
-        own.settings = None;
-        (self.revokes && own.process == std::process::id()).then(|| own.client.clone())
+        let mut state = self.lock();
+        state.settings = None;
+        (self.revokes && state.process == std::process::id()).then(|| state.client.clone())
     }
 
-    /// Closes the client of this process. A fork has none before it makes a call.
+    /// Closes this process's client. A forked child has none until its first call.
     pub fn close(&self) {
-        let mut own = self.lock();
-        own.settings = None;
-        if own.process == std::process::id() {
-            own.client.close();
+        let mut state = self.lock();
+        state.settings = None;
+        if state.process == std::process::id() {
+            state.client.close();
         }
     }
 }
 
-impl Own {
+impl ProcessState {
     fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
         let client = logged(py, baokit::Client::new(settings.clone()))?;
         Ok(Self { process: std::process::id(), client, settings: Some(settings) })
     }
 }
 
-/// Refuses what this process's parent made, and what uses the parent's connections.
+/// Fails in a forked child if the watch was created by the parent, whose connections it uses.
 pub fn require_process(py: Python<'_>, process: u32) -> PyResult<()> {
     if process == std::process::id() {
         return Ok(());
     }
     let error = Error::new(Code::ClientClosed).about("watch");
-    Err(raise(py, error.because("it belongs to the parent process: begin another one after fork()")))
+    Err(raise(py, error.because("it belongs to the parent process: create a new watch after fork()")))
 }
 
-/// Revokes the token that the client obtained, and closes the client. A failure is only logged, since the program's
-/// work is done.
+/// Revokes a token obtained by logging in, and closes the client. A failure is only logged, because the application's
+/// work is already done.
 pub async fn revoke(client: baokit::Client) -> Result<(), Error> {
     if let Err(error) = client.log_out().await {
         log::warn!(target: "baokit", "could not revoke the token, which stays valid until it expires: {error}");

@@ -1,4 +1,4 @@
-//! Rotations that are recorded, so that they can be resumed.
+//! Resumable rotations.
 
 use baokit::{Client, Generator};
 use pyo3::exceptions::PyTypeError;
@@ -8,13 +8,13 @@ use crate::arguments::{Alphabet, Data, Length, MustExist, OperationId};
 use crate::errors::{raise, with_code};
 use crate::values::unpicklable;
 
-/// What to rotate to, and the operation id by which any process can resume it. Client.rotation makes one.
+/// A rotation's new value, and the operation ID by which any process can resume it. Created by Client.rotation.
 #[pyclass(module = "baokit", frozen)]
 pub struct Rotation(pub baokit::Rotation);
 
 #[pymethods]
 impl Rotation {
-    /// Keep it before the rotation begins: rotation(operation_id=…) resumes the rotation.
+    /// The operation ID. Save it before the rotation starts; rotation(operation_id=…) resumes it.
     #[getter]
     fn operation_id(&self) -> &str {
         self.0.operation_id()
@@ -29,7 +29,7 @@ impl Rotation {
     }
 }
 
-/// A rotation to this value, or else to a generated one.
+/// Builds a rotation to `value`, or to a generated value if that is `None`.
 pub fn rotation(
     py: Python<'_>,
     client: &Client,
@@ -45,7 +45,7 @@ pub fn rotation(
     };
     if let Some(Data(value)) = value {
         if length.is_some() || alphabet.is_some() {
-            let message = "a value that is given has no length and no alphabet".to_owned();
+            let message = "value can't be combined with length or alphabet".to_owned();
             return Err(with_code::<PyTypeError>(py, message, baokit::Code::InvalidValue));
         }
         rotation = rotation.value(value);

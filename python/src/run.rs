@@ -1,5 +1,5 @@
-//! Waiting for Rust from Python: the threads of a process, a wait that blocks with the interpreter lock released, waits
-//! of tasks and greenlets, and Rust's log records on their way to `logging`.
+//! Runs Rust futures for Python threads, tasks and greenlets. Manages the background threads, and forwards log records
+//! to `logging`.
 
 use std::iter::once;
 use std::pin::{Pin, pin};
@@ -24,71 +24,71 @@ use crate::blocked::Connections;
 use crate::errors::raise;
 use crate::inbox::{Inbox, Waiter};
 
-/// How often a blocked thread looks whether Ctrl-C was pressed.
+/// How often a blocked thread checks for signals such as Ctrl-C.
 const SIGNAL_CHECK: Duration = Duration::from_millis(50);
 
-/// What calls need of a process.
+/// The runtimes and background threads of one process.
 struct Threads {
     process: u32,
-    /// For calls of blocked threads.
+    /// Runs blocking calls.
     connections: Connections,
-    /// For calls of tasks and greenlets.
+    /// Runs the calls of tasks and greenlets.
     runtime: Runtime,
-    /// Takes a function that reaches the thread of an event loop, and who is to be woken there.
+    /// Sends the wake thread an event loop's thread-safe scheduling function and the waiter to wake.
     done: Sender<(Py<PyAny>, Waiter)>,
 }
 
 tokio::task_local! {
-    /// The call that is under way, for a task or a greenlet.
+    /// The call that the current tokio task runs for a Python task or greenlet.
     static CALL: Call;
 }
 
 static THREADS: Mutex<Option<&Threads>> = Mutex::new(None);
 
-/// How many threads of ours hold the interpreter lock or wait for it.
+/// How many of our threads hold the GIL or are waiting for it.
 static ATTACHED: AtomicUsize = AtomicUsize::new(0);
-/// The program is ending: no more of them may take the lock.
-static ENDING: AtomicBool = AtomicBool::new(false);
-/// How long the end of the program waits for them.
-const END_LIMIT: Duration = Duration::from_secs(1);
+/// Set at interpreter exit, after which our threads must not take the GIL.
+static EXITING: AtomicBool = AtomicBool::new(false);
+/// How long interpreter exit waits for our threads to release the GIL.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Calls with the interpreter lock, on a thread that may be none of Python's. At the end of the program it does nothing: a
-/// thread that holds the lock when the interpreter ends brings the process down.
+/// Runs `call` with the GIL, from any thread. Returns `None` during interpreter exit, when a thread that holds the GIL
+/// would crash the process.
 pub fn attached<T>(call: impl FnOnce(Python<'_>) -> T) -> Option<T> {
     ATTACHED.fetch_add(1, Ordering::SeqCst);
-    let result = if ENDING.load(Ordering::SeqCst) { None } else { Python::try_attach(call) };
+    let result = if EXITING.load(Ordering::SeqCst) { None } else { Python::try_attach(call) };
     ATTACHED.fetch_sub(1, Ordering::SeqCst);
     result
 }
 
-/// Waits at the end of the program, while the interpreter still runs, until no thread of ours holds its lock.
+/// The `atexit` hook: waits until none of our threads holds the GIL.
 #[pyfunction]
 fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
-    ENDING.store(true, Ordering::SeqCst);
-    // A fork has no threads before its first call. A subinterpreter may end so late that whoever releases the lock never
-    // gets it back.
-    let is_theirs = |threads: &Threads| threads.process == std::process::id();
+    EXITING.store(true, Ordering::SeqCst);
+    // A forked child has no threads before its first call. A subinterpreter may exit so late that a thread that
+    // releases the GIL never gets it back.
+    let is_current = |threads: &Threads| threads.process == std::process::id();
     let threads = *THREADS.lock().unwrap_or_else(PoisonError::into_inner);
-    if !threads.is_some_and(is_theirs) || py.import("sys")?.call_method0("is_finalizing")?.is_truthy()? {
+    if !threads.is_some_and(is_current) || py.import("sys")?.call_method0("is_finalizing")?.is_truthy()? {
         return Ok(());
     }
     py.detach(|| {
         let start = Instant::now();
-        while ATTACHED.load(Ordering::SeqCst) > 0 && start.elapsed() < END_LIMIT {
+        while ATTACHED.load(Ordering::SeqCst) > 0 && start.elapsed() < EXIT_TIMEOUT {
             thread::sleep(Duration::from_millis(1));
         }
     });
     Ok(())
 }
 
-/// The threads of this process. A fork has none but its own, so it gets new ones, and the parent's are left alone. The
-/// interpreter lock, which a fork waits for, is held while the mutex is: so no fork finds it locked.
+/// Returns this process's threads, starting them on first use and after a fork. The mutex is only locked with the GIL
+/// held, which a fork also needs, so a child never inherits it locked.
 fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
     let mut place = THREADS.lock().unwrap_or_else(PoisonError::into_inner);
     let process = std::process::id();
     match *place {
         Some(threads) if threads.process == process => return Ok(threads),
-        // The threads that were counted did not come along through the fork.
+        // The counted threads don't exist in the child.
         Some(_) => ATTACHED.store(0, Ordering::SeqCst),
         None => {}
     }
@@ -102,49 +102,48 @@ fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
     Ok(threads)
 }
 
-/// Wakes those whose calls are done and whose loop has no [`Inbox`]. It has a thread of its own: the runtime's must not
-/// wait for the interpreter lock, and those for blocking work may all be waiting for a name server.
+/// Wakes the waiters whose loop has no [`Inbox`]. Runs on a dedicated thread: runtime workers must not wait for the
+/// GIL, and the blocking pool may be exhausted by DNS lookups.
 fn wake_all(waiters: &Receiver<(Py<PyAny>, Waiter)>) {
     for first in waiters {
         attached(|py| {
             for (soon, waiter) in once(first).chain(waiters.try_iter()) {
-                // It fails if the event loop is closed, and then nobody waits.
+                // This only fails if the event loop is closed, in which case no task is waiting.
                 let _ = soon.call1(py, (&waiter.wake,));
             }
         });
     }
 }
 
-/// The result of a call as an object of Python, or the coroutine that makes the call.
-pub type Answer = PyResult<Py<PyAny>>;
+/// A call's result as a Python object, or the coroutine that runs the call.
+pub type ObjectResult = PyResult<Py<PyAny>>;
 
-/// Waits for a call with the interpreter lock released; `show` makes its result one of Python. An
-/// exception that a signal's handler raises, such as `KeyboardInterrupt`, drops the call, and with it
-/// the request.
+/// Blocks on a call with the GIL released, and converts its result with `convert`. If a signal handler raises an
+/// exception, such as `KeyboardInterrupt`, the call and its request are cancelled.
 pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
     py: Python<'_>,
     client: C,
-    show: impl FnOnce(Python<'_>, T) -> Answer + Send + 'static,
+    convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
     call: impl FnOnce(C) -> F,
-) -> Answer {
+) -> ObjectResult {
     static WAIT: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     if Handle::try_current().is_ok() {
-        // A logging handler, for one, that runs for a record of ours.
+        // For example, from a logging handler that is processing one of our records.
         return Err(PyRuntimeError::new_err(
             "a blocking call can't run inside another one, such as in a logging handler",
         ));
     }
-    if has_greenlets(py)? && !ENDING.load(Ordering::SeqCst) {
-        let call = Call::new(call(client), show);
+    if has_greenlets(py)? && !EXITING.load(Ordering::SeqCst) {
+        let call = Call::new(call(client), convert);
         return WAIT.import(py, "baokit._coroutine", "wait")?.call1((call,)).map(Bound::unbind);
     }
     follow_log_level(py)?;
     let (connections, call) = (&threads(py)?.connections, interruptible(call(client)));
     let result = py.detach(|| connections.wait(call))?;
-    show(py, result.map_err(|error| raise(py, error))?)
+    convert(py, result.map_err(|error| raise(py, error))?)
 }
 
-/// Whether gevent has replaced threads by greenlets, all of which a blocked thread would stop.
+/// Returns `true` if gevent has patched threading. Blocking the thread would then stall all greenlets.
 fn has_greenlets(py: Python<'_>) -> PyResult<bool> {
     static MODULES: PyOnceLock<Py<PyDict>> = PyOnceLock::new();
     let Some(monkey) = MODULES.import(py, "sys", "modules")?.get_item(intern!(py, "gevent.monkey"))? else {
@@ -158,52 +157,52 @@ async fn interruptible<T>(call: impl Future<Output = T>) -> PyResult<T> {
     loop {
         match timeout(SIGNAL_CHECK, call.as_mut()).await {
             Ok(done) => return Ok(done),
-            // At the end of the program there is nobody left to ask.
+            // Signals can't be checked during interpreter exit.
             Err(_) => attached(|py| py.check_signals()).unwrap_or(Ok(()))?,
         }
     }
 }
 
-/// Like [`block`], for asyncio and trio: returns a coroutine that sends nothing until it is awaited, and drops the call when
-/// it is cancelled.
+/// Like [`block`], for asyncio and trio: returns a coroutine that sends nothing until it is awaited, and drops the call
+/// when it is cancelled.
 pub fn coroutine<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send + 'static>(
     py: Python<'_>,
     client: C,
-    show: impl FnOnce(Python<'_>, T) -> Answer + Send + 'static,
+    convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
     call: impl FnOnce(C) -> F,
-) -> Answer {
+) -> ObjectResult {
     static RUN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let name = method_of(&call);
-    let coroutine = RUN.import(py, "baokit._coroutine", "run")?.call1((Call::new(call(client), show),))?;
+    let coroutine = RUN.import(py, "baokit._coroutine", "run")?.call1((Call::new(call(client), convert),))?;
     coroutine.setattr(intern!(py, "__qualname__"), name)?;
     Ok(coroutine.unbind())
 }
 
-/// Makes the result one of Python, on the thread that waited for it.
-type Show = Box<dyn FnOnce(Python<'_>) -> Answer + Send>;
+/// Converts the result to a Python object, on the thread that waited for it.
+type Convert = Box<dyn FnOnce(Python<'_>) -> ObjectResult + Send>;
 
-/// A call for `baokit/_coroutine.py`. The arguments are inside, out of Python's frames, where a traceback with local
-/// variables would show them.
+/// A call driven by `baokit/_coroutine.py`. It keeps the arguments out of Python frames, where a traceback with local
+/// variables would reveal them.
 #[pyclass(frozen)]
 #[derive(Clone)]
 struct Call(Arc<Mutex<Stage>>);
 
 enum Stage {
-    Ready(Pin<Box<dyn Future<Output = Show> + Send>>),
-    Running(AbortHandle, Soon, Waiter),
-    Done(Show),
+    Ready(Pin<Box<dyn Future<Output = Convert> + Send>>),
+    Running(AbortHandle, Scheduler, Waiter),
+    Done(Convert),
     Over,
 }
 
 impl Call {
     fn new<T: Send + 'static>(
         call: impl Future<Output = Result<T, Error>> + Send + 'static,
-        show: impl FnOnce(Python<'_>, T) -> Answer + Send + 'static,
+        convert: impl FnOnce(Python<'_>, T) -> ObjectResult + Send + 'static,
     ) -> Self {
         let call = async move {
             let result = call.await;
-            let show: Show = Box::new(move |py| show(py, result.map_err(|error| raise(py, error))?));
-            show
+            let convert: Convert = Box::new(move |py| convert(py, result.map_err(|error| raise(py, error))?));
+            convert
         };
         Self(Arc::new(Mutex::new(Stage::Ready(Box::pin(call)))))
     }
@@ -217,7 +216,7 @@ impl Call {
     }
 }
 
-/// Finds the asyncio loop of the task that waits for the current call.
+/// Returns a function that looks up the asyncio loop of the task awaiting the current call.
 pub fn event_loop() -> impl Fn(Python<'_>) -> Option<Py<PyAny>> + Send {
     let call = CALL.try_with(Call::clone).ok();
     move |py| match &*call.as_ref()?.stage() {
@@ -226,29 +225,29 @@ pub fn event_loop() -> impl Fn(Python<'_>) -> Option<Py<PyAny>> + Send {
     }
 }
 
-/// How a function is called on the thread of an event loop.
+/// A way to schedule a function on an event loop's thread.
 #[derive(FromPyObject)]
-enum Soon {
+enum Scheduler {
     Inbox(Inbox),
-    /// `loop.call_soon_threadsafe`, or the like of trio and gevent.
+    /// `loop.call_soon_threadsafe`, or the equivalent in trio or gevent.
     Function(Py<PyAny>),
 }
 
-/// Wakes the one who waits for a call when it is dropped: so also where the call panicked.
-struct Bell {
+/// Wakes a call's waiter on drop, so that it is woken even if the call panics.
+struct WakeOnDrop {
     call: Call,
-    show: Option<Show>,
+    convert: Option<Convert>,
     done: &'static Sender<(Py<PyAny>, Waiter)>,
 }
 
-impl Drop for Bell {
+impl Drop for WakeOnDrop {
     fn drop(&mut self) {
-        // Otherwise nobody waits any more.
+        // In any other stage, the waiter is gone.
         if let Stage::Running(_, soon, waiter) = self.call.take() {
-            *self.call.stage() = self.show.take().map_or(Stage::Over, Stage::Done);
+            *self.call.stage() = self.convert.take().map_or(Stage::Over, Stage::Done);
             match soon {
-                Soon::Inbox(inbox) => inbox.put(waiter),
-                Soon::Function(soon) => drop(self.done.send((soon, waiter))),
+                Scheduler::Inbox(inbox) => inbox.put(waiter),
+                Scheduler::Function(soon) => drop(self.done.send((soon, waiter))),
             }
         }
     }
@@ -256,14 +255,14 @@ impl Drop for Bell {
 
 #[pymethods]
 impl Call {
-    /// Makes an inbox for an event loop.
+    /// Creates an inbox for an event loop.
     fn inbox(&self) -> PyResult<Inbox> {
         Ok(Inbox::new()?)
     }
 
-    /// Begins the call. When it is done, `wake` is called by way of `soon`.
-    fn start(&self, py: Python<'_>, event_loop: Option<Py<PyAny>>, soon: Soon, wake: Py<PyAny>) -> PyResult<()> {
-        if ENDING.load(Ordering::SeqCst) {
+    /// Starts the call. On completion, `wake` is scheduled through `soon`.
+    fn start(&self, py: Python<'_>, event_loop: Option<Py<PyAny>>, soon: Scheduler, wake: Py<PyAny>) -> PyResult<()> {
+        if EXITING.load(Ordering::SeqCst) {
             return Err(PyRuntimeError::new_err("the program is ending, so no call can start"));
         }
         let Stage::Ready(call) = self.take() else {
@@ -271,27 +270,27 @@ impl Call {
         };
         follow_log_level(py)?;
         let threads = threads(py)?;
-        let mut bell = Bell { call: self.clone(), show: None, done: &threads.done };
-        // Until this is unlocked, the call can't be done.
+        let mut guard = WakeOnDrop { call: self.clone(), convert: None, done: &threads.done };
+        // Holding this lock keeps the call from completing before it is marked as running.
         let mut stage = self.stage();
         let task = threads.runtime.spawn(async move {
-            let show = CALL.scope(bell.call.clone(), call).await;
-            bell.show = Some(show);
-            drop(bell);
+            let convert = CALL.scope(guard.call.clone(), call).await;
+            guard.convert = Some(convert);
+            drop(guard);
         });
         *stage = Stage::Running(task.abort_handle(), soon, Waiter { wake, event_loop });
         Ok(())
     }
 
-    fn result(&self, py: Python<'_>) -> Answer {
+    fn result(&self, py: Python<'_>) -> ObjectResult {
         match self.take() {
-            Stage::Done(show) => show(py),
-            // It panicked.
+            Stage::Done(convert) => convert(py),
+            // The call panicked.
             _ => Err(raise(py, Error::new(Code::Internal))),
         }
     }
 
-    /// Ends the call if it still runs.
+    /// Cancels the call if it is still running.
     fn end(&self) {
         if let Stage::Running(task, ..) = self.take() {
             task.abort();
@@ -299,7 +298,7 @@ impl Call {
     }
 }
 
-/// The method that a closure is in, such as `AsyncClient.read`. Python names it if the call is never awaited.
+/// Returns the name of the method that defines a closure, such as `AsyncClient.read`, for the "never awaited" warning.
 fn method_of<C>(_: &C) -> String {
     let path = std::any::type_name::<C>();
     let mut names = path.split("::{{closure}}").next().unwrap_or(path).rsplit("::");
@@ -307,31 +306,31 @@ fn method_of<C>(_: &C) -> String {
     format!("{class}.{method}")
 }
 
-/// Begins a call whose end nobody waits for.
+/// Spawns a call without waiting for its result.
 pub fn background(py: Python<'_>, call: impl Future<Output = Result<(), Error>> + Send + 'static) -> PyResult<()> {
     threads(py)?.runtime.spawn(call);
     Ok(())
 }
 
-/// What is set up when the module is imported: the wait at the end of the program, and where log records go.
+/// Installs the exit hook and the logger when the module is imported.
 pub fn set_up(py: Python<'_>) -> PyResult<()> {
     static SYS: PyOnceLock<Py<PyModule>> = PyOnceLock::new();
     let sys = py.import("sys")?;
-    // Each interpreter has its own. Classes and threads here belong to the first.
+    // Each interpreter has its own `sys`. Our classes and threads belong to the first one.
     if !SYS.get_or_init(py, || sys.clone().unbind()).is(&sys) {
         return Err(PyImportError::new_err(
-            "another Python interpreter of this process has imported baokit, which works in one only. With mod_wsgi, set \
+            "baokit supports one interpreter per process, and another one has already imported it. With mod_wsgi, set \
              `WSGIApplicationGroup %{GLOBAL}` for all applications that use it, or give each its own WSGIDaemonProcess",
         ));
     }
-    // It fails where the module is imported a second time: then the first logger goes on.
+    // This fails on a second import, and the first logger stays in place.
     let _ = log::set_logger(&PythonLogging);
     log::set_max_level(LevelFilter::Info);
     py.import("atexit")?.call_method1("register", (wrap_pyfunction!(_let_threads_finish, py)?,))?;
     Ok(())
 }
 
-/// Passes records of baokit, and of nothing below it, to `logging`: to the logger `baokit`, until the interpreter ends.
+/// Forwards baokit's log records, but not its dependencies', to the Python logger `baokit` until the interpreter exits.
 struct PythonLogging;
 
 impl Log for PythonLogging {
@@ -340,8 +339,8 @@ impl Log for PythonLogging {
     }
 
     fn log(&self, record: &Record<'_>) {
-        // Made for the first record, because importing `logging` takes long. Levels are asked for each record, so that a
-        // change of Python's logging is seen.
+        // Created lazily, because importing `logging` is slow. Levels aren't cached, so that configuration changes take
+        // effect.
         static LOGGER: PyOnceLock<pyo3_log::Logger> = PyOnceLock::new();
         if self.enabled(record.metadata()) {
             attached(|py| {
@@ -356,8 +355,7 @@ impl Log for PythonLogging {
     fn flush(&self) {}
 }
 
-/// Debug records, one for each request, are made only while somebody wants them: each has to take
-/// the interpreter lock.
+/// Enables debug records only if the Python logger does: there is one per request, and each needs the GIL.
 fn follow_log_level(py: Python<'_>) -> PyResult<()> {
     static LOGGER: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     const DEBUG: u8 = 10;

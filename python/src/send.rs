@@ -1,4 +1,4 @@
-//! Requests of any kind, and their answers.
+//! Raw requests and their responses.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,8 @@ use crate::arguments::{Body, Checked, Content, Headers, Namespace, Query, Token}
 use crate::errors::raise;
 use crate::values::{NoKey, compare_with_warning, from_json, unpicklable};
 
-/// The request with all that was given for it.
-pub fn complete(
+/// Applies the optional arguments of `send` to `request`.
+pub fn with_options(
     mut request: Request,
     query: Option<Query>,
     headers: Option<Headers>,
@@ -44,7 +44,7 @@ pub fn complete(
     if matches!(checked, Some(Checked(false))) { request.as_received() } else { request }
 }
 
-/// An answer of OpenBao. Only expose() and expose_bytes() return its content; printing shows [redacted].
+/// A response from OpenBao. Only expose() and expose_bytes() return its body; printing shows [redacted].
 #[pyclass(module = "baokit", frozen, mapping)]
 pub struct ApiResponse(Response);
 
@@ -68,7 +68,7 @@ impl ApiResponse {
         self.0.headers().collect()
     }
 
-    /// Returns the JSON document as plain Python. Other text, such as PEM, is a str; an empty body is None.
+    /// Returns the JSON body as plain Python values. Other text, such as PEM, is a str; an empty body is None.
     fn expose<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
         from_json(py, self.0.value().map_err(|error| raise(py, error))?.expose())
     }

@@ -1,4 +1,4 @@
-//! Makes core's settings of keyword arguments and an environment. Core checks all values.
+//! Builds core's settings from keyword arguments and an environment. Core validates all values.
 
 use std::cell::RefCell;
 
@@ -9,7 +9,7 @@ use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
 
-use crate::arguments::{Read, count, file_path, flag, is_path_like, text, texts};
+use crate::arguments::{Converter, count, file_path, flag, is_path_like, text, texts};
 use crate::durations::float_seconds;
 use crate::errors::{raise, with_cause, with_code, wrong_type};
 use crate::token;
@@ -33,8 +33,7 @@ pub fn reject_positional(class: &str, positional: &Bound<'_, PyTuple>) -> PyResu
     Err(with_code::<PyTypeError>(positional.py(), message, CODE))
 }
 
-/// The settings of keyword arguments, which complete or overrule those of an environment, and whether closing the
-/// client revokes its token.
+/// Builds the settings from `env` and `keywords`, which take precedence. Also returns `revoke_on_close`.
 pub fn from_keywords(
     py: Python<'_>,
     env: Option<&Bound<'_, PyAny>>,
@@ -66,7 +65,7 @@ pub fn from_keywords(
 }
 
 /// Returns the function that checks an option's Python type and converts it to the text that core parses.
-fn reader(kind: Kind) -> Read<String> {
+fn reader(kind: Kind) -> Converter<String> {
     match kind {
         Kind::Text | Kind::Choice(_) | Kind::List => text,
         Kind::Path => file_path,
@@ -76,16 +75,15 @@ fn reader(kind: Kind) -> Read<String> {
     }
 }
 
-/// A mapping, or the process's environment as Python sees it: reading it past Python, while another
-/// thread changes it, would be a race.
+/// Returns `env`, or `os.environ` by default. Reading the environment from Rust would race with Python threads that
+/// modify it.
 pub fn environment<'py>(py: Python<'py>, env: Option<Bound<'py, PyAny>>) -> PyResult<Bound<'py, PyAny>> {
     env.map_or_else(|| py.import("os")?.getattr("environ"), Ok)
 }
 
 pub fn value_of(env: &Bound<'_, PyAny>, key: &str) -> PyResult<Option<String>> {
     match env.get_item(key) {
-        // A value that isn't UTF-8 gets replacement characters: no setting allows those, and it must not count as
-        // unset.
+        // Invalid UTF-8 becomes replacement characters, so that the setting is rejected instead of treated as unset.
         Ok(value) => match value.cast::<PyString>() {
             Ok(value) => Ok(Some(value.to_string_lossy().into_owned())),
             Err(_) if is_path_like(&value)? => file_path(key, &value, CODE).map(Some),
@@ -102,8 +100,7 @@ pub fn value_of(env: &Bound<'_, PyAny>, key: &str) -> PyResult<Option<String>> {
     }
 }
 
-/// Keyword arguments, which are taken out one by one. What is left at the end is an unknown setting. None means not
-/// given.
+/// Keyword arguments that are consumed one at a time. Leftovers are unknown settings, and `None` means omitted.
 pub struct Keywords<'py> {
     remaining: Bound<'py, PyDict>,
     /// The names that were looked up, from which one is suggested for an unknown name.
@@ -115,14 +112,14 @@ impl<'py> Keywords<'py> {
         Self { remaining: keywords.unwrap_or_else(|| PyDict::new(py)), known: RefCell::default() }
     }
 
-    pub fn take<T>(&self, name: &'static str, read: Read<T>) -> PyResult<Option<T>> {
+    pub fn take<T>(&self, name: &'static str, read: Converter<T>) -> PyResult<Option<T>> {
         self.known.borrow_mut().push(name);
         let Some(value) = self.remaining.get_item(name)? else { return Ok(None) };
         self.remaining.del_item(name)?;
         if value.is_none() { Ok(None) } else { read(name, &value, CODE).map(Some) }
     }
 
-    /// A function that is given in place of a value.
+    /// Takes the argument only if it is callable.
     fn take_function(&self, name: &str) -> PyResult<Option<Py<PyAny>>> {
         let Some(function) = self.remaining.get_item(name)?.filter(|value| value.is_callable()) else {
             return Ok(None);

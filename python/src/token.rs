@@ -1,4 +1,4 @@
-//! A function of the program that returns the client's token.
+//! Gets the client's token from a Python callback.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -10,29 +10,29 @@ use tokio::task::spawn_blocking;
 
 use crate::run::{attached, event_loop};
 
-/// Asks this function for the token, each time that the client needs one.
+/// Configures the client to call `function` whenever it needs a token.
 pub fn from_function(builder: SettingsBuilder, function: Py<PyAny>) -> SettingsBuilder {
     let function = Arc::new(function);
-    builder.token_from(move || ask(function.clone()))
+    builder.token_from(move || fetch(function.clone()))
 }
 
-/// The token, or what went wrong. `baokit/_token.py` calls the function, on a thread of Python's.
-async fn ask(function: Arc<Py<PyAny>>) -> Result<String, String> {
+/// Returns the token or a failure reason. `baokit/_token.py` runs the callback on a Python thread.
+async fn fetch(function: Arc<Py<PyAny>>) -> Result<String, String> {
     let event_loop = event_loop();
-    let (tell, told) = oneshot::channel();
-    let tell = Mutex::new(Some(tell));
+    let (reply, receiver) = oneshot::channel();
+    let reply = Mutex::new(Some(reply));
     let begin = move |py: Python<'_>| {
-        let tell = PyCFunction::new_closure(py, None, None, move |arguments, _| {
-            let (token, wrong) = arguments.extract::<(Option<String>, String)>()?;
-            if let Some(tell) = tell.lock().unwrap_or_else(PoisonError::into_inner).take() {
-                // It fails if nobody waits any more.
-                let _ = tell.send(token.ok_or(wrong));
+        let reply = PyCFunction::new_closure(py, None, None, move |arguments, _| {
+            let (token, failure) = arguments.extract::<(Option<String>, String)>()?;
+            if let Some(reply) = reply.lock().unwrap_or_else(PoisonError::into_inner).take() {
+                // This fails if the caller has stopped waiting.
+                let _ = reply.send(token.ok_or(failure));
             }
             PyResult::Ok(())
         })?;
-        py.import("baokit._token")?.getattr("ask")?.call1((&*function, event_loop(py), tell)).map(drop)
+        py.import("baokit._token")?.getattr("fetch")?.call1((&*function, event_loop(py), reply)).map(drop)
     };
-    // Away from the runtime's own threads: this one waits for the interpreter lock.
+    // Waiting for the GIL must not block a runtime worker.
     spawn_blocking(|| attached(begin));
-    told.await.unwrap_or_else(|_| Err("it could not be called".to_owned()))
+    receiver.await.unwrap_or_else(|_| Err("it could not be called".to_owned()))
 }

@@ -1,4 +1,4 @@
-//! URIs and pointers for the classes of `baokit/_uris.py`.
+//! Parses URIs and pointers for the classes in `baokit/_uris.py`.
 
 use std::borrow::Cow;
 
@@ -12,7 +12,7 @@ use crate::errors::raise;
 
 pub type UriParts = (String, &'static str, String, String, Option<String>, Option<u64>);
 
-/// The canonical text and the parts of a `SecretUri`.
+/// Parses a `SecretUri`. Returns its canonical form and its components.
 #[pyfunction]
 pub fn _parse_uri(
     py: Python<'_>,
@@ -34,7 +34,7 @@ pub fn uri_parts(it: &SecretUri) -> UriParts {
 
 type PrefixParts = (String, &'static str, String, String, bool);
 
-/// The canonical text and the parts of a `SecretPrefix`.
+/// Parses a `SecretPrefix`. Returns its canonical form and its components.
 #[pyfunction]
 pub fn _parse_prefix(
     py: Python<'_>,
@@ -60,8 +60,8 @@ fn parse_mounts(py: Python<'_>, mounts: Option<Mounts>) -> PyResult<Vec<Mount>> 
     mounts.iter().map(|mount| Mount::parse(mount).map_err(|error| raise(py, error))).collect()
 }
 
-/// Escapes a plain name for a mount or path that is given without a URI, where %XX is an escape. Names that baokit
-/// returns are escaped already.
+/// Percent-encodes a literal name for use in a mount or path argument, where %XX is an escape. Names that baokit
+/// returns are already escaped.
 #[pyfunction]
 pub fn escape(name: Name) -> String {
     baokit_core::uri::escape(&name.0).into_owned()
@@ -69,7 +69,7 @@ pub fn escape(name: Name) -> String {
 
 type PointerParts = (String, Option<(String, String)>, Option<String>);
 
-/// The canonical text of a `SecretPointer`, and the file or the row that it names.
+/// Parses a `SecretPointer`. Returns its canonical form and the file or database row that it refers to.
 #[pyfunction]
 pub fn _parse_pointer(py: Python<'_>, text: Uri) -> PyResult<PointerParts> {
     let it = SecretPointer::parse(&text.0).map_err(|error| raise(py, error))?;
@@ -81,7 +81,7 @@ pub fn _parse_pointer(py: Python<'_>, text: Uri) -> PyResult<PointerParts> {
     Ok((it.to_string(), file, id))
 }
 
-/// Whether a text is a URI, not a pointer, and its canonical form.
+/// Parses a URI or a pointer. Returns whether it is a URI, and its canonical form.
 #[pyfunction]
 pub fn _parse_ref(py: Python<'_>, text: Uri) -> PyResult<(bool, String)> {
     let it = SecretRef::parse(&text.0).map_err(|error| raise(py, error))?;

@@ -1,4 +1,4 @@
-//! Converts JSON between Python and Rust. Has the two classes that keep a value secret.
+//! Converts JSON between Python and Rust, and defines `SecretValue` and `Secret`.
 
 use std::collections::BTreeMap;
 
@@ -13,69 +13,68 @@ use serde_json::{Map, Number, Value};
 
 use crate::arguments::text;
 use crate::errors::{raise, wrong_type, wrong_value};
-use crate::run::Answer;
+use crate::run::ObjectResult;
 
-/// How deep a Python value is followed, since a list may contain itself. Core has its own limit, which is lower.
-const MAX_FOLLOWED: usize = 2 * baokit_core::MAX_DEPTH;
+/// The recursion limit for Python values, since a list may contain itself. Core enforces a lower limit.
+const MAX_RECURSION: usize = 2 * baokit_core::MAX_DEPTH;
 
-/// A Python value as JSON. An error names the place and never the value.
-pub fn secret_value(place: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
-    to_json(place, value, code, 0).map(baokit::SecretValue::from)
+/// Converts a Python value to JSON. Errors give the location, but never the value.
+pub fn secret_value(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<baokit::SecretValue> {
+    to_json(label, value, code, 0).map(baokit::SecretValue::from)
 }
 
-fn to_json(place: &str, value: &Bound<'_, PyAny>, code: Code, depth: usize) -> PyResult<Value> {
+fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, depth: usize) -> PyResult<Value> {
     let py = value.py();
-    if depth > MAX_FOLLOWED {
-        return Err(wrong_value(py, "value", "it is nested too deep, or contains itself", code));
+    if depth > MAX_RECURSION {
+        return Err(wrong_value(py, "value", "it is nested too deeply or contains itself", code));
     }
     let json = if value.is_none() {
         Value::Null
     } else if value.is_instance_of::<PyString>() {
-        Value::String(text(place, value, code)?)
+        Value::String(text(label, value, code)?)
     } else if let Ok(flag) = value.cast::<PyBool>() {
-        // Before int, of which bool is a kind.
+        // Checked before int, which bool subclasses.
         Value::Bool(flag.is_true())
     } else if value.is_instance_of::<PyInt>() {
         let number = value.extract::<i64>().map(Number::from).or_else(|_| value.extract::<u64>().map(Number::from));
         Value::Number(
             number
-                .map_err(|_| wrong_value(py, place, "the integer doesn't fit into 64 bits: write it as text", code))?,
+                .map_err(|_| wrong_value(py, label, "the integer doesn't fit in 64 bits: pass it as a str", code))?,
         )
     } else if let Ok(number) = value.cast::<PyFloat>() {
         let number = Number::from_f64(number.value());
-        Value::Number(number.ok_or_else(|| wrong_value(py, place, "JSON can't hold NaN or infinity", code))?)
+        Value::Number(number.ok_or_else(|| wrong_value(py, label, "JSON can't hold NaN or infinity", code))?)
     } else if let Ok(map) = value.cast::<PyDict>() {
-        // Loops over a copy, here and below, which Python makes without running any other code: a dict that changes
-        // during the loop would be a panic.
+        // Iterate over a copy, here and for lists: mutation during the loop would panic. Copying runs no Python code.
         let mut object = Map::new();
         for pair in map.items() {
             let (key, item) = pair.extract::<(Bound<'_, PyAny>, Bound<'_, PyAny>)>()?;
-            let key = text(&format!("a key of {place}"), &key, code)?;
-            let item = to_json(&format!("{place}[{key:?}]"), &item, code, depth + 1)?;
+            let key = text(&format!("a key of {label}"), &key, code)?;
+            let item = to_json(&format!("{label}[{key:?}]"), &item, code, depth + 1)?;
             object.insert(key, item);
         }
         Value::Object(object)
     } else if let Ok(list) = value.cast::<PyList>() {
-        return to_json(place, list.to_tuple().as_any(), code, depth);
+        return to_json(label, list.to_tuple().as_any(), code, depth);
     } else if let Ok(items) = value.cast::<PyTuple>() {
         let items = items.iter().enumerate();
-        let items = items.map(|(index, item)| to_json(&format!("{place}[{index}]"), &item, code, depth + 1));
+        let items = items.map(|(index, item)| to_json(&format!("{label}[{index}]"), &item, code, depth + 1));
         Value::Array(items.collect::<PyResult<_>>()?)
     } else if let Ok(secret) = value.cast::<SecretValue>() {
-        // Copying a secret needs no look at it.
+        // Lets callers copy a secret without exposing it.
         secret.get().0.expose().clone()
     } else {
         static PLAIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
         let plain = PLAIN.import(py, "baokit._values", "plain")?.call1((value,))?;
         if plain.is_none() {
-            return Err(wrong_type(place, "str, int, float, bool, None, dict or list", value, code));
+            return Err(wrong_type(label, "str, int, float, bool, None, dict or list", value, code));
         }
-        return to_json(place, &plain, code, depth + 1);
+        return to_json(label, &plain, code, depth + 1);
     };
     Ok(json)
 }
 
-/// JSON as plain Python.
+/// Converts JSON to plain Python values.
 pub fn from_json<'py>(py: Python<'py>, value: &Value) -> PyResult<Bound<'py, PyAny>> {
     match value {
         Value::Null => Ok(py.None().into_bound(py)),
@@ -117,7 +116,7 @@ impl SecretValue {
         from_json(py, self.0.expose())
     }
 
-    /// Returns the value if it is a str; else raises WRONG_TYPE.
+    /// Returns the value if it is a str. Otherwise raises WRONG_TYPE.
     fn expose_str(&self, py: Python<'_>) -> PyResult<&str> {
         self.0.expose_str().map_err(|error| raise(py, error))
     }
@@ -142,7 +141,7 @@ impl SecretValue {
         this.as_ptr().addr()
     }
 
-    // It can't be changed, so a copy is the same object: a data class that holds one stays copyable.
+    // Secrets are immutable, so a copy can be the same object. This keeps dataclasses that hold one copyable.
     fn __copy__(this: Py<Self>) -> Py<Self> {
         this
     }
@@ -194,7 +193,7 @@ impl FromPyObject<'_, '_> for NoKey {
 /// A secret: the whole dict, or one value if the URI had a fragment.
 #[pyclass(module = "baokit", frozen, get_all, mapping, extends = SecretValue)]
 pub struct Secret {
-    /// The version, counted from 1.
+    /// The version number, starting at 1.
     version: u64,
     /// When the version was written: RFC 3339 in UTC, by the server's clock.
     created_time: String,
@@ -209,14 +208,14 @@ impl Secret {
     }
 }
 
-pub fn secret(py: Python<'_>, it: baokit::Secret) -> Answer {
+pub fn secret(py: Python<'_>, it: baokit::Secret) -> ObjectResult {
     let (created_time, custom_metadata) = (it.created_time().to_owned(), it.custom_metadata().clone());
     let about = Secret { version: it.version(), created_time, custom_metadata };
     let made = PyClassInitializer::from(SecretValue(it.into_value())).add_subclass(about);
     Py::new(py, made).map(Py::into_any)
 }
 
-/// Why `pickle` is refused; without that, its oldest protocols would write an empty object.
+/// Returns the error for `pickle`, whose oldest protocols would otherwise silently write an empty object.
 pub fn unpicklable(class: &str) -> PyErr {
     PyTypeError::new_err(format!("a {class} can't be pickled, because it holds a secret or token"))
 }

@@ -6,14 +6,14 @@ use baokit::Watched;
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
-use crate::answers::{Coroutine, Made};
+use crate::answers::{Coroutine, Blocking};
 use crate::process::require_process;
 use crate::values::unpicklable;
 
-/// A watch that several threads or tasks may ask. Each change goes to one of them.
+/// A watch shared by threads or tasks. Each change is delivered to one of them.
 type Shared = Arc<Mutex<baokit::Watch>>;
 
-/// Makes an iterator of changes. `$of` is what asking for the next one returns.
+/// Defines an iterator class for changes. `$of` wraps the return type of its `$next` method.
 macro_rules! watch {
     ($(#[$about:meta])* $watch:ident, $iter:ident, $next:ident, $of:ident) => {
         $(#[$about])*
@@ -45,11 +45,11 @@ macro_rules! watch {
 }
 
 watch! {
-    /// The changes of a watched secret: its newest version, then each new one and each deletion.
-    Watch, __iter__, __next__, Made
+    /// Iterates over a secret's changes: its latest version, then each new version and deletion.
+    Watch, __iter__, __next__, Blocking
 }
 
 watch! {
-    /// The changes of a watched secret, for `async for`: its newest version, then each new one and each deletion.
+    /// Iterates over a secret's changes with `async for`: its latest version, then each new version and deletion.
     AsyncWatch, __aiter__, __anext__, Coroutine
 }

@@ -1,4 +1,4 @@
-"""Durations and paths in Python's own types, and messages for common mistakes."""
+"""timedelta and path arguments, and error messages for common mistakes."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def test_token_lifetimes_accept_timedelta(client: Client, baokit_server: DevServ
         roles.put_role("app", Role(["default"], token_num_uses=MINUTE))
 
 
-def test_a_timedelta_limits_a_call_and_must_not_be_negative(silent: Silent) -> None:
+def test_timedelta_timeout_applies_and_must_not_be_negative(silent: Silent) -> None:
     with Client(url=silent.url, token="t") as client:
         with pytest.raises(BaokitError, match="DEADLINE_EXCEEDED"):
             client.lookup_self(timeout=timedelta(milliseconds=50))
@@ -80,7 +80,7 @@ def test_settings_accept_path_objects(baokit_server: DevServer, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("cls", [Client, AsyncClient])
-def test_positional_settings_name_the_keyword_form(cls: type[Client]) -> None:
+def test_positional_settings_error_suggests_keywords(cls: type[Client]) -> None:
     with pytest.raises(TypeError, match=rf"{cls.__name__}\(url=") as caught:
         cls("http://127.0.0.1:1", "canary")
     assert "canary" not in str(caught.value)
@@ -91,12 +91,12 @@ def test_positional_settings_name_the_keyword_form(cls: type[Client]) -> None:
     ("wrong", "right"),
     [("verify", "ca_path=.*verify_tls="), ("cert", "client_certificate_pem="), ("proxies", "proxy="), ("tokn", "token=")],
 )
-def test_unknown_settings_name_the_right_one(wrong: str, right: str) -> None:
+def test_unknown_setting_error_suggests_correct_name(wrong: str, right: str) -> None:
     with pytest.raises(TypeError, match=f'unknown setting "{wrong}".*{right}'):
         Client(url="http://127.0.0.1:1", **{wrong: "x"})
 
 
-def test_indexing_names_expose(client: Client) -> None:
+def test_indexing_error_suggests_expose(client: Client) -> None:
     client.write(URI, {"token": "one"})
     for hidden in (client.read(URI), client.request("GET", "sys/mounts"), client.send("GET", "sys/mounts")):
         with pytest.raises(TypeError, match=r"\.expose\(\)\["):
@@ -105,7 +105,7 @@ def test_indexing_names_expose(client: Client) -> None:
             iter(hidden)
 
 
-def test_comparing_a_secret_with_a_value_warns(client: Client) -> None:
+def test_comparing_secret_with_value_warns(client: Client) -> None:
     client.write(URI, {"token": "canary"})
     secret = client.read(f"{URI}#token")
     for other in ("canary", b"canary", {"token": "canary"}, 1, client.read(f"{URI}#token")):
@@ -121,17 +121,17 @@ def test_comparing_a_secret_with_a_value_warns(client: Client) -> None:
         assert {secret: 1}[secret] == 1
 
 
-def test_comparing_a_response_with_its_body_warns(client: Client) -> None:
+def test_comparing_response_with_body_warns(client: Client) -> None:
     response = client.send("GET", "sys/mounts")
     with pytest.warns(RuntimeWarning, match=r"expose\(\)"):
         assert response != response.expose_bytes()
 
 
-def test_the_code_type_lists_every_code() -> None:
+def test_code_type_lists_every_code() -> None:
     assert {*baokit.ERROR_CODES, "SECRET_AUTHZ_FAILED"} <= set(get_args(baokit.Code))
 
 
-def test_from_env_works_in_an_ascii_locale() -> None:
+def test_from_env_works_in_ascii_locale() -> None:
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     env = {**os.environ, **locale, "OPENBAO_URL": "http://127.0.0.1:1", "OPENBAO_TOKEN": "t"}
     command = [sys.executable, "-c", "import baokit; baokit.Client.from_env()"]

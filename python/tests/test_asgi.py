@@ -22,8 +22,8 @@ fastapi = pytest.importorskip("fastapi", reason="the API is mounted in a FastAPI
 URI = "openbao+kv2://secret/app/api#token"
 
 
-async def ask(api: SecretsApi, method: str, target: str, *parts: bytes, **scope: Any) -> tuple[int, dict[bytes, bytes], Any]:  # noqa: ANN401
-    """Sends a request as a server does, its body in these parts. Returns status, headers and body."""
+async def call(api: SecretsApi, method: str, target: str, *parts: bytes, **scope: Any) -> tuple[int, dict[bytes, bytes], Any]:  # noqa: ANN401
+    """Calls the app as an ASGI server would, with `parts` as the body chunks. Returns status, headers and body."""
     path, _, query = target.partition("?")
     messages = [{"type": "http.request", "body": part, "more_body": True} for part in parts]
     messages.append({"type": "http.request", "body": b"", "more_body": False})
@@ -49,35 +49,35 @@ def api(baokit_server: DevServer) -> SecretsApi:
     return SecretsApi.from_env(baokit_server.env)
 
 
-def test_requests_of_any_form(api: SecretsApi) -> None:
+def test_chunked_prefixed_and_malformed_requests_are_handled(api: SecretsApi) -> None:
     async def main() -> None:
         body = json.dumps({"uri": URI, "value": "öne"}, ensure_ascii=False).encode()
-        status, headers, done = await ask(api, "POST", "/api/secrets/rotate", body[:20], body[20:])
+        status, headers, done = await call(api, "POST", "/api/secrets/rotate", body[:20], body[20:])
         assert (status, headers[b"content-type"], done["new_version"]) == (200, b"application/json", 1)
         query = "uri=" + URI.replace("#", "%23")
-        assert (await ask(api, "GET", f"/api/secrets/value?{query}"))[2]["value"] == "öne"
-        # Mounted below a prefix.
-        below = await ask(api, "GET", f"/vault/api/secrets/value?{query}", root_path="/vault")
+        assert (await call(api, "GET", f"/api/secrets/value?{query}"))[2]["value"] == "öne"
+        # Mounted under a prefix.
+        below = await call(api, "GET", f"/vault/api/secrets/value?{query}", root_path="/vault")
         assert below[2]["value"] == "öne"
-        assert (await ask(api, "GET", "/nothing/ü"))[2]["code"] == "ROUTE_NOT_FOUND"
-        assert (await ask(api, "GET", "/api/secrets/rotate"))[2]["code"] == "METHOD_NOT_ALLOWED"
-        assert (await ask(api, "GET", "/api/secrets/value?uri=\x01"))[2]["code"] == "INVALID_REQUEST"
-        assert await ask(api, "GET", "/healthz", client=("testclient", 1)) == await ask(api, "GET", "/healthz", client=None)
+        assert (await call(api, "GET", "/nothing/ü"))[2]["code"] == "ROUTE_NOT_FOUND"
+        assert (await call(api, "GET", "/api/secrets/rotate"))[2]["code"] == "METHOD_NOT_ALLOWED"
+        assert (await call(api, "GET", "/api/secrets/value?uri=\x01"))[2]["code"] == "INVALID_REQUEST"
+        assert await call(api, "GET", "/healthz", client=("testclient", 1)) == await call(api, "GET", "/healthz", client=None)
 
     asyncio.run(main())
 
 
-def test_a_body_has_a_limit(api: SecretsApi) -> None:
+def test_oversized_body_is_rejected(api: SecretsApi) -> None:
     async def main() -> None:
-        status, _, refusal = await ask(api, "POST", "/api/secrets/rotate", *[b" " * 65536] * 33)
-        assert (status, refusal["code"]) == (413, "BODY_TOO_LARGE")
+        status, _, error = await call(api, "POST", "/api/secrets/rotate", *[b" " * 65536] * 33)
+        assert (status, error["code"]) == (413, "BODY_TOO_LARGE")
         announced = [(b"content-length", b"3000000")]
-        assert (await ask(api, "POST", "/api/secrets/rotate", b"{", headers=announced))[0] == 413
+        assert (await call(api, "POST", "/api/secrets/rotate", b"{", headers=announced))[0] == 413
 
     asyncio.run(main())
 
 
-def test_fastapi_mounts_it(baokit_server: DevServer) -> None:
+def test_api_can_be_mounted_in_fastapi(baokit_server: DevServer) -> None:
     pytest.importorskip("httpx2", reason="FastAPI's test client needs it")
     from fastapi.testclient import TestClient
 
@@ -96,40 +96,40 @@ def test_fastapi_mounts_it(baokit_server: DevServer) -> None:
         assert client.get("/openapi.json").json()["openapi"].startswith("3.")
 
 
-def test_settings_are_those_of_the_service(baokit_server: DevServer) -> None:
+def test_service_settings_are_validated_and_applied(baokit_server: DevServer) -> None:
     with pytest.raises(baokit.BaokitError, match="OIDC_ISSUER"):
         SecretsApi.from_env({**baokit_server.env, "SECRETS_API_REQUIRE_AUTH": "true"})
-    # Python's logging doesn't say whether an event was written, so the service could not keep this.
+    # Python's logging doesn't report failed writes, so the service can't honour this setting.
     with pytest.raises(baokit.BaokitError, match="AUDIT_REQUIRED"):
         SecretsApi.from_env({**baokit_server.env, "AUDIT_REQUIRED": "true"})
     env = {**baokit_server.env, "SECRETS_API_REQUIRE_AUTH": "true", "OIDC_ISSUER": "http://127.0.0.1:1"}
-    status, headers, refusal = asyncio.run(ask(SecretsApi.from_env(env), "GET", f"/api/secrets/value?uri={URI}"))
-    assert (status, refusal["code"], headers[b"www-authenticate"][:6]) == (401, "TOKEN_MISSING", b"Bearer")
+    status, headers, error = asyncio.run(call(SecretsApi.from_env(env), "GET", f"/api/secrets/value?uri={URI}"))
+    assert (status, error["code"], headers[b"www-authenticate"][:6]) == (401, "TOKEN_MISSING", b"Bearer")
 
 
-@pytest.mark.skipif(not hasattr(os, "fork"), reason="there is no fork here")
-def test_a_fork_has_connections_of_its_own(api: SecretsApi) -> None:
-    assert asyncio.run(ask(api, "GET", "/readyz"))[0] == 200
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="requires fork")
+def test_forked_child_gets_own_connections(api: SecretsApi) -> None:
+    assert asyncio.run(call(api, "GET", "/readyz"))[0] == 200
     child = os.fork()
     if child == 0:
         try:
-            os._exit(asyncio.run(ask(api, "GET", "/readyz"))[0] != 200)
+            os._exit(asyncio.run(call(api, "GET", "/readyz"))[0] != 200)
         finally:
             os._exit(1)
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
-    assert asyncio.run(ask(api, "GET", "/readyz"))[0] == 200
+    assert asyncio.run(call(api, "GET", "/readyz"))[0] == 200
 
 
 @pytest.fixture
 def port(baokit_server: DevServer) -> Iterator[int]:
-    """Where uvicorn serves the API alone."""
+    """Serves the API directly with uvicorn, and yields its port."""
     port: int = free_port()
     program = f"import uvicorn; from baokit.asgi import SecretsApi; uvicorn.run(SecretsApi.from_env(), port={port})"
     with serving(port, [sys.executable, "-c", program], **baokit_server.env):
         yield port
 
 
-def test_uvicorn_streams_events_until_the_caller_hangs_up(port: int) -> None:
+def test_uvicorn_streams_events_until_client_disconnects(port: int) -> None:
     events, other = (http.client.HTTPConnection("127.0.0.1", port, timeout=20) for _ in range(2))
     events.request("GET", "/api/secrets/events")
     stream = events.getresponse()
@@ -138,12 +138,12 @@ def test_uvicorn_streams_events_until_the_caller_hangs_up(port: int) -> None:
     assert other.getresponse().status == 200
     lines = iter(stream.readline, b"")
     assert next(line for line in lines if line.startswith(b"event:")).split()[1] == b"SECRET_ROTATED"
-    # The server waits for all requests before it ends, but not for this one.
+    # On shutdown the server waits for open requests, so this one must end on disconnect.
     events.close()
     other.close()
 
 
-def test_a_misspelled_variable_and_a_rule_that_grants_nothing_are_logged(caplog: pytest.LogCaptureFixture) -> None:
+def test_misspelled_variable_and_ineffective_rule_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     rules = [{"client": "*", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]
     with DevServer() as server:
         SecretsApi.from_env({**server.env, "ENVIRONMENT": "dev", "SECRET_AUDIENCE": "api", "SECRETS_POLICY": json.dumps(rules)})

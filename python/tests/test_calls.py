@@ -1,4 +1,4 @@
-"""What Python adds to calls that the vectors test: answers as data, and tokens that end with their client."""
+"""Python-specific behaviour that the vectors don't cover, such as result types and token revocation on close."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from baokit.testing import DevServer
 URI = "openbao+kv2://secret/app/api"
 
 
-def test_an_empty_list_of_versions_deletes_nothing(client: Client, baokit_server: DevServer) -> None:
+def test_empty_version_list_deletes_nothing(client: Client, baokit_server: DevServer) -> None:
     client.write(URI, {"a": 1})
     baokit_server.clear_requests()
     with pytest.raises(CallerError) as caught:
@@ -32,7 +32,7 @@ def test_an_empty_list_of_versions_deletes_nothing(client: Client, baokit_server
         client.read(URI)
 
 
-def test_answers_are_plain_data(client: Client) -> None:
+def test_results_are_plain_data(client: Client) -> None:
     change = client.write(f"{URI}#password", "one")
     assert (tuple(change), change.created) == ((0, 1), "secret")
     for same in (pickle.loads(pickle.dumps(change)), copy.copy(change)):
@@ -42,24 +42,24 @@ def test_answers_are_plain_data(client: Client) -> None:
     assert not client.list("openbao+kv2://secret/nothing/")
 
 
-def test_an_answer_shows_its_bytes_only_to_who_asks(client: Client) -> None:
+def test_response_body_is_redacted_unless_exposed(client: Client) -> None:
     client.send("POST", "secret/data/app", body=b'{"data":{"a":"canary"}}', headers={"Content-Type": "application/json"})
-    answer = client.send("GET", "secret/data/app")
-    assert b'"canary"' in answer.expose_bytes()
-    assert "canary" not in repr(answer)
+    response = client.send("GET", "secret/data/app")
+    assert b'"canary"' in response.expose_bytes()
+    assert "canary" not in repr(response)
     with pytest.raises(TypeError, match="query"):
         client.send("GET", "secret/data/app", query=["version"])  # type: ignore[arg-type]
 
 
-def test_what_the_server_said_is_in_no_text(client: Client) -> None:
+def test_error_text_omits_server_messages(client: Client) -> None:
     with pytest.raises(baokit.BaokitError) as caught:
         client.request("POST", "auth/approle/role/app", {"token_ttl": "2h", "token_max_ttl": "1h"})
     assert all(text not in f"{caught.value} {vars(caught.value)}" for text in caught.value.server_messages())
     assert baokit.BaokitError("made by hand").server_messages() == []
 
 
-def test_a_connection_that_the_server_closed_is_not_used_again() -> None:
-    """A request would be lost on it, and one that changes something must not be sent twice."""
+def test_connection_closed_by_server_is_not_reused() -> None:
+    """A request sent on it would be lost, and writes can't be retried."""
     count, closed = 20, threading.Semaphore(0)
 
     def serve() -> None:
@@ -80,8 +80,8 @@ def test_a_connection_that_the_server_closed_is_not_used_again() -> None:
             assert closed.acquire(timeout=10)
 
 
-def made_token(server: DevServer) -> str:
-    """A token of its own for a client, so that the root token outlives the test."""
+def create_token(server: DevServer) -> str:
+    """Creates a disposable token, so that the test doesn't revoke the root token."""
     with Client(url=server.url, token=server.root_token) as root:
         document = root.request("POST", "auth/token/create", {}).expose()
     return str(document["auth"]["client_token"])
@@ -96,18 +96,16 @@ def is_alive(server: DevServer, token: str) -> bool:
     return True
 
 
-def test_closing_can_revoke_the_token_that_a_client_obtained_and_never_one_that_it_was_given(
-    baokit_server: DevServer,
-) -> None:
-    async def asyncio_too() -> str:
+def test_close_revokes_login_token_but_not_supplied_token(baokit_server: DevServer) -> None:
+    async def run_async() -> str:
         async with AsyncClient(**settings) as client:
             return str((await client.send("GET", "auth/token/lookup-self")).expose()["data"]["id"])
 
     settings = app_role(baokit_server.url, revoke_on_close=True)
     with Client(**settings) as client:
         blocking = str(client.send("GET", "auth/token/lookup-self").expose()["data"]["id"])
-    async_with = asyncio.run(asyncio_too())
-    given, by_hand = (made_token(baokit_server) for _ in range(2))
+    async_with = asyncio.run(run_async())
+    given, by_hand = (create_token(baokit_server) for _ in range(2))
     with Client(url=baokit_server.url, token=given, revoke_on_close=True) as client:
         client.lookup_self()
     Client(url=baokit_server.url, token=by_hand).revoke_self()
@@ -115,7 +113,7 @@ def test_closing_can_revoke_the_token_that_a_client_obtained_and_never_one_that_
     assert alive == [False, False, True, False]
 
 
-def test_a_token_that_can_not_be_revoked_is_logged(baokit_server: DevServer, caplog: pytest.LogCaptureFixture) -> None:
+def test_failed_revocation_is_logged(baokit_server: DevServer, caplog: pytest.LogCaptureFixture) -> None:
     settings = app_role(baokit_server.url, revoke_on_close=True, timeout=2)
     with caplog.at_level(logging.WARNING, "baokit"), Client(**settings) as client:
         client.lookup_self()
@@ -123,7 +121,7 @@ def test_a_token_that_can_not_be_revoked_is_logged(baokit_server: DevServer, cap
     assert any("could not revoke" in record.getMessage() for record in caplog.records)
 
 
-def test_settings_of_connections_are_taken_by_name(baokit_server: DevServer) -> None:
+def test_connection_settings_are_accepted_as_keywords(baokit_server: DevServer) -> None:
     settings = Client.describe_settings(baokit_server.env, proxy="http://proxy.example:3128", tls_server_name="bao")
     assert (settings["proxy"], settings["tls_server_name"]) == ("http://proxy.example:3128", "bao")
     with pytest.raises(CallerError) as caught:
@@ -131,8 +129,8 @@ def test_settings_of_connections_are_taken_by_name(baokit_server: DevServer) -> 
     assert (caught.value.code, caught.value.subject) == ("INVALID_SETTING", "proxy")
 
 
-def test_a_timeout_of_one_call(silent: Silent, client: Client) -> None:
-    async def asyncio_too() -> None:
+def test_per_call_timeout_overrides_client_timeout(silent: Silent, client: Client) -> None:
+    async def run_async() -> None:
         async with AsyncClient(**settings) as other:
             await other.read(URI, timeout=0.3)
 
@@ -142,7 +140,7 @@ def test_a_timeout_of_one_call(silent: Silent, client: Client) -> None:
             lambda: slow.read(URI, timeout=0.3),
             lambda: slow.kv2("secret").scan(timeout=0.3),
             lambda: slow.request("GET", "sys/mounts", timeout=0.3),
-            lambda: asyncio.run(asyncio_too()),
+            lambda: asyncio.run(run_async()),
         ]
         for call in calls:
             start = time.monotonic()
@@ -155,7 +153,7 @@ def test_a_timeout_of_one_call(silent: Silent, client: Client) -> None:
             client.read(URI, timeout=wrong)  # type: ignore[arg-type]
 
 
-def test_a_mount_of_several_names(client: Client) -> None:
+def test_multi_segment_mount_is_parsed(client: Client) -> None:
     uri = baokit.SecretUri.parse("openbao+kv2://team/kv/app/api", mounts=["team/kv"])
     assert (uri.mount, uri.path) == ("team/kv", "app/api")
     assert baokit.SecretPrefix.parse("openbao+kv2://team/kv/app/", mounts=["team/kv"]).path == "app"

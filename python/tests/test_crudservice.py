@@ -1,4 +1,4 @@
-"""The names that CRUDService imports do what its code expects of them."""
+"""`baokit.crudservice` behaves as CRUDService expects."""
 
 from __future__ import annotations
 
@@ -57,14 +57,14 @@ def test_credentials_are_read_and_rotated(name: str, monkeypatch: pytest.MonkeyP
         assert second == {"old_version": 1, "new_version": 2, "resource_ref": first["resource_ref"]}
         assert await service.get_credentials(uri) == {"token": "two"}
         assert await service.get_credentials(f"{uri}?version=1#token") == "one"
-        # The documentation of the audit in Rust has the same example.
+        # The Rust audit docs use the same example.
         example = await rotation.rotate_kvv2("openbao+kv2://secret/app/api#token", "one")
         assert example["resource_ref"] == "0Mdte39B7Bra3dUbTpiQYanz1Y6OJ2VkqtVsCAOhLv0"
 
     asyncio.run(main())
 
 
-def test_a_strategy_has_the_life_of_a_secret(name: str) -> None:
+def test_strategy_supports_full_secret_lifecycle(name: str) -> None:
     async def main() -> None:
         vault, folder = OpenBaoVaultStrategy(), name.removesuffix("/api")
         with pytest.raises(VaultSecretNotFoundError):
@@ -102,7 +102,7 @@ def test_a_strategy_has_the_life_of_a_secret(name: str) -> None:
     asyncio.run(main())
 
 
-def test_no_call_leaves_the_tenants_mounts() -> None:
+def test_calls_outside_tenant_mounts_are_rejected() -> None:
     async def main() -> None:
         vault, name = OpenBaoVaultStrategy(), "other/app"
         calls = [
@@ -113,14 +113,14 @@ def test_no_call_leaves_the_tenants_mounts() -> None:
             vault.delete_secret(name, destroy=True),
             vault.get_credentials_wrapped(name, 60),
         ]
-        for answer in await asyncio.gather(*calls, return_exceptions=True):
-            assert isinstance(answer, VaultOperationError)
-            assert answer.code == "TENANT_MOUNT_MISMATCH"
+        for result in await asyncio.gather(*calls, return_exceptions=True):
+            assert isinstance(result, VaultOperationError)
+            assert result.code == "TENANT_MOUNT_MISMATCH"
 
     asyncio.run(main())
 
 
-def test_a_mount_of_several_names(any_server: str) -> None:
+def test_strategy_supports_multi_segment_mount(any_server: str) -> None:
     async def main() -> None:
         async with baokit.AsyncClient(url=any_server, token="root", allowed_mounts=["team/kv"]) as client:
             if "team/kv/" not in (await client.request("GET", "sys/mounts")).expose()["data"]:
@@ -136,7 +136,7 @@ def test_a_mount_of_several_names(any_server: str) -> None:
     asyncio.run(main())
 
 
-def test_the_settings_of_a_provider(any_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_provider_config_reflects_environment(any_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
     config = asyncio.run(load_provider_config_generic())
     assert (config["url"], config["token"], config["timeout"], config["pool_size"]) == (any_server, "root", 30, 50)
     role = app_role(any_server)
@@ -148,7 +148,7 @@ def test_the_settings_of_a_provider(any_server: str, monkeypatch: pytest.MonkeyP
     assert "token" not in config
 
 
-def test_errors_say_what_happened(any_server: str, name: str, silent: Silent) -> None:
+def test_failures_map_to_vault_exceptions(any_server: str, name: str, silent: Silent) -> None:
     def failure(**settings: object) -> BaseException:
         client = baokit.AsyncClient(**{"url": any_server, "allowed_mounts": ["secret"], "token": "wrong", **settings})
         with pytest.raises(VaultOperationError) as caught:
@@ -165,7 +165,7 @@ class Azure:
         return {"token": ref}
 
 
-def test_a_service_takes_other_providers(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_service_accepts_other_providers(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TENANT_ALLOWED_MOUNTS", "secret,azure:vault")
     service = VaultService(strategies={"azure": Azure()})
     assert asyncio.run(service.get_credentials("azure://vault/app#token")) == "azure://vault/app#token"
@@ -178,9 +178,9 @@ def test_a_service_takes_other_providers(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 @pytest.fixture
-def questions(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]:
-    """What a policy decision point is asked. It permits what alice asks about secrets whose name ends in api."""
-    asked: list[dict[str, Any]] = []
+def pdp_requests(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]:
+    """Runs a mock PDP and yields the requests it receives. It permits alice to access secrets whose name ends in api."""
+    received: list[dict[str, Any]] = []
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -189,7 +189,7 @@ def questions(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]
         def do_POST(self) -> None:
             body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
             batch = body.get("evaluations", [body])
-            asked.extend(batch)
+            received.extend(batch)
             decisions = [
                 {
                     "decision": it["subject"]["id"] == "alice" and it["resource"]["id"].endswith("api"),
@@ -197,12 +197,12 @@ def questions(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]
                 }
                 for it in batch
             ]
-            answer = json.dumps({"evaluations": decisions} if "evaluations" in body else decisions[0]).encode()
+            result = json.dumps({"evaluations": decisions} if "evaluations" in body else decisions[0]).encode()
             self.send_response(200)
             self.send_header("Content-Type", "application/json")
-            self.send_header("Content-Length", str(len(answer)))
+            self.send_header("Content-Length", str(len(result)))
             self.end_headers()
-            self.wfile.write(answer)
+            self.wfile.write(result)
 
         def log_message(self, *_: object) -> None:
             pass
@@ -211,7 +211,7 @@ def questions(monkeypatch: pytest.MonkeyPatch) -> Iterator[list[dict[str, Any]]]
         Thread(target=server.serve_forever, daemon=True).start()
         monkeypatch.setenv("PDP_URL", f"http://127.0.0.1:{server.server_address[1]}")
         monkeypatch.setenv("ENABLE_AUTHORIZATION", "true")
-        yield asked
+        yield received
         server.shutdown()
 
 
@@ -219,8 +219,8 @@ def context(**state: object) -> SimpleNamespace:
     return SimpleNamespace(request=SimpleNamespace(state=SimpleNamespace(**state)))
 
 
-def test_callers_are_checked_before_a_secret_is_touched(
-    name: str, questions: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+def test_callers_are_authorized_before_secret_access(
+    name: str, pdp_requests: list[dict[str, Any]], monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setenv("SECRETS_API_REQUIRE_AUTH", "true")
     monkeypatch.setenv("OIDC_ISSUER", "https://issuer.example")
@@ -229,18 +229,18 @@ def test_callers_are_checked_before_a_secret_is_touched(
     uri, service, rotation = f"openbao+kv2://{name}#token", VaultService(), RotationController()
     alice = {"subject": "alice", "aud": "crud.secrets", "scope": "secrets.read secrets.rotate", "workflow_run_id": uuid4()}
 
-    def refusal(**state: object) -> str:
+    def denial_code(**state: object) -> str:
         with pytest.raises(VaultAuthenticationError) as caught:
             asyncio.run(service.get_credentials(uri, context(**state) if state else None))
         return caught.value.code
 
     asyncio.run(rotation.rotate_kvv2(uri, "canary-value", context(**alice)))
     assert asyncio.run(service.get_credentials(uri, context(**alice))) == "canary-value"
-    assert refusal() == "TOKEN_MISSING"
+    assert denial_code() == "TOKEN_MISSING"
     for change in {"aud": ["another"]}, {"scope": "secrets.write"}, {"subject": "bob"}:
-        assert refusal(**{**alice, **change}) == "SECRET_AUTHZ_FAILED"
+        assert denial_code(**{**alice, **change}) == "SECRET_AUTHZ_FAILED"
 
-    first = questions[0]
+    first = pdp_requests[0]
     assert (first["subject"]["id"], first["action"]["name"]) == ("alice", "rotate")
     assert (first["resource"]["id"], first["resource"]["properties"]["key"]) == (uri.partition("#")[0], "token")
     assert first["context"]["workflow_run_id"] == str(alice["workflow_run_id"])
@@ -250,7 +250,7 @@ def test_callers_are_checked_before_a_secret_is_touched(
     assert "canary-value" not in caplog.text
 
 
-def test_a_program_may_ask_for_decisions_alone(questions: list[dict[str, Any]]) -> None:
+def test_policy_service_returns_decisions(pdp_requests: list[dict[str, Any]]) -> None:
     async def main() -> None:
         policy, alice = SecretPolicyService(), context(subject="alice", azp="cli")
         api, other = "openbao+kv2://secret/app/api#token", "openbao+kv2://secret/app/other"
@@ -261,7 +261,7 @@ def test_a_program_may_ask_for_decisions_alone(questions: list[dict[str, Any]]) 
             "decision_id": "d-1",
             "policy_version": None,
         }
-        assert questions[0]["context"]["client_id"] == "cli"
+        assert pdp_requests[0]["context"]["client_id"] == "cli"
         with pytest.raises(VaultAuthenticationError, match="SECRET_AUTHZ_FAILED"):
             await policy.authorize_use(other, "rotate", alice)
         batch = await policy.authorize_batch([api, other], "execute", alice)
@@ -274,14 +274,14 @@ def test_a_program_may_ask_for_decisions_alone(questions: list[dict[str, Any]]) 
     asyncio.run(main())
 
 
-def test_tracebacks_with_local_variables_hold_no_secret(name: str) -> None:
+def test_traceback_locals_contain_no_secrets(name: str) -> None:
     def locals_of(call: Callable[[], object]) -> str:
         with pytest.raises(Exception) as caught:
             call()
         shown, error = "", caught.value
         while error is not None:
             for frame, _ in traceback.walk_tb(error.__traceback__):
-                # Those of the test itself have them, as a program's own would.
+                # Skip the test's own frames, which hold the secrets just as an application's would.
                 shown += "" if frame.f_code.co_filename == __file__ else repr(frame.f_locals)
             error = error.__cause__ or error.__context__
         return shown
@@ -297,8 +297,8 @@ def test_tracebacks_with_local_variables_hold_no_secret(name: str) -> None:
         assert "canary-value" not in locals_of(call)
 
 
-@pytest.mark.skipif(not hasattr(os, "fork"), reason="there is no fork here")
-def test_a_given_client_rotates_in_a_fork_too(any_server: str, name: str) -> None:
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="requires fork")
+def test_supplied_client_rotates_after_fork(any_server: str, name: str) -> None:
     rotation = RotationController(baokit.AsyncClient(url=any_server, token="root", allowed_mounts=["secret"]))
 
     def rotate(value: str) -> int:

@@ -1,4 +1,4 @@
-"""The programs that people run in production: application servers, workers and event loops, each as a process of its own."""
+"""baokit under production application servers, workers and event loops, run as separate processes."""
 
 import asyncio
 import os
@@ -22,11 +22,11 @@ from baokit import AsyncClient, BaokitError, Client
 from baokit.testing import DevServer
 
 URI = "openbao+kv2://secret/hosts"
-# Long enough for a busy machine; nothing here waits that long if it works.
+# Generous enough for a busy machine. Passing tests never wait this long.
 LIMIT = 60
 COUNT = 20
 
-# A client at module level, used before the server forks: the normal form of a Flask or Django application.
+# A module-level client that is used before the server forks, as is typical in Flask and Django applications.
 APPLICATION = f"""
 import os
 from baokit import BaokitError, Client
@@ -57,7 +57,7 @@ def environment(role: dict[str, Any]) -> dict[str, str]:
 
 @pytest.fixture
 def role(baokit_server: DevServer) -> dict[str, Any]:
-    """A log-in, and some secrets to tell apart."""
+    """Writes some distinct secrets, and returns AppRole settings for reading them."""
     role = app_role(baokit_server.url)
     with Client(**role) as client:
         for number in range(COUNT):
@@ -72,7 +72,7 @@ def sent(server: DevServer, target: str) -> int:
 
 @contextmanager
 def running(command: list[str], folder: Path, env: dict[str, str], ready: str) -> Iterator[re.Match[str]]:
-    """A program; gives the match of `ready` in what it writes."""
+    """Runs `command`, and yields the match once its output matches `ready`."""
     log = folder / "log"
     with open(log, "w") as output:
         child = subprocess.Popen(command, cwd=folder, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT)
@@ -90,7 +90,7 @@ def running(command: list[str], folder: Path, env: dict[str, str], ready: str) -
 
 
 def get(url: str, name: str) -> list[str]:
-    """The words of an answer."""
+    """Returns the response body, split into words."""
     try:
         with urllib.request.urlopen(f"{url}/{name}", timeout=LIMIT) as answer:
             return answer.read().decode().split()
@@ -110,8 +110,8 @@ SERVERS = {
 
 
 @pytest.mark.parametrize("server", SERVERS)
-def test_a_server_that_forks(server: str, baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
-    """Each worker has connections and a token of its own: no answer goes to another request, and no token is lost."""
+def test_prefork_workers_get_own_clients(server: str, baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
+    """Each worker has its own connections and token, so responses aren't mixed up and no token is lost."""
     (tmp_path / "application.py").write_text(APPLICATION)
     ready = r"Listening at: http://([0-9.:]+).*[^$]*(?:Booting worker.*[^$]*){2}"
     if server == "uwsgi":
@@ -123,17 +123,17 @@ def test_a_server_that_forks(server: str, baokit_server: DevServer, role: dict[s
             assert (value, same) == (f"value-{name}", f"value-{name}")
             workers.add(worker)
         assert len(workers) == 2
-        # The parent's, and one for each worker.
+        # One login for the parent and one for each worker.
         assert sent(baokit_server, "/v1/auth/approle/login") == 3
 
 
-def test_a_slow_call_under_gevent(baokit_server: DevServer, role: dict[str, Any], silent: Silent, tmp_path: Path) -> None:
-    """Other requests are served meanwhile, and gunicorn doesn't take the worker for dead."""
+def test_slow_call_yields_under_gevent(baokit_server: DevServer, role: dict[str, Any], silent: Silent, tmp_path: Path) -> None:
+    """Other requests are served meanwhile, and gunicorn's worker timeout doesn't fire."""
     (tmp_path / "application.py").write_text(APPLICATION)
     command = [*GUNICORN, "--worker-class=gevent", "--workers=1", "--timeout=3"]
     env = {**environment(role), "SILENT_URL": silent.url}
     with running(command, tmp_path, env, r"Listening at: (\S+)") as found, ThreadPoolExecutor(COUNT) as pool:
-        # More than the threads that gevent has.
+        # More calls than gevent's pool has threads.
         slow = [pool.submit(get, found[1], "slow") for _ in range(COUNT)]
         assert silent.asked.wait(LIMIT)
         value, _, worker = get(found[1], "1")
@@ -141,8 +141,8 @@ def test_a_slow_call_under_gevent(baokit_server: DevServer, role: dict[str, Any]
         assert {tuple(it.result()) for it in slow} == {("DEADLINE_EXCEEDED", worker)}
 
 
-def test_a_greenlet_that_is_given_up(silent: Silent) -> None:
-    """gevent's own time limits end the request too. Log records come from other threads meanwhile."""
+def test_gevent_timeout_cancels_request(silent: Silent) -> None:
+    """Also checks that log records from other threads do no harm meanwhile."""
     program = f"""
 from gevent import monkey; monkey.patch_all()
 import gevent, logging
@@ -159,7 +159,7 @@ with Client(url={silent.url!r}, token="t") as client:
     child = subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     try:
         assert child.stdout.readline() == "given up\n"
-        # The program still runs: it is not its end that closes the connection.
+        # The process is still running, so it was the timeout that closed the connection.
         assert silent.left.wait(LIMIT) and child.poll() is None
     finally:
         child.kill()
@@ -167,8 +167,8 @@ with Client(url={silent.url!r}, token="t") as client:
         child.stdout.close()
 
 
-def test_celery(baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
-    """Its workers are forks too."""
+def test_celery_workers_read_secrets(baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
+    """Celery's prefork workers are forked processes too."""
     (tmp_path / "application.py").write_text(APPLICATION)
     (tmp_path / "tasks.py").write_text("""
 import os
@@ -199,7 +199,7 @@ print(len({{worker for _, _, worker in answers}}))
     assert (done.returncode, done.stderr) == (0, "") and int(done.stdout) in (1, 2)
 
 
-def test_one_client_in_several_event_loops(baokit_server: DevServer, role: dict[str, Any]) -> None:
+def test_client_works_across_event_loops(baokit_server: DevServer, role: dict[str, Any]) -> None:
     async def some() -> list[str]:
         return [it.expose()["a"] for it in await asyncio.gather(*(client.read(f"{URI}/{name}") for name in range(COUNT)))]
 
@@ -207,7 +207,7 @@ def test_one_client_in_several_event_loops(baokit_server: DevServer, role: dict[
     for _ in range(5):
         assert asyncio.run(some()) == [f"value-{name}" for name in range(COUNT)]
     class Limited(asyncio.SelectorEventLoop):
-        """Watches no files, like the default loop of Windows."""
+        """Can't watch file descriptors, like the default loop on Windows."""
 
         def add_reader(self, *_: object) -> None:
             raise NotImplementedError
@@ -218,8 +218,8 @@ def test_one_client_in_several_event_loops(baokit_server: DevServer, role: dict[
     client.close()
 
 
-def test_an_event_loop_of_windows(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It watches no pipe, and there is no number to watch one by."""
+def test_windows_event_loop_is_supported(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    """On Windows the loop can't watch a pipe, and the inbox has no file descriptor."""
     class Loop(asyncio.SelectorEventLoop):
         def add_reader(self, *_: object) -> None:
             raise AttributeError
@@ -229,14 +229,14 @@ def test_an_event_loop_of_windows(baokit_server: DevServer, monkeypatch: pytest.
         loop.run_until_complete(AsyncClient.from_env(baokit_server.env).lookup_self())
 
 
-def test_the_package_is_loaded_again() -> None:
-    """As IPython's autoreload does."""
+def test_package_can_be_reloaded() -> None:
+    """IPython's autoreload does this."""
     program = "import importlib, baokit; importlib.reload(baokit); print(baokit.Names.__name__, hasattr(baokit, 'DevServer'))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=LIMIT)
     assert (done.stdout, done.stderr) == ("Names False\n", "")
 
 
-def test_trio(baokit_server: DevServer, role: dict[str, Any], silent: Silent) -> None:
+def test_trio_calls_complete_and_can_be_cancelled(baokit_server: DevServer, role: dict[str, Any], silent: Silent) -> None:
     trio = pytest.importorskip("trio")
 
     async def read(client: AsyncClient, name: int, answers: dict[int, str]) -> None:
@@ -260,8 +260,8 @@ def test_trio(baokit_server: DevServer, role: dict[str, Any], silent: Silent) ->
     trio.run(main)
 
 
-def test_a_second_interpreter() -> None:
-    """mod_wsgi gives each application one. Only the first can have baokit, and the process ends as it should."""
+def test_import_in_second_interpreter_fails() -> None:
+    """mod_wsgi runs each application in a subinterpreter. Only the first can import baokit, and the process exits cleanly."""
     program = """
 try:
     import _interpreters
@@ -300,9 +300,9 @@ except ImportError as error:
     assert "WSGIApplicationGroup %{GLOBAL}" in refusal
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="the name server is replaced by LD_PRELOAD")
-def test_a_name_server_that_hangs(baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
-    """Clients of other servers go on, however many look-ups hang."""
+@pytest.mark.skipif(sys.platform != "linux", reason="replaces the DNS resolver with LD_PRELOAD")
+def test_hanging_dns_does_not_block_other_clients(baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
+    """Clients of other servers keep working, no matter how many lookups hang."""
     (tmp_path / "hang.c").write_text("""
 #define _GNU_SOURCE
 #include <dlfcn.h>

@@ -1,4 +1,4 @@
-"""Programs that use hvac work on baokit's connections as they did on hvac's own."""
+"""hvac behaves the same with baokit's adapter as with its own."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def client(any_server: str) -> hvac.Client:
     return connect(any_server)
 
 
-def test_kv_version_2(client: hvac.Client) -> None:
+def test_kv2_operations_work(client: hvac.Client) -> None:
     kv = client.secrets.kv.v2
     assert kv.create_or_update_secret("hvac/a b", {"token": "one"})["data"]["version"] >= 1
     made = kv.create_or_update_secret("hvac/a b", {"token": "two"})["data"]["version"]
@@ -47,14 +47,14 @@ def test_kv_version_2(client: hvac.Client) -> None:
     assert kv.delete_metadata_and_all_versions("hvac/a b").status_code == 204
 
 
-def test_kv_version_1(client: hvac.Client) -> None:
+def test_kv1_operations_work(client: hvac.Client) -> None:
     if "old/" not in client.sys.list_mounted_secrets_engines()["data"]:
         client.sys.enable_secrets_engine("kv", path="old", options={"version": "1"})
     client.secrets.kv.v1.create_or_update_secret("app", {"token": "one"}, mount_point="old")
     assert client.secrets.kv.v1.read_secret("app", mount_point="old")["data"] == {"token": "one"}
 
 
-def test_log_in_policies_and_the_clients_own_token(client: hvac.Client, any_server: str) -> None:
+def test_login_policies_and_token_lookup_work(client: hvac.Client, any_server: str) -> None:
     role = app_role(any_server)
     assert "tests" in client.sys.list_policies()["data"]["policies"]
     assert "secret/" in client.sys.read_policy("tests")["data"]["rules"]
@@ -70,7 +70,7 @@ def test_log_in_policies_and_the_clients_own_token(client: hvac.Client, any_serv
     assert app.token is None
 
 
-def test_wrapping(client: hvac.Client) -> None:
+def test_wrapping_token_is_single_use(client: hvac.Client) -> None:
     client.secrets.kv.v2.create_or_update_secret("hvac/wrapped", {"token": "one"})
     wrapped = client.sys.wrap({"a": "b"}, ttl=60)["wrap_info"]["token"]
     assert client.sys.unwrap(wrapped)["data"] == {"a": "b"}
@@ -78,7 +78,7 @@ def test_wrapping(client: hvac.Client) -> None:
         client.sys.unwrap(wrapped)
 
 
-def test_what_is_no_json_is_a_response(client: hvac.Client, any_server: str) -> None:
+def test_non_json_and_raw_calls_return_response_objects(client: hvac.Client, any_server: str) -> None:
     assert client.sys.read_health_status(method="GET")["sealed"] is False
     assert client.sys.read_health_status().status_code == 200
     raw = hvac.Client(url=any_server, token="root", adapter=baokit.hvac.RawAdapter, strict_http=True)
@@ -88,14 +88,14 @@ def test_what_is_no_json_is_a_response(client: hvac.Client, any_server: str) -> 
     assert raw.adapter.list("/v1/secret/metadata/nothing", raise_exception=False).status_code == 404
 
 
-def test_the_next_node_answers_for_one_that_does_not(baokit_server: DevServer, silent: Silent) -> None:
+def test_unresponsive_node_triggers_failover(baokit_server: DevServer, silent: Silent) -> None:
     client = connect(f"{silent.url},{baokit_server.url}")
     assert "default" in client.sys.list_policies()["data"]["policies"]
     assert client.secrets.kv.v2.create_or_update_secret("app", {"token": "one"})["data"]["version"] == 1
     assert client.url == f"{silent.url},{baokit_server.url}"
 
 
-def test_failures_are_those_of_requests(baokit_server: DevServer, silent: Silent) -> None:
+def test_failures_raise_requests_exceptions(baokit_server: DevServer, silent: Silent) -> None:
     with pytest.raises(requests.Timeout) as caught:
         connect(silent.url, timeout=0.2).sys.list_policies()
     assert isinstance(caught.value.__cause__, baokit.BaokitError)
@@ -110,7 +110,7 @@ def test_failures_are_those_of_requests(baokit_server: DevServer, silent: Silent
         connect(baokit_server.url, timeout=0.2).sys.list_policies()
 
 
-def test_a_given_session_keeps_its_own_connections(baokit_server: DevServer) -> None:
+def test_supplied_session_keeps_its_adapters(baokit_server: DevServer) -> None:
     seen = []
     session = requests.Session()
     session.headers["X-Correlation-Id"] = "7"
@@ -125,7 +125,7 @@ def test_a_given_session_keeps_its_own_connections(baokit_server: DevServer) -> 
     assert "policies" in again.get("/v1/sys/policy")["data"]
 
 
-def test_settings_of_requests_are_those_of_the_client(tmp_path: Path) -> None:
+def test_requests_options_map_to_client_settings(tmp_path: Path) -> None:
     def settings(verify: bool | str = True, **given: Any) -> dict[str, Any]:  # noqa: ANN401
         usual = {"timeout": 30, "tls": baokit.hvac.Tls.of(verify, None), "proxy": None}
         return baokit.hvac._client(os.getpid(), "https://openbao.example", **{**usual, **given}).settings
@@ -138,8 +138,8 @@ def test_settings_of_requests_are_those_of_the_client(tmp_path: Path) -> None:
         settings(verify=str(tmp_path / "missing.pem"))
 
 
-@pytest.mark.skipif(not hasattr(os, "fork"), reason="there is no fork here")
-def test_a_client_works_after_a_fork(baokit_server: DevServer) -> None:
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="requires fork")
+def test_client_works_after_fork(baokit_server: DevServer) -> None:
     client = connect(baokit_server.url)
     client.sys.list_policies()
     child = os.fork()
@@ -152,7 +152,7 @@ def test_a_client_works_after_a_fork(baokit_server: DevServer) -> None:
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
 
 
-def test_a_client_can_be_pickled_and_copied(baokit_server: DevServer) -> None:
+def test_client_can_be_pickled_and_copied(baokit_server: DevServer) -> None:
     client = connect(f"{baokit_server.url},{baokit_server.url.replace('127.0.0.1', 'localhost')}")
     client.session.headers["X-Correlation-Id"] = "7"
     client.sys.list_policies()
@@ -167,7 +167,7 @@ def test_a_client_can_be_pickled_and_copied(baokit_server: DevServer) -> None:
 @pytest.mark.parametrize(
     ("token", "hvac_sends_it"), [("canary\n", False), (" canary", False), ("canary\x1b", True), ("canary é", True)]
 )
-def test_an_illegal_token_is_an_invalid_header(baokit_server: DevServer, token: str, hvac_sends_it: bool) -> None:
+def test_malformed_token_raises_invalid_header(baokit_server: DevServer, token: str, hvac_sends_it: bool) -> None:
     client = connect(baokit_server.url, token=token)
     with pytest.raises(requests.exceptions.InvalidHeader) as caught:
         client.sys.list_policies()
@@ -180,7 +180,7 @@ def test_an_illegal_token_is_an_invalid_header(baokit_server: DevServer, token: 
     assert baokit_server.requests == []
 
 
-def test_install_changes_the_default_adapter(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_install_changes_default_adapter(baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(hvac.Client.__init__, "__defaults__", hvac.Client.__init__.__defaults__)
 
     class Subclass(hvac.Client):

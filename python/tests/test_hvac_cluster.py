@@ -1,4 +1,4 @@
-"""The hvac adapter with several URLs, on a real Raft cluster; and requests that must be sent once."""
+"""The hvac adapter with several URLs on a real Raft cluster, and requests that must not be retried."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def nodes(tmp_path: Path) -> Iterator[list[str]]:
         yield urls
 
 
-def test_node_calls_reach_the_first_url_and_snapshots_the_leader(nodes: list[str]) -> None:
+def test_node_calls_reach_first_url_and_snapshots_reach_leader(nodes: list[str]) -> None:
     leader, standby = nodes
     first = connect(leader, standby)
     initialized = first.sys.initialize(1, 1)
@@ -95,14 +95,14 @@ def lossy() -> Iterator[tuple[str, list[bytes]]]:
         server.shutdown()
 
 
-def test_hvac_sends_a_request_for_credentials_once(lossy: tuple[str, list[bytes]]) -> None:
+def test_hvac_does_not_retry_credential_request(lossy: tuple[str, list[bytes]]) -> None:
     url, received = lossy
     with pytest.raises(requests.ConnectionError) as caught:
         hvac.Client(url=url, token="t", adapter=baokit.hvac.Adapter, timeout=5).secrets.database.generate_credentials("app")
     assert (caught.value.__cause__.code, received) == ("INDETERMINATE", [b"GET /v1/database/creds/app HTTP/1.1"])
 
 
-def test_request_sends_a_request_for_credentials_once(lossy: tuple[str, list[bytes]]) -> None:
+def test_client_does_not_retry_credential_request(lossy: tuple[str, list[bytes]]) -> None:
     url, received = lossy
     with Client(url=url, token="t", renewal_threshold=0, timeout=5) as client, pytest.raises(BaokitError) as caught:
         client.request("GET", "database/creds/app")

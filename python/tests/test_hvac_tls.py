@@ -1,4 +1,4 @@
-"""The hvac adapter applies each TLS argument, or refuses it."""
+"""The hvac adapter either applies or rejects each TLS argument."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def ca(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "server.crt"
 
 
-def test_verify_replaces_the_system_cas(server: Server, ca: Path) -> None:
+def test_verify_replaces_system_cas(server: Server, ca: Path) -> None:
     other = ca.with_name("other.crt")
     for options in (
         lambda path: {"verify": path},
@@ -65,7 +65,7 @@ def test_verify_applies_to_snapshots(server: Server, ca: Path, monkeypatch: pyte
         client.sys.take_raft_snapshot()
 
 
-def test_client_certificates_in_each_form(server: Server, ca: Path) -> None:
+def test_all_client_certificate_forms_are_accepted(server: Server, ca: Path) -> None:
     certificate, key, both = (ca.with_name(name) for name in ("other.crt", "other.key", "both.pem"))
     both.write_text(certificate.read_text() + key.read_text())
     server.tls.verify_mode = ssl.CERT_REQUIRED
@@ -78,7 +78,7 @@ def test_client_certificates_in_each_form(server: Server, ca: Path) -> None:
     assert client.read("secret/data/app")
 
 
-def test_a_replaced_client_certificate_is_used(server: Server, ca: Path) -> None:
+def test_replaced_client_certificate_is_used(server: Server, ca: Path) -> None:
     certificate, key = ca.with_name("client.crt"), ca.with_name("client.key")
     server.tls.verify_mode = ssl.CERT_REQUIRED
     server.tls.load_verify_locations(ca)
@@ -95,7 +95,7 @@ def test_a_replaced_client_certificate_is_used(server: Server, ca: Path) -> None
     assert client.read("secret/data/app")
 
 
-def test_unsupported_tls_settings_are_refused(server: Server, ca: Path) -> None:
+def test_unsupported_tls_settings_are_rejected(server: Server, ca: Path) -> None:
     with pytest.raises(TypeError, match="verify must be a bool or a path"):
         read(server, verify=ssl.create_default_context())
 

@@ -1,4 +1,4 @@
-"""Log-ins that exist in code only: a function that returns the token, a user's password, a wrapped secret id, inline."""
+"""Login methods that are only available in code: token callback, userpass, wrapped secret ID and inline authentication."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ MOUNTS = {"allowed_mounts": ["secret"]}
 
 
 class Store:
-    """Makes a token that lives for an hour each time that it is asked."""
+    """Issues a new one-hour token on each call."""
 
     def __init__(self, server: DevServer) -> None:
-        self.url, self.asked = server.url, 0
+        self.url, self.calls = server.url, 0
         self.loop: asyncio.AbstractEventLoop | None = None
 
     def token(self) -> str:
-        self.asked += 1
+        self.calls += 1
         with Client(url=self.url, token="root") as root:
             made = root.request("POST", "auth/token/create", {"policies": ["root"], "ttl": "1h"}).expose()
             return made["auth"]["client_token"]
 
-    async def token_later(self) -> str:
+    async def token_async(self) -> str:
         self.loop = asyncio.get_running_loop()
         await asyncio.sleep(0)
         return await asyncio.to_thread(self.token)
 
 
-def read_often(client: Client) -> None:
+def read_concurrently(client: Client) -> None:
     threads = [threading.Thread(target=client.read, args=(URI,)) for _ in range(5)]
     for thread in threads:
         thread.start()
@@ -44,32 +44,32 @@ def read_often(client: Client) -> None:
         thread.join()
 
 
-@pytest.mark.parametrize("name", ["token", "token_later"])
-def test_a_function_that_returns_the_token(baokit_server: DevServer, client: Client, name: str) -> None:
+@pytest.mark.parametrize("name", ["token", "token_async"])
+def test_token_callback_runs_once_per_token(baokit_server: DevServer, client: Client, name: str) -> None:
     client.write(URI, {"a": "b"})
     store = Store(baokit_server)
     with Client(url=baokit_server.url, token=getattr(store, name), **MOUNTS) as other:
-        read_often(other)
-        assert store.asked == 1
+        read_concurrently(other)
+        assert store.calls == 1
         baokit_server.advance(3601)
-        read_often(other)
-        assert store.asked == 2
+        read_concurrently(other)
+        assert store.calls == 2
 
 
-def test_an_async_function_for_asyncio(baokit_server: DevServer, client: Client) -> None:
+def test_async_token_callback_runs_on_callers_loop(baokit_server: DevServer, client: Client) -> None:
     client.write(URI, {"a": "b"})
     store = Store(baokit_server)
 
     async def run() -> None:
-        async with AsyncClient(url=baokit_server.url, token=store.token_later, **MOUNTS) as other:
+        async with AsyncClient(url=baokit_server.url, token=store.token_async, **MOUNTS) as other:
             assert [it.version for it in await asyncio.gather(*(other.read(URI) for _ in range(5)))] == [1] * 5
         assert store.loop is asyncio.get_running_loop()
 
     asyncio.run(run())
-    assert store.asked == 1
+    assert store.calls == 1
 
 
-def test_a_held_token_and_failures(baokit_server: DevServer, client: Client) -> None:
+def test_token_callback_accepts_secret_and_redacts_failures(baokit_server: DevServer, client: Client) -> None:
     held = client.request("GET", "auth/token/lookup-self")
     assert isinstance(held, SecretValue)
     client.write(URI, {"token": "root"})
@@ -85,7 +85,7 @@ def test_a_held_token_and_failures(baokit_server: DevServer, client: Client) -> 
         assert expected in str(caught.value) and "canary" not in str(caught.value)
 
 
-def test_the_program_ends_while_a_function_runs(baokit_server: DevServer) -> None:
+def test_process_exits_cleanly_during_token_callback(baokit_server: DevServer) -> None:
     program = """
 import sys, time, baokit
 def token():
@@ -101,7 +101,7 @@ except baokit.BaokitError as error:
     assert (done.returncode, done.stdout, done.stderr) == (0, "DEADLINE_EXCEEDED\n", "")
 
 
-def test_a_user_and_a_wrapped_secret_id(real_server: str) -> None:
+def test_userpass_and_wrapped_secret_id_logins_succeed(real_server: str) -> None:
     with Client(url=real_server, token="root") as root:
         root.sys.enable_auth("userpass", "userpass")
         root.request("POST", "auth/userpass/users/ada", {"password": "lovelace", "token_policies": ["tests"]})

@@ -1,4 +1,4 @@
-"""`python -m baokit` shows what it promises, and no credential."""
+"""`python -m baokit` prints the expected output and no credentials."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from baokit.testing import DevServer
 URI = "openbao+kv2://team/kv/app/api?version=3#token"
 
 
-def test_a_first_try_needs_nothing_but_the_package() -> None:
+def test_quickstart_works_without_server() -> None:
     done = subprocess.run([sys.executable, "-m", "baokit", "quickstart"], capture_output=True, text=True, timeout=60, check=True)
     assert "version 1 -> 2" in done.stdout
     assert done.stderr == ""
 
 
-def test_a_first_try_on_ones_own_server(
+def test_quickstart_uses_configured_server(
     baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("OPENBAO_URL", baokit_server.url)
@@ -33,7 +33,7 @@ def test_a_first_try_on_ones_own_server(
     assert baokit_server.requests
 
 
-def test_a_uri_is_resolved_without_a_request(
+def test_resolve_sends_no_request(
     baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     settings = {"URL": baokit_server.url, "TOKEN": "canary", "HTTP_PROXY": "http://user:canary@proxy.example:3128"}
@@ -51,7 +51,7 @@ def test_a_uri_is_resolved_without_a_request(
     assert baokit_server.requests == []
 
 
-def test_doctor_examines_a_server_and_a_file_of_settings(
+def test_doctor_checks_server_and_env_file(
     baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     settings = tmp_path / "app.env"

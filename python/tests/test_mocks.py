@@ -18,7 +18,7 @@ URI = "openbao+kv2://secret/app#token"
 
 
 @pytest.mark.parametrize("name", ["AsyncClient", "AsyncKv2", "AsyncSys", "AsyncRaft", "AsyncAppRole", "Client", "Sys"])
-def test_mocks_are_async_exactly_where_the_methods_are(name: str) -> None:
+def test_only_async_methods_get_async_mocks(name: str) -> None:
     stubs = ast.parse(Path(baokit.__file__).with_name("_baokit.pyi").read_text())
     (stub,) = [node for node in stubs.body if isinstance(node, ast.ClassDef) and node.name == name]
     methods = [node for node in stub.body if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name[0] != "_"]
@@ -29,7 +29,7 @@ def test_mocks_are_async_exactly_where_the_methods_are(name: str) -> None:
         assert {node.name for node in methods if isinstance(getattr(fake, node.name), mock.AsyncMock)} == expected
 
 
-def test_an_async_mock_replaces_a_client() -> None:
+def test_async_mock_replaces_client() -> None:
     fake = mock.AsyncMock(spec=AsyncClient)
     fake.__aenter__.return_value = fake
     fake.read.return_value = "value"
@@ -42,7 +42,7 @@ def test_an_async_mock_replaces_a_client() -> None:
     fake.read.assert_awaited_once_with(URI)
 
 
-def test_autospec_checks_the_arguments() -> None:
+def test_autospec_checks_arguments() -> None:
     fake = mock.create_autospec(AsyncClient, instance=True)
     asyncio.run(fake.read(URI, timeout=1))
     with pytest.raises(TypeError, match="version"):

@@ -1,4 +1,4 @@
-"""The operations on secrets, by URI and by path, blocking and with asyncio, on the dev server and on the real one."""
+"""Secret operations by URI and by path, blocking and async, against the dev server and real OpenBao."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ Wait = Callable[[Any], Any]
 
 @pytest.fixture(params=[Client, AsyncClient])
 def calls(request: pytest.FixtureRequest, any_server: str) -> Iterator[tuple[Any, Wait]]:
-    """A client, and what waits for its answers."""
+    """Yields a client and a function that waits for a call's result."""
     client = request.param(url=any_server, token="root", allowed_mounts=["secret"], timeout=5)
     loop = asyncio.new_event_loop()
-    yield client, loop.run_until_complete if request.param is AsyncClient else lambda answer: answer
+    yield client, loop.run_until_complete if request.param is AsyncClient else lambda result: result
     client.close()
     loop.close()
 
@@ -35,7 +35,7 @@ def code_of(wait: Wait, call: Callable[..., Any], *arguments: object, **options:
     return caught.value.code
 
 
-def test_versions_are_deleted_brought_back_and_destroyed(calls: tuple[Any, Wait], path: str) -> None:
+def test_versions_are_deleted_undeleted_and_destroyed(calls: tuple[Any, Wait], path: str) -> None:
     client, wait = calls
     uri = f"openbao+kv2://secret/{path}"
     wait(client.write(uri, {"user": "app", "token": "one"}))
@@ -79,7 +79,7 @@ def test_secrets_are_found_by_path_and_owner(calls: tuple[Any, Wait], path: str)
     assert wait(client.search(folder, "OTHER")).uris == [f"{uri}-other"]
 
 
-def test_copying_keeps_the_source_and_moving_deletes_it(calls: tuple[Any, Wait], path: str) -> None:
+def test_copy_keeps_source_and_move_deletes_it(calls: tuple[Any, Wait], path: str) -> None:
     client, wait = calls
     uri, spare = f"openbao+kv2://secret/{path}", f"openbao+kv2://secret/{path}-spare"
     wait(client.write(uri, {"token": "one"}))
@@ -90,7 +90,7 @@ def test_copying_keeps_the_source_and_moving_deletes_it(calls: tuple[Any, Wait],
     assert wait(client.read(spare)).expose() == {"token": "one"}
 
 
-def test_the_engine_at_a_mount(calls: tuple[Any, Wait], path: str) -> None:
+def test_kv2_engine_operations_work(calls: tuple[Any, Wait], path: str) -> None:
     client, wait = calls
     kv2, folder = client.kv2("secret"), path.removesuffix("app")
     wait(kv2.write(path, {"user": "app", "token": {"old": "one"}}))
@@ -118,7 +118,7 @@ def test_the_engine_at_a_mount(calls: tuple[Any, Wait], path: str) -> None:
     assert code_of(wait, kv2.metadata, path) == "SECRET_NOT_FOUND"
 
 
-def test_the_settings_of_a_mount(calls: tuple[Any, Wait]) -> None:
+def test_mount_config_round_trips(calls: tuple[Any, Wait]) -> None:
     client, wait = calls
     kv2 = client.kv2("secret")
     before = wait(kv2.config())
@@ -127,7 +127,7 @@ def test_the_settings_of_a_mount(calls: tuple[Any, Wait]) -> None:
     wait(kv2.write_config(before))
 
 
-def test_a_rotation_is_resumed_by_its_id(calls: tuple[Any, Wait], path: str) -> None:
+def test_rotation_resumes_by_operation_id(calls: tuple[Any, Wait], path: str) -> None:
     client, wait = calls
     uri = f"openbao+kv2://secret/{path}#token"
     assert code_of(wait, client.rotate_with, uri, client.rotation(must_exist=True)) == "SECRET_NOT_FOUND"
@@ -145,8 +145,8 @@ def test_a_rotation_is_resumed_by_its_id(calls: tuple[Any, Wait], path: str) -> 
     assert code_of(wait, client.rotate_with, uri, client.rotation(length=4)) == "INVALID_VALUE"
 
 
-def test_a_watch_tells_each_new_version_and_each_deletion(any_server: str, path: str) -> None:
-    async def asyncio_too() -> None:
+def test_watch_reports_new_versions_and_deletions(any_server: str, path: str) -> None:
+    async def run_async() -> None:
         async with AsyncClient(url=any_server, token="root", allowed_mounts=["secret"]) as client:
             async for version in client.watch(uri, every=1):
                 if version.version == 4:
@@ -160,7 +160,7 @@ def test_a_watch_tells_each_new_version_and_each_deletion(any_server: str, path:
         assert next(watch) == (1, False)
         client.write(uri, {"token": "two"})
         assert next(watch) == (2, False)
-        asyncio.run(asyncio_too())
+        asyncio.run(run_async())
         assert next(watch) == (4, False)
         client.delete(uri)
         assert next(watch) == (4, True)
@@ -172,7 +172,7 @@ def test_a_watch_tells_each_new_version_and_each_deletion(any_server: str, path:
     assert caught.value.code == "CLIENT_CLOSED"
 
 
-def test_wrong_arguments_are_named(client: Client) -> None:
+def test_type_errors_name_argument(client: Client) -> None:
     uri = "openbao+kv2://secret/app"
     wrong: list[tuple[str, Callable[[], object]]] = [
         ("from_uri must be str", lambda: client.copy(1, uri)),  # type: ignore[arg-type]
@@ -180,7 +180,7 @@ def test_wrong_arguments_are_named(client: Client) -> None:
         ("overwrite must be bool", lambda: client.copy(uri, uri, overwrite="no")),  # type: ignore[arg-type]
         ("unknown setting \"max_version\"", lambda: client.kv2("secret").write_metadata("a", max_version=1)),  # type: ignore
         ("rotation must be a Rotation", lambda: client.rotate_with(uri, "value")),  # type: ignore[arg-type]
-        ("no length", lambda: client.rotation("value", length=8)),
+        ("length or alphabet", lambda: client.rotation("value", length=8)),
         ("every must be a number", lambda: client.watch(uri, every="1")),  # type: ignore[arg-type]
         ("config must be a Kv2Config", lambda: client.kv2("secret").write_config({})),  # type: ignore[arg-type]
         (r"custom_metadata\[\"a\"\] must be str", lambda: client.kv2("secret").patch_metadata("a", custom_metadata={"a": 1})),  # type: ignore

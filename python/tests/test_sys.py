@@ -1,4 +1,4 @@
-"""The operations for operators: on the dev server, on a real one, and on canned answers for what neither has."""
+"""Administrative operations against the dev server, real OpenBao, and canned responses for what neither supports."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from baokit.sys import AutopilotConfiguration, Health, Mount, RaftServer, Role
 from baokit.testing import DevServer
 
 Operate = Callable[[str, Callable[[Any], Any]], Any]
-# Long enough for a busy machine; nothing here waits that long if it works.
+# Generous enough for a busy machine. Passing tests never wait this long.
 LIMIT = 20
 
 POLICY = 'path "secret/data/app/*" { capabilities = ["read"] }'
@@ -43,7 +43,7 @@ NODE = {
     "last_echo": None, "version": "2.7.2",
 }
 SNAPSHOT = Path(__file__).parents[2] / "core" / "testing" / "raft.snap"
-ANSWERS = {
+RESPONSES = {
     "/v1/sys/ha-status": {"data": {"nodes": [NODE]}},
     "/v1/sys/version-history": {"data": {"keys": ["2.7.2"], "key_info": INSTALLED}},
     "/v1/sys/leader": {"ha_enabled": True, "is_self": True, "leader_address": "http://127.0.0.1:1"},
@@ -78,15 +78,15 @@ ANSWERS = {
 }
 
 
-ANSWERS["/v1/sys/unseal"] = ANSWERS["/v1/sys/seal-status"]
+RESPONSES["/v1/sys/unseal"] = RESPONSES["/v1/sys/seal-status"]
 
 
 class Server(ThreadingHTTPServer):
-    """A server with canned answers, which notes what it was asked."""
+    """Serves canned responses and records the requests."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Canned)
-        self.asked: list[tuple[str, str, bytes]] = []
+        self.requests: list[tuple[str, str, bytes]] = []
         self.url = f"http://127.0.0.1:{self.server_port}"
 
 
@@ -97,14 +97,14 @@ class Canned(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         body = self.rfile.read(int(self.headers.get("content-length") or 0))
         path = self.path.split("?")[0]
-        self.server.asked.append((self.command, path, body))
+        self.server.requests.append((self.command, path, body))
         is_snapshot = self.command == "GET" and path == "/v1/sys/storage/raft/snapshot"
-        answer = SNAPSHOT.read_bytes() if is_snapshot else json.dumps(ANSWERS.get(path)).encode()
+        response = SNAPSHOT.read_bytes() if is_snapshot else json.dumps(RESPONSES.get(path)).encode()
         self.send_response(200)
         self.send_header("content-type", "application/octet-stream" if is_snapshot else "application/json")
-        self.send_header("content-length", str(len(answer)))
+        self.send_header("content-length", str(len(response)))
         self.end_headers()
-        self.wfile.write(answer)
+        self.wfile.write(response)
 
     do_POST = do_DELETE = do_GET
 
@@ -122,7 +122,7 @@ def canned() -> Iterator[Server]:
 
 @pytest.fixture(params=[Client, AsyncClient])
 def operate(request: pytest.FixtureRequest) -> Operate:
-    """Carries an operation out with each client: operate(url, lambda sys: sys.health())."""
+    """Runs an operation with each client class: operate(url, lambda sys: sys.health())."""
     def operate(url: str, call: Callable[[Any], Any]) -> Any:  # noqa: ANN401
         if request.param is Client:
             with Client(url=url, token="root") as client:
@@ -137,7 +137,7 @@ def operate(request: pytest.FixtureRequest) -> Operate:
     return operate
 
 
-def test_mounts_policies_and_wrapping(any_server: str, operate: Operate) -> None:
+def test_mount_policy_and_wrapping_operations_work(any_server: str, operate: Operate) -> None:
     assert isinstance(operate(any_server, lambda sys: sys.health()), Health)
     assert operate(any_server, lambda sys: sys.at(any_server).seal_status()).sealed is False
     assert operate(any_server, lambda sys: sys.leader()).leader_address is not None
@@ -163,7 +163,7 @@ def test_mounts_policies_and_wrapping(any_server: str, operate: Operate) -> None
     assert caught.value.code == "WRAPPING_TOKEN_SPENT"
 
 
-def test_app_role(any_server: str, operate: Operate) -> None:
+def test_app_role_operations_work(any_server: str, operate: Operate) -> None:
     operate(any_server, lambda sys: sys.enable_auth("apps", "approle"))
     assert operate(any_server, lambda sys: sys.auths())["apps/"].kind == "approle"
     operate(any_server, lambda sys: sys.app_role("apps").put_role("app", Role(["default"], token_ttl=1200)))
@@ -187,46 +187,46 @@ def test_app_role(any_server: str, operate: Operate) -> None:
     assert "apps/" not in operate(any_server, lambda sys: sys.auths())
 
 
-def test_sealing(baokit_server: DevServer, operate: Operate) -> None:
+def test_seal_is_reported_in_status(baokit_server: DevServer, operate: Operate) -> None:
     operate(baokit_server.url, lambda sys: sys.step_down())
     operate(baokit_server.url, lambda sys: sys.seal())
     assert operate(baokit_server.url, lambda sys: sys.seal_status()).sealed
     assert operate(baokit_server.url, lambda sys: sys.reset_unseal()).progress == 0
 
 
-def test_a_new_cluster(canned: Server, operate: Operate) -> None:
-    told = operate(canned.url, lambda sys: sys.init(2, 2))
-    assert [share.expose_str() for share in told.shares] == ["canary-share", "canary-other"]
-    assert told.root_token.expose_str() == "canary-root"
-    assert "canary" not in repr(told) + str(told) + f"{told!r:>9}"
+def test_init_returns_redacted_shares_and_root_token(canned: Server, operate: Operate) -> None:
+    result = operate(canned.url, lambda sys: sys.init(2, 2))
+    assert [share.expose_str() for share in result.shares] == ["canary-share", "canary-other"]
+    assert result.root_token.expose_str() == "canary-root"
+    assert "canary" not in repr(result) + str(result) + f"{result!r:>9}"
     with pytest.raises(TypeError, match="pickle"):
-        pickle.dumps(told)
-    assert json.loads(canned.asked[-1][2]) == {"secret_shares": 2, "secret_threshold": 2}
+        pickle.dumps(result)
+    assert json.loads(canned.requests[-1][2]) == {"secret_shares": 2, "secret_threshold": 2}
 
 
-def test_keys(canned: Server, operate: Operate) -> None:
+def test_key_rotation_and_rekey_work(canned: Server, operate: Operate) -> None:
     assert operate(canned.url, lambda sys: sys.encryption_key()) == (2, "2026-01-01T00:00:00Z", 7)
     assert operate(canned.url, lambda sys: sys.rotate_encryption_key()) is None
     started = operate(canned.url, lambda sys: sys.start_rekey(3, 2))
     assert (started.nonce, started.required, started.new_shares) == ("n-1", 1, [])
-    assert json.loads(canned.asked[-1][2]) == {"secret_shares": 3, "secret_threshold": 2, "require_verification": True}
+    assert json.loads(canned.requests[-1][2]) == {"secret_shares": 3, "secret_threshold": 2, "require_verification": True}
     made = operate(canned.url, lambda sys: sys.rekey("canary-old", started.nonce))
     assert (made.started, made.nonce, made.shares, made.required) == (True, "n-2", 3, 2)
     assert made.new_shares[2].expose_str() == "canary-3" and "canary" not in repr(made)
-    assert json.loads(canned.asked[-1][2]) == {"key": "canary-old", "nonce": "n-1"}
+    assert json.loads(canned.requests[-1][2]) == {"key": "canary-old", "nonce": "n-1"}
     assert operate(canned.url, lambda sys: sys.rekey_status()).threshold == 2
     operate(canned.url, lambda sys: sys.cancel_rekey())
-    assert canned.asked[-1][:2] == ("DELETE", "/v1/sys/rotate/root/init")
+    assert canned.requests[-1][:2] == ("DELETE", "/v1/sys/rotate/root/init")
 
 
-def test_audit_devices_and_tokens(canned: Server, operate: Operate) -> None:
+def test_audit_devices_and_tokens_are_listed(canned: Server, operate: Operate) -> None:
     assert operate(canned.url, lambda sys: sys.audit_devices())["file/"].options == {"file_path": "stdout"}
     (accessor,) = operate(canned.url, lambda sys: sys.token_accessors())
     token = operate(canned.url, lambda sys: sys.token(accessor))
     assert (token.display_name, token.expire_time, token.period) == ("root", None, 0)
 
 
-def test_leases_and_nodes(canned: Server, operate: Operate) -> None:
+def test_lease_and_node_operations_work(canned: Server, operate: Operate) -> None:
     assert operate(canned.url, lambda sys: sys.renew_lease("x", 3600)) == tuple(LEASE.values())
     assert operate(canned.url, lambda sys: sys.lookup_lease("x")).ttl == 60
     assert operate(canned.url, lambda sys: sys.revoke_lease("x")) is None
@@ -234,25 +234,25 @@ def test_leases_and_nodes(canned: Server, operate: Operate) -> None:
     assert operate(canned.url, lambda sys: sys.version_history())[0].previous is None
 
 
-def test_raft(canned: Server, operate: Operate) -> None:
+def test_raft_operations_work(canned: Server, operate: Operate) -> None:
     operate(canned.url, lambda sys: sys.raft.join("http://n1:8200", non_voter=True))
-    assert json.loads(canned.asked[-1][2]) == {"leader_api_addr": "http://n1:8200", "non_voter": True, "retry": False}
+    assert json.loads(canned.requests[-1][2]) == {"leader_api_addr": "http://n1:8200", "non_voter": True, "retry": False}
     configuration = operate(canned.url, lambda sys: sys.raft.configuration())
     assert configuration.index == 7 and configuration.servers == [RaftServer("n1", "n1:8201", leader=True, voter=True)]
     assert operate(canned.url, lambda sys: sys.raft.autopilot_state()).servers["n1"].healthy
     settings = operate(canned.url, lambda sys: sys.raft.autopilot_configuration())
     assert settings == AutopilotConfiguration(**AUTOPILOT)
     operate(canned.url, lambda sys: sys.raft.set_autopilot_configuration(settings._replace(min_quorum=3)))
-    assert json.loads(canned.asked[-1][2]) == {**AUTOPILOT, "min_quorum": 3}
+    assert json.loads(canned.requests[-1][2]) == {**AUTOPILOT, "min_quorum": 3}
     slower = settings._replace(last_contact_threshold=timedelta(minutes=1))
     operate(canned.url, lambda sys: sys.raft.set_autopilot_configuration(slower))
-    assert json.loads(canned.asked[-1][2]) == {**AUTOPILOT, "last_contact_threshold": "60s"}
+    assert json.loads(canned.requests[-1][2]) == {**AUTOPILOT, "last_contact_threshold": "60s"}
     for name in ("promote", "demote", "remove_peer"):
         operate(canned.url, lambda sys, name=name: getattr(sys.raft, name)("n3"))
-        assert json.loads(canned.asked[-1][2]) == {"server_id": "n3"}
+        assert json.loads(canned.requests[-1][2]) == {"server_id": "n3"}
 
 
-def test_snapshots(canned: Server, operate: Operate, tmp_path: Path) -> None:
+def test_snapshot_round_trips_through_bytes_and_files(canned: Server, operate: Operate, tmp_path: Path) -> None:
     snapshot = operate(canned.url, lambda sys: sys.raft.snapshot())
     assert snapshot == SNAPSHOT.read_bytes()
     with open(tmp_path / "snapshot", "w+b") as file:
@@ -260,17 +260,17 @@ def test_snapshots(canned: Server, operate: Operate, tmp_path: Path) -> None:
         file.flush()
         assert (tmp_path / "snapshot").read_bytes() == snapshot
         operate(canned.url, lambda sys: sys.raft.restore(file))
-    assert canned.asked[-1] == ("POST", "/v1/sys/storage/raft/snapshot", snapshot)
+    assert canned.requests[-1] == ("POST", "/v1/sys/storage/raft/snapshot", snapshot)
     operate(canned.url, lambda sys: sys.raft.restore_force(snapshot))
-    assert canned.asked[-1] == ("POST", "/v1/sys/storage/raft/snapshot-force", snapshot)
+    assert canned.requests[-1] == ("POST", "/v1/sys/storage/raft/snapshot-force", snapshot)
     with pytest.raises(BaokitError) as caught:
         operate(canned.url, lambda sys: sys.raft.snapshot(io.StringIO()))
     assert caught.value.code == "LOCAL_IO"
 
 
-def test_a_slow_file_stops_no_other_call(canned: Server) -> None:
+def test_slow_file_does_not_block_other_calls(canned: Server) -> None:
     class Slow(io.BytesIO):
-        """Its first piece comes after the answer to another call."""
+        """Blocks reads until another call has completed."""
 
         def read(self, size: int | None = -1) -> bytes:
             reading.set()
@@ -283,11 +283,11 @@ def test_a_slow_file_stops_no_other_call(canned: Server) -> None:
         client.sys.health()
         answered.set()
         restored.result()
-    assert canned.asked[-1] == ("POST", "/v1/sys/storage/raft/snapshot", b"a snapshot")
+    assert canned.requests[-1] == ("POST", "/v1/sys/storage/raft/snapshot", b"a snapshot")
 
 
-def test_a_program_that_ends_while_a_file_is_read(canned: Server) -> None:
-    """Rust's threads would bring the process down if the file returned to them then."""
+def test_process_exits_cleanly_during_file_read(canned: Server) -> None:
+    """If the read returned to a Rust thread during interpreter exit, the process would crash."""
     program = f"""
 import io, time
 from baokit import BaokitError, Client
@@ -311,7 +311,7 @@ except BaokitError as error:
     assert (done.returncode, done.stdout, done.stderr) == (0, "INDETERMINATE\n", "")
 
 
-def test_a_forgotten_await_names_the_call() -> None:
+def test_coroutines_are_named_after_their_method() -> None:
     client = AsyncClient(url="http://127.0.0.1:1", token="root")
     calls = client.sys.health(), client.sys.raft.configuration(), client.sys.app_role("approle").roles()
     assert [call.__qualname__ for call in calls] == ["AsyncSys.health", "AsyncRaft.configuration", "AsyncAppRole.roles"]
@@ -319,24 +319,24 @@ def test_a_forgotten_await_names_the_call() -> None:
         call.close()
 
 
-def test_arguments(canned: Server, operate: Operate) -> None:
+def test_invalid_arguments_are_rejected_without_leaking_values(canned: Server, operate: Operate) -> None:
     for call, expected in [
         (lambda sys: sys.init(256, 2), "shares: it must be from 0 to 255"),
         (lambda sys: sys.unseal(b"canary"), "share must be"),
         (lambda sys: sys.unwrap({"canary": 1}), "token must be str or SecretValue, not dict"),
         (lambda sys: sys.app_role("approle").put_role("app", "canary"), "role must be a baokit.sys.Role, not str"),
-        (lambda sys: sys.app_role("approle").put_role("app", Role("canary")), "role: a field has a value of another type"),
+        (lambda sys: sys.app_role("approle").put_role("app", Role("canary")), "role: a field has the wrong type"),
     ]:
         with pytest.raises((TypeError, ValueError), match=expected) as caught:
             operate(canned.url, call)
         assert "canary" not in str(caught.value)
     with pytest.raises(BaokitError) as caught:
         operate(canned.url, lambda sys: sys.at("http://stranger.example").unseal("canary"))
-    assert caught.value.code == "INVALID_NODE" and not canned.asked
+    assert caught.value.code == "INVALID_NODE" and not canned.requests
 
 
-def test_a_key_that_is_held_is_taken(canned: Server, operate: Operate) -> None:
-    told = operate(canned.url, lambda sys: sys.init(2, 2))
-    assert isinstance(told.shares[0], SecretValue)
-    assert operate(canned.url, lambda sys: sys.unseal(told.shares[0])).sealed
-    assert json.loads(canned.asked[-1][2])["key"] == "canary-share"
+def test_unseal_accepts_secret_value(canned: Server, operate: Operate) -> None:
+    result = operate(canned.url, lambda sys: sys.init(2, 2))
+    assert isinstance(result.shares[0], SecretValue)
+    assert operate(canned.url, lambda sys: sys.unseal(result.shares[0])).sealed
+    assert json.loads(canned.requests[-1][2])["key"] == "canary-share"

@@ -1,4 +1,4 @@
-"""A client reads its CA file again when it changes, on a real server with TLS that gets another certificate meanwhile."""
+"""A client reloads its CA file when it changes. Uses a real TLS server whose certificate is replaced."""
 
 import http.server
 import json
@@ -17,7 +17,7 @@ SECRET = json.dumps({"data": {"data": {"token": "v"}, "metadata": {"version": 1,
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Closes the connection after each answer, so that each request begins with a handshake."""
+    """Closes the connection after each response, so that each request needs a new handshake."""
 
     def do_GET(self) -> None:
         self.send_response(200)
@@ -31,7 +31,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Server(http.server.ThreadingHTTPServer):
-    """Shows a certificate that has signed itself, and that can be replaced."""
+    """Serves a replaceable self-signed certificate."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
@@ -39,7 +39,7 @@ class Server(http.server.ThreadingHTTPServer):
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 
     def certify(self, name: str) -> str:
-        """Makes a certificate, and shows it from now on."""
+        """Generates a certificate and starts serving it."""
         files = key, certificate = [self.folder / f"{name}.{kind}" for kind in ("key", "crt")]
         subject = ["-subj", f"/CN={name}", "-addext", "subjectAltName=IP:127.0.0.1", "-days", "2"]
         curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
@@ -54,7 +54,7 @@ class Server(http.server.ThreadingHTTPServer):
             super().finish_request(connection, client_address)
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """A client that refuses the certificate hangs up."""
+        """Ignores the disconnect of a client that rejects the certificate."""
 
 
 @pytest.fixture
@@ -66,13 +66,13 @@ def server(tmp_path: Path) -> Iterator[Server]:
 
 
 def replace(path: Path, text: str) -> None:
-    """As programs replace a file that others read."""
+    """Replaces a file atomically."""
     new = path.with_suffix(".new")
     new.write_text(text)
     new.rename(path)
 
 
-def test_a_client_follows_its_ca_file(server: Server, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+def test_client_reloads_changed_ca_file(server: Server, tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     ca = tmp_path / "ca.crt"
     old = server.certify("old")
     ca.write_text(old)
@@ -85,7 +85,7 @@ def test_a_client_follows_its_ca_file(server: Server, tmp_path: Path, caplog: py
         assert caught.value.code == "TLS_FAILED"
         replace(ca, old + new)
         assert client.read(URI).version == 1
-        # Half of a file changes nothing, and is warned of once.
+        # A truncated file is ignored, with a single warning.
         ca.write_text(new[:300])
         assert [client.read(URI).version for _ in range(3)] == [1, 1, 1]
     (warning,) = [record.getMessage() for record in caplog.records if "stay in use" in record.getMessage()]

@@ -1,4 +1,4 @@
-"""Values in classes of one's own, and calls that nobody awaits."""
+"""User-defined classes as values, and calls that are never awaited."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ class Plain:
 
 
 class Password:
-    """As pydantic's SecretStr, which prints as asterisks."""
+    """Mimics pydantic's SecretStr, which prints as asterisks."""
 
     def get_secret_value(self) -> str:
         return "app"
 
 
 class Model:
-    """As a pydantic model."""
+    """Mimics a pydantic model."""
 
     def model_dump(self) -> dict[str, object]:
         return {"user": Password()}
@@ -43,19 +43,19 @@ class Model:
     [Typed(user="app"), Plain("app"), MappingProxyType({"user": "app"}), UserDict(user="app"), Model()],
     ids=lambda value: type(value).__name__,
 )
-def test_values_in_classes_of_ones_own(client: Client, value: object) -> None:
+def test_user_defined_classes_are_converted(client: Client, value: object) -> None:
     client.write(URI, value)  # type: ignore[arg-type]
     client.patch(URI, {"nested": [value]})  # type: ignore[dict-item]
     assert client.read(URI).expose() == {"user": "app", "nested": [{"user": "app"}]}
 
 
 @pytest.mark.parametrize("value", [Plain, Model, {"a": {Plain}}])
-def test_classes_themselves_are_no_values(client: Client, value: object) -> None:
+def test_class_objects_are_rejected(client: Client, value: object) -> None:
     with pytest.raises(TypeError, match=r"^value.* must be"):
         client.write(URI, value)  # type: ignore[arg-type]
 
 
-def test_a_forgotten_await_names_the_call() -> None:
+def test_never_awaited_warning_names_method() -> None:
     client = AsyncClient(url="http://127.0.0.1:1", token="t", allowed_mounts=["secret"])
     calls = {
         "AsyncClient.read": lambda: client.read(URI),

@@ -1,4 +1,4 @@
-"""`python -m baokit`: a first try, a look at how a URI and the settings are understood, and an examination of a cluster."""
+"""`python -m baokit`: run a quickstart, see how a URI and the settings are parsed, or diagnose a cluster."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ SECRET = "openbao+kv2://secret/baokit/quickstart"
 def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m baokit", description=__doc__)
     commands = parser.add_subparsers(dest="command", required=True)
-    text = f"writes, reads and rotates {SECRET} on the server that OPENBAO_URL names, or on one in memory"
+    text = f"writes, reads and rotates {SECRET} on the server at OPENBAO_URL, or on an in-memory server"
     commands.add_parser("quickstart", help=text, description=text)
-    text = "shows how a URI and the settings of the environment are understood; sends nothing, and shows no credential"
+    text = "shows how a URI and the environment's settings are parsed, without sending requests or printing credentials"
     commands.add_parser("resolve", help=text, description=text).add_argument("uri")
-    text = "looks for what goes wrong in production. The address, the CA and the credential come from OPENBAO_URL and the like"
-    status = "Exit status: 0 if nothing above a note is found, 1 for errors and warnings, 2 if something can't be checked."
+    text = "checks for common production problems. Reads the address, CA and credential from OPENBAO_URL and related variables"
+    status = "Exit status: 0 if there are at most notes, 1 for errors or warnings, 2 if a check couldn't run."
     examine = commands.add_parser("doctor", help=text, description=text, epilog=status)
-    examine.add_argument("--url", help="the nodes of the cluster, separated by commas, instead of OPENBAO_URL")
-    examine.add_argument("--env-file", metavar="FILE", help="also examine the settings of CRUDService or the Secrets API")
-    examine.add_argument("--snapshots", metavar="FOLDER", help="also look at the age of the newest *.snap file")
+    examine.add_argument("--url", help="comma-separated node URLs; overrides OPENBAO_URL")
+    examine.add_argument("--env-file", metavar="FILE", help="also check the settings of CRUDService or the Secrets API")
+    examine.add_argument("--snapshots", metavar="FOLDER", help="also check the age of the newest *.snap file")
     examine.add_argument("--json", action="store_true", help="print one JSON object")
     given = parser.parse_args(arguments)
     if given.command == "doctor":
@@ -90,7 +90,7 @@ def doctor(url: str | None, env_file: str | None, snapshots: str | None, json: b
 
 @contextmanager
 def _environment() -> Iterator[Mapping[str, str]]:
-    """The program's own environment, if it names a server; else that of a new server in memory."""
+    """Yields os.environ if it configures a server, or else the settings of a new in-memory server."""
     try:
         Client.describe_settings()
     except BaokitError as error:

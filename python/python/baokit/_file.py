@@ -1,4 +1,4 @@
-"""Calls the files that snapshots are in."""
+"""Calls methods of snapshot files on behalf of the extension module."""
 
 from __future__ import annotations
 
@@ -10,17 +10,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     Method = Callable[..., object]
-    Tell = Callable[[object, str | None], None]
+    Reply = Callable[[object, str | None], None]
 
 
-def call(method: Method, arguments: tuple[object, ...], tell: Tell) -> None:
-    """Begins a call of a file's method."""
-    start(_answer, method, arguments, tell)
+def call(method: Method, arguments: tuple[object, ...], reply: Reply) -> None:
+    """Starts calling a file's method on a new thread."""
+    start(_run, method, arguments, reply)
 
 
-def _answer(method: Method, arguments: tuple[object, ...], tell: Tell) -> None:
-    """Tells the result, or what went wrong."""
+def _run(method: Method, arguments: tuple[object, ...], reply: Reply) -> None:
+    """Calls the method, and passes its result or an error message to `reply`."""
     try:
-        tell(method(*arguments), None)
+        reply(method(*arguments), None)
     except BaseException as error:
-        tell(None, f"{type(error).__name__}: {error}")
+        reply(None, f"{type(error).__name__}: {error}")

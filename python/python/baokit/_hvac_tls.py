@@ -1,4 +1,4 @@
-"""Converts the TLS arguments of requests to baokit's settings, and refuses those that have no equivalent."""
+"""Converts the TLS arguments of requests to baokit's settings, and rejects those that have no equivalent."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def is_path(value: object) -> bool:
 
 
 def check_mounted(session: requests.Session, url: str) -> None:
-    """Refuses an HTTPS request if the adapter that baokit replaces has TLS settings of its own."""
+    """Rejects an HTTPS request if the adapter that baokit replaces has TLS settings of its own."""
     if not url.lower().startswith("https:"):
         return
     mounted = session.get_adapter(url)

@@ -1,4 +1,4 @@
-"""What lists answer."""
+"""The results of list and search operations."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Names:
 
 @dataclass(frozen=True)
 class Entries:
-    """The names in a folder with the metadata of its secrets, as an iterable. `is_complete` is as in `Names`."""
+    """The entries of a folder, with each secret's metadata, as an iterable. See `Names` for `is_complete`."""
 
     entries: list[Entry]
     is_complete: bool
@@ -44,9 +44,9 @@ class Entries:
 
 @dataclass(frozen=True)
 class Search:
-    """The URIs that a search found, as an iterable, in the order of their paths.
+    """The URIs that a search found, as an iterable sorted by path.
 
-    `is_complete` is False if secrets may be missing: there were too many, or the token may not look at all of them.
+    `is_complete` is False if secrets may be missing: there were too many, or the token lacks access to some.
     """
 
     uris: list[SecretUri]

@@ -1,4 +1,4 @@
-"""Calls the function that a program gives as `token`."""
+"""Runs the callback that the application passes as `token`."""
 
 from __future__ import annotations
 
@@ -12,38 +12,38 @@ from ._baokit import SecretValue
 
 Token = str | SecretValue
 Function = Callable[[], Token | Awaitable[Token]]
-Tell = Callable[[str | None, str], None]
+Reply = Callable[[str | None, str], None]
 
 
 def start(function: Callable[..., None], *arguments: object) -> None:
-    """Begins a call of the function, on a thread that the end of the program may cut off."""
+    """Runs `function` on a native thread that doesn't block interpreter exit."""
     gevent = sys.modules.get("gevent.monkey")
     start_thread = gevent.get_original("_thread", "start_new_thread") if gevent else start_new_thread
     start_thread(function, arguments)
 
 
-def ask(function: Function, loop: asyncio.AbstractEventLoop | None, tell: Tell) -> None:
-    """Begins a call of the program's function."""
-    start(_answer, function, loop, tell)
+def fetch(function: Function, loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
+    """Starts calling the token callback on a new thread."""
+    start(_run, function, loop, reply)
 
 
-def _answer(function: Function, loop: asyncio.AbstractEventLoop | None, tell: Tell) -> None:
-    """Tells the token, or what went wrong: never the text of an exception, which may quote the token."""
+def _run(function: Function, loop: asyncio.AbstractEventLoop | None, reply: Reply) -> None:
+    """Passes the token or a failure reason to `reply`. Omits exception messages, which may contain the token."""
     try:
         token = function()
         if isawaitable(token):
-            # In the event loop of the call that needs it; a blocked thread has none.
+            # Use the event loop of the call that needs the token. Blocking calls have none.
             if loop:
                 token = asyncio.run_coroutine_threadsafe(_wait(token), loop).result()
             else:
                 token = asyncio.run(_wait(token))
         text = token.expose_str() if isinstance(token, SecretValue) else token
         if isinstance(text, str):
-            tell(text, "")
+            reply(text, "")
         else:
-            tell(None, f"it returned {type(text).__name__}, not str")
+            reply(None, f"it returned {type(text).__name__}, not str")
     except BaseException as error:
-        tell(None, type(error).__name__)
+        reply(None, type(error).__name__)
 
 
 async def _wait(token: Awaitable[Token]) -> Token:

@@ -1,4 +1,4 @@
-"""Values that hold what JSON can hold, in classes of their own."""
+"""Converts user-defined classes to JSON-compatible values."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import fields, is_dataclass
 
 
 def plain(value: object) -> object:
-    """A mapping, dataclass or pydantic model as a dict, and the content of a pydantic secret. None for everything else."""
+    """Converts a mapping, dataclass or pydantic model to a dict, or unwraps a pydantic secret. Otherwise returns None."""
     if isinstance(value, Mapping):
         return dict(value.items())
     if is_dataclass(value) and not isinstance(value, type):

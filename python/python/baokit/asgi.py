@@ -1,4 +1,4 @@
-"""The Secrets API as an ASGI application, for FastAPI to mount or for uvicorn to serve alone.
+"""The Secrets API as an ASGI application. Mount it in FastAPI, or serve it directly with uvicorn.
 
     from baokit.asgi import SecretsApi
     from fastapi import FastAPI
@@ -6,12 +6,12 @@
     app = FastAPI()
     app.mount("/", SecretsApi.from_env())   # after the application's own routes
 
-By default, everybody who can reach it can read and change every secret in the allowed mounts. SECRETS_API_REQUIRE_AUTH,
-SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION switch the checks on.
+By default, anyone who can reach it can read and write every secret in the allowed mounts. SECRETS_API_REQUIRE_AUTH,
+SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION enable access checks.
 
-The audit goes to the logger `baokit.audit`. Set its level to INFO, or it has refusals and failures only.
+Audit events go to the logger `baokit.audit`. Set its level to INFO, or it only receives denials and failures.
 
-With FORWARDED_CLIENT_CERT_HEADER, start uvicorn with --no-proxy-headers: otherwise a header says which address the proxy has.
+With FORWARDED_CLIENT_CERT_HEADER, start uvicorn with --no-proxy-headers. Otherwise a header can spoof the proxy's address.
 """
 
 from __future__ import annotations
@@ -38,26 +38,26 @@ Send = Callable[[Message], Awaitable[None]]
 
 
 class SecretsApi:
-    """The Secrets API. Make it by from_env."""
+    """The Secrets API. Create it with from_env."""
 
     def __init__(self, make: Callable[[], _SecretsApi]) -> None:
         self._make = make
-        self._made = (os.getpid(), make())
+        self._cached = (os.getpid(), make())
 
     @classmethod
     def from_env(cls, env: Mapping[str, str] | None = None, **settings: Unpack[Settings]) -> SecretsApi:
-        """Makes the API with the settings of a mapping, by default os.environ. Keyword arguments are those of a client."""
+        """Creates the API from the variables in `env` (default: os.environ). Keyword arguments are passed to the client."""
         try:
             return cls(lambda: _SecretsApi(_Enforcer(AsyncClient.from_env(env, **settings), env, [])))
         except Exception as error:
-            # Tracebacks can show local variables, and these have credentials.
+            # Tracebacks can show local variables, and these contain credentials.
             del env, settings
             raise error.with_traceback(None) from error.__cause__
 
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
-        """Answers a request, as ASGI has it."""
+        """The ASGI entry point."""
         if scope["type"] == "http":
-            await self._answer(scope, receive, send)
+            await self._handle(scope, receive, send)
         elif scope["type"] == "lifespan":
             await receive()
             await send({"type": "lifespan.startup.complete"})
@@ -68,20 +68,20 @@ class SecretsApi:
             await send({"type": "websocket.close"})
 
     async def finished(self) -> None:
-        """Waits until all requests have ended, also those whose callers have hung up, so that no change is left half done.
+        """Waits for all requests to finish, even if their clients disconnected, so that no write is left half done.
 
-        An application that mounts the API calls it at the end of its lifespan. Served alone, the API does so itself.
+        If you mount the API, call this at the end of your application's lifespan. When served directly, the API calls it itself.
         """
         await self._api.finished()
 
     @property
     def _api(self) -> _SecretsApi:
-        # Connections belong to the process that made them, and servers may fork once they have the application.
-        if self._made[0] != os.getpid():
-            self._made = (os.getpid(), self._make())
-        return self._made[1]
+        # Connections can't be shared between processes, and servers may fork after loading the application.
+        if self._cached[0] != os.getpid():
+            self._cached = (os.getpid(), self._make())
+        return self._cached[1]
 
-    async def _answer(self, scope: Message, receive: Receive, send: Send) -> None:
+    async def _handle(self, scope: Message, receive: Receive, send: Send) -> None:
         path, root = scope["path"], scope.get("root_path", "")
         path = quote(path.removeprefix(root) if path.startswith(f"{root}/") else path)
         headers = [(name, value) for name, value in scope["headers"]]
@@ -89,7 +89,7 @@ class SecretsApi:
         exchange = self._api.begin(scope["method"], path, scope["query_string"], headers, peer)
         listening = asyncio.create_task(_listen(receive, exchange))
         try:
-            status, headers, body = await exchange.answer()
+            status, headers, body = await exchange.respond()
             await send({"type": "http.response.start", "status": status, "headers": headers})
             if body is None:
                 await _stream(exchange, listening, send)
@@ -99,14 +99,14 @@ class SecretsApi:
 
 
 async def _listen(receive: Receive, exchange: _Exchange) -> None:
-    """Passes the body on. Ends when the caller hangs up."""
+    """Forwards the request body. Returns when the client disconnects."""
     while (message := await receive())["type"] == "http.request":
         exchange.push(message.get("body", b""), message.get("more_body", False))
     exchange.hang_up()
 
 
 async def _stream(exchange: _Exchange, listening: asyncio.Task[None], send: Send) -> None:
-    """Sends parts as they come, until the last one or until the caller hangs up."""
+    """Streams the response body until it ends or the client disconnects."""
     while True:
         part = asyncio.ensure_future(exchange.next())
         try:

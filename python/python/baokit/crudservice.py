@@ -1,4 +1,4 @@
-"""The names that CRUDService's code imports, on baokit's client. All calls are async, and return plain str and dict.
+"""The classes that CRUDService imports, implemented on baokit. All calls are async and return plain str and dict values.
 
     from baokit.crudservice import RotationController, VaultService
 
@@ -7,16 +7,16 @@
 
 Settings come from the environment, as for every client: OPENBAO_URL, TENANT_ALLOWED_MOUNTS and others.
 
-VaultService, RotationController and SecretPolicyService check the caller as SECRETS_API_REQUIRE_AUTH, SECRETS_ENFORCE_SCOPES
-and ENABLE_AUTHORIZATION say. They record each access in the audit, which goes to the logger `baokit.audit`. OpenBaoVaultStrategy
-checks the mount alone.
+VaultService, RotationController and SecretPolicyService check the caller according to SECRETS_API_REQUIRE_AUTH,
+SECRETS_ENFORCE_SCOPES and ENABLE_AUTHORIZATION, and write audit events to the logger `baokit.audit`. OpenBaoVaultStrategy only
+checks the mount.
 
-At the level INFO, this logger gets an event of each operation. Its handlers hold up other calls, so slow ones need a
+At level INFO, that logger receives an event for each operation. Its handlers block other calls, so put slow ones behind a
 `logging.handlers.QueueHandler`.
 
-`execution_context.request.state` describes the caller, whom the program has authenticated: subject, issuer, client_id (or azp),
+`execution_context.request.state` describes the caller that the application authenticated: subject, issuer, client_id (or azp),
 aud, scope (or scp), token_jti, cnf_jkt, mtls_thumbprint, correlation_id, workflow_run_id, node_id, system_id. Without it, the
-caller is anonymous. With ANTI_REPLAY_TTL_S, each call uses the token_jti up, so that a request can make one call.
+caller is anonymous. With ANTI_REPLAY_TTL_S, each call consumes the token_jti, so a request can make only one call.
 """
 
 from __future__ import annotations
@@ -53,19 +53,19 @@ class VaultOperationError(BaokitError):
 
 
 class VaultSecretNotFoundError(VaultOperationError):
-    """There is no such secret, version or key."""
+    """The secret, version or key doesn't exist."""
 
 
 class VaultAuthenticationError(VaultOperationError):
-    """The caller is refused; or OpenBao refuses the credential, or doesn't allow the call."""
+    """The caller was denied, or OpenBao rejected the credential or denied the request."""
 
 
 class VaultTimeoutError(VaultOperationError):
-    """VAULT_TIMEOUT has passed."""
+    """The call exceeded VAULT_TIMEOUT."""
 
 
 def _operation(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any, Any, T]]:
-    """Raises this module's errors in the place of baokit's."""
+    """Translates baokit's exceptions to this module's."""
 
     @functools.wraps(function)
     async def call(*args: P.args, **kwargs: P.kwargs) -> T:
@@ -107,7 +107,7 @@ async def load_provider_config_generic(provider: str = "openbao") -> dict[str, A
         found = (os.environ.get(f"{prefix}_{key}", "").strip("\"' \r\n") for prefix in prefixes)
         return next(filter(None, found), None)
 
-    # An AppRole wins over a token.
+    # AppRole takes precedence over a token.
     names = ("token",) if settings["credential"] == "token" else ("role_id", "secret_id")
     return {
         "url": ",".join(settings["nodes"]),
@@ -121,13 +121,13 @@ async def load_provider_config_generic(provider: str = "openbao") -> dict[str, A
 
 @functools.lru_cache(maxsize=1)
 def _shared_client(_process: int) -> AsyncClient:
-    """One log-in and one pool of connections for a whole process. After a fork, the child gets its own."""
+    """Returns the process-wide client, with one login and one connection pool. A forked child gets its own."""
     return AsyncClient.from_env()
 
 
 class _OnClient:
     def __init__(self, client: AsyncClient | None = None) -> None:
-        """Uses this client, or one with the settings of the environment, which all objects share."""
+        """Uses `client`, or by default a shared client configured from the environment."""
         self._given = client
 
     @property
@@ -135,36 +135,36 @@ class _OnClient:
         return self._given or _shared_client(os.getpid())
 
     def _parse(self, ref: str) -> SecretUri:
-        """The URI as the client understands it."""
+        """Parses `ref` with the client's settings."""
         settings = self._client.settings
         return SecretUri.parse(_uri(ref), accept_legacy=settings["accept_legacy"], mounts=settings["allowed_mounts"])
 
 
 class OpenBaoVaultStrategy(_OnClient):
-    """The secrets of OpenBao. Each is named by its URI, or by `mount/path`."""
+    """Reads and writes OpenBao secrets, addressed by URI or by `mount/path`."""
 
     @_operation
     async def get_credentials(self, ref: str) -> dict[str, Any]:
-        """Reads a secret. With a key (`secret/app#token`), the dict has this key alone."""
+        """Reads a secret. With a key (`secret/app#token`), the dict contains only that key."""
         uri = self._parse(ref)
         value = (await self._client.read(uri)).expose()
         return {uri.fragment: value} if uri.fragment else dict(value)
 
     @_operation
     async def create_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
-        """Writes a new version of a secret, which may exist. Returns old_version (None if there was none) and new_version."""
+        """Creates a secret or writes a new version. Returns old_version (None for a new secret) and new_version."""
         return _versions(await self._client.write(_uri(name), dict(data)))
 
     create_or_update_secret = create_credentials
 
     @_operation
     async def update_credentials(self, name: str, data: Mapping[str, Any]) -> dict[str, Any]:
-        """Writes a new version of a secret that exists."""
+        """Writes a new version of an existing secret."""
         return _versions(await self._client.rotate(_uri(name), dict(data), must_exist=True))
 
     @_operation
     async def delete_secret(self, path: str, destroy: bool = False) -> None:
-        """Deletes the newest version, which can be undeleted; with destroy, all versions and the metadata, for good."""
+        """Soft-deletes the latest version. With `destroy`, permanently deletes all versions and the metadata."""
         if destroy:
             uri = self._admit(path)
             await self._client.kv2(uri.mount).delete_key(uri.path)
@@ -173,7 +173,7 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def delete_credentials(self, name: str) -> bool:
-        """Deletes the newest version. Returns whether there was a secret."""
+        """Soft-deletes the latest version. Returns whether the secret existed."""
         if await self.get_latest_version(name) is None:
             return False
         await self._client.delete(_uri(name))
@@ -182,7 +182,7 @@ class OpenBaoVaultStrategy(_OnClient):
     @_operation
     async def list_credentials(self) -> list[str]:
         """Lists the top of each allowed mount, as `mount/name`. A folder ends in a slash."""
-        # The others are those of other providers, such as azure:vault.
+        # Entries with a colon, such as azure:vault, belong to other providers.
         mounts = [mount for mount in self._client.settings["allowed_mounts"] if ":" not in mount]
         return [f"{mount}/{name}" for mount in mounts for name in await self.list_keys(mount)]
 
@@ -199,24 +199,24 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def update_custom_metadata(self, name: str, custom: Mapping[str, str], merge: bool = True) -> None:
-        """Merges these texts into the custom_metadata, or replaces all of it."""
+        """Merges `custom` into the custom_metadata, or replaces it if `merge` is False."""
         uri = self._admit(name)
         engine = self._client.kv2(uri.mount)
         await (engine.patch_metadata if merge else engine.write_metadata)(uri.path, custom_metadata=custom)
 
     @_operation
     async def undelete_versions(self, path: str, versions: Iterable[int]) -> None:
-        """Brings deleted versions back."""
+        """Restores soft-deleted versions."""
         await self._client.undelete(_uri(path), versions)
 
     @_operation
     async def destroy_secret_versions(self, path: str, versions: Iterable[int]) -> None:
-        """Destroys the data of these versions for good."""
+        """Permanently destroys the data of the given versions."""
         await self._client.destroy(_uri(path), versions)
 
     @_operation
     async def get_latest_version(self, name: str) -> int | None:
-        """Returns the number of the newest version, deleted or not; None if there is no secret."""
+        """Returns the latest version number, even if that version is deleted, or None if the secret doesn't exist."""
         try:
             return (await self._client.versions(_uri(name))).current_version or None
         except BaokitError as error:
@@ -226,43 +226,43 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def get_credentials_wrapped(self, ref: str, wrap_ttl: int | str | timedelta) -> dict[str, Any]:
-        """Reads a whole secret into a wrapping token, which unwrap_token takes once. Returns token, ttl and others."""
+        """Wraps a whole secret in a single-use token for unwrap_token. Returns the wrap info, including token and ttl."""
         uri = self._admit(ref)
         if uri.fragment:
-            raise VaultOperationError("only a whole secret can be wrapped: leave the key out")
+            raise VaultOperationError("only a whole secret can be wrapped: remove the #key from the URI")
         if isinstance(wrap_ttl, timedelta):
             wrap_ttl = math.ceil(wrap_ttl.total_seconds())
-        answer = await self._client.send(
+        response = await self._client.send(
             "GET",
             f"{uri.mount}/data/{uri.path}",
             query={"version": uri.version or 0},
             headers={"X-Vault-Wrap-TTL": str(wrap_ttl)},
         )
-        return dict(answer.expose()["wrap_info"])
+        return dict(response.expose()["wrap_info"])
 
     @_operation
     async def unwrap_token(self, token: str) -> dict[str, Any]:
-        """Returns the secret behind a wrapping token."""
+        """Consumes a wrapping token and returns the wrapped secret."""
         data = (await self._client.send("POST", "sys/wrapping/unwrap", token=token)).expose()["data"]
         return dict(data["data"] if data.keys() == {"data", "metadata"} else data)
 
     def _admit(self, ref: str) -> SecretUri:
-        """The URI, once its mount is allowed. Calls by path need this, because they have no tenant guard."""
+        """Parses `ref` and checks that its mount is allowed. Path-based calls need this, because they have no tenant guard."""
         uri = self._parse(ref)
         self._client.admit_prefix(f"{uri.provider}://{uri.mount}/{uri.path}")
         return uri
 
 
 class Strategy(Protocol):
-    """What VaultService needs of a provider."""
+    """The interface that VaultService requires of a provider."""
 
     def get_credentials(self, ref: str) -> Awaitable[dict[str, Any]]:
-        """Reads a secret; with a key, {key: value}."""
+        """Reads a secret. Returns {key: value} if `ref` names a key."""
 
 
 @functools.lru_cache(maxsize=16)
 def _enforcer_of(_process: int, client: AsyncClient, *providers: str) -> _Enforcer:
-    """One for each client, since it counts how often permits are used."""
+    """Caches one enforcer per client, because it counts the uses of each permit."""
     return _Enforcer(client, None, providers)
 
 
@@ -275,10 +275,10 @@ def _caller(execution_context: object) -> object:
 
 
 class VaultService:
-    """Reads credentials of every provider.
+    """Reads credentials from any provider.
 
-    `strategies` maps the providers' names, as URIs begin with them, to strategies; by default there is `openbao` alone. `ttl`
-    has no effect: each call asks the server, so that a rotated value is seen at once.
+    `strategies` maps provider names (the start of a URI) to strategies; the default is `openbao` only. `ttl` has no effect:
+    each call queries the server, so a rotated value is visible immediately.
     """
 
     def __init__(self, ttl: float | timedelta = 60, strategies: Mapping[str, Strategy] | None = None) -> None:
@@ -286,7 +286,7 @@ class VaultService:
 
     @_operation
     async def get_credentials(self, uri: str, execution_context: object = None) -> Any:  # noqa: ANN401
-        """Returns the plain value of a key, or without one the whole secret as a dict."""
+        """Returns the plain value of the URI's key, or the whole secret as a dict if the URI has no key."""
         if self._strategies is None:
             return (await _enforcer().read(uri, _caller(execution_context))).expose()
         provider = re.split(r"\W", uri.strip(), maxsplit=1)[0].lower()
@@ -307,27 +307,27 @@ class RotationController(_OnClient):
         value: Any,  # noqa: ANN401
         execution_context: object = None,
     ) -> dict[str, Any]:
-        """Replaces a secret, or one key of it, whose value may be given as {key: value}. Creates what isn't there.
+        """Replaces a secret or one of its keys, creating it if missing. A key's value may also be given as {key: value}.
 
-        Returns old_version (None if there was none), new_version and resource_ref, which stands for the URI in the audit.
+        Returns old_version (None for a new secret), new_version and resource_ref, which identifies the URI in audit events.
         """
         return await _enforcer(self._given).rotate(uri, value, _caller(execution_context))
 
 
 class SecretPolicyService:
-    """Decides what callers may do, for a program that then reads or changes the secrets itself.
+    """Authorizes callers for applications that read or write the secrets themselves.
 
-    A decision is a dict: permit, obligations, decision_id and policy_version. The program has to obey the obligations,
-    ttl_seconds and max_uses. There are none if no policy decision point is asked.
+    A decision is a dict: permit, obligations, decision_id and policy_version. The application must enforce the obligations,
+    ttl_seconds and max_uses. They are absent if no policy decision point is queried.
     """
 
     def __init__(self, providers: Iterable[str] = ()) -> None:
-        """`providers` are those besides OpenBao, such as azure."""
+        """`providers` names the providers other than OpenBao, such as azure."""
         self._providers = sorted({*providers} - {"openbao", "hashicorp"})
 
     @_operation
     async def authorize_use(self, uri: str, purpose: str = "execute", execution_context: object = None) -> dict[str, Any]:
-        """Returns the decision, or raises VaultAuthenticationError if it is a denial."""
+        """Returns the decision, or raises VaultAuthenticationError if access is denied."""
         (decision,) = await self._decide([uri], purpose, execution_context)
         if not decision["permit"]:
             raise _Enforcer.denial()
@@ -337,7 +337,7 @@ class SecretPolicyService:
     async def authorize_batch(
         self, uris: Iterable[str], purpose: str, execution_context: object = None
     ) -> dict[str, dict[str, Any]]:
-        """Returns the decision for each URI. Raises an error if there is none, as for a caller who isn't authenticated."""
+        """Returns the decision for each URI. Raises if no decision can be made, for example for an unauthenticated caller."""
         uris = list(uris)
         return dict(zip(uris, await self._decide(uris, purpose, execution_context), strict=True))
 

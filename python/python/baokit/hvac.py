@@ -1,12 +1,12 @@
-"""hvac on baokit's connections: one argument more, and every call of hvac fails over, retries safely and reads consistently.
+"""An hvac adapter. One extra argument gives every hvac call failover, safe retries and consistent reads.
 
     import hvac
     from baokit.hvac import Adapter
 
     client = hvac.Client(url="https://openbao-1:8200,https://openbao-2:8200", token=…, adapter=Adapter)
 
-hvac builds its requests and reads the answers as before, so results and exceptions stay the same. Only what carries a request
-to the server is another: `Client.send`.
+hvac still builds the requests and parses the responses, so results and exceptions are unchanged. Only the transport is
+replaced, by `Client.send`.
 
 For libraries that create their own `hvac.Client`, call `install()` first.
 """
@@ -36,14 +36,14 @@ from ._hvac_tls import Cert, Tls, Verify, check_mounted, is_path
 
 __all__ = ["Adapter", "RawAdapter", "install"]
 
-# baokit's own connections decide on these.
-_OF_CONNECTIONS = {"accept-encoding", "connection", "content-length", "host", "transfer-encoding"}
+# baokit's transport sets these itself.
+_CONNECTION_HEADERS = {"accept-encoding", "connection", "content-length", "host", "transfer-encoding"}
 _TOKEN_ADVICE = "a token has only visible ASCII characters; remove line breaks, spaces and other characters from it"
 _ERRORS = {"DEADLINE_EXCEEDED": requests.Timeout, "TLS_FAILED": requests.exceptions.SSLError}
 
 
 class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
-    """In the place of `hvac.adapters.RawAdapter`: calls return a `requests.Response`."""
+    """Replaces `hvac.adapters.RawAdapter`: calls return a `requests.Response`."""
 
     def __init__(
         self,
@@ -67,7 +67,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
 
     @property
     def session(self) -> requests.Session:
-        """What hvac makes its requests with. Its headers, hooks and cookies are those of the session that was given."""
+        """The session that hvac uses. It shares the headers, hooks and cookies of the session that was passed in."""
         return self._session
 
     @session.setter
@@ -78,7 +78,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         self._attach(session)
 
     def _attach(self, session: requests.Session) -> None:
-        # A copy, since the program may use its own session for other servers too.
+        # Copy it, because the application may also use its session for other servers.
         self._session = copy.copy(session)
         self._session.adapters = {"": _Transport(self)}
         self._session.prepare_request = self._prepare
@@ -95,14 +95,14 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         return type(self._session).prepare_request(self._session, request)
 
     def urljoin(self, *parts: object) -> str:
-        """Joins parts of an address. Of several nodes, the first stands for all."""
+        """Joins URL parts. If there are several nodes, the first one serves as the base URL."""
         if parts[0] == self.base_uri:
             parts = (self.base_uri.split(",")[0], *parts[1:])
         return str(super().urljoin(*parts))
 
 
 class Adapter(RawAdapter, hvac.adapters.JSONAdapter):  # type: ignore[misc]
-    """In the place of `hvac.adapters.JSONAdapter`, which is hvac's default: calls return the JSON document as a dict."""
+    """Replaces `hvac.adapters.JSONAdapter`, hvac's default: calls return the JSON response as a dict."""
 
 
 def install() -> None:
@@ -122,7 +122,7 @@ class _RejectedToken(requests.exceptions.InvalidHeader, hvac.exceptions.InvalidR
 
 
 class _Transport(BaseAdapter):  # type: ignore[misc]
-    """Carries the requests of a `requests.Session` out."""
+    """Sends the requests of a `requests.Session` through a baokit client."""
 
     def __init__(self, adapter: RawAdapter) -> None:
         super().__init__()
@@ -150,11 +150,11 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
             verify = next((it.verify for it in (self.adapter.session, original) if it.verify and is_path(it.verify)), True)
         tls = Tls.of(verify, cert or original.cert)
         target = urlsplit(request.url)
-        headers = {name: _text(value) for name, value in request.headers.items() if name.lower() not in _OF_CONNECTIONS}
+        headers = {name: _text(value) for name, value in request.headers.items() if name.lower() not in _CONNECTION_HEADERS}
         try:
-            # A client belongs to the process that made it, and hvac's may be used after a fork.
+            # Cache by process ID, because the hvac client may be used after a fork.
             client = self._client(os.getpid(), nodes, timeout, tls, select_proxy(request.url, proxies))
-            answer = client.send(
+            reply = client.send(
                 request.method,
                 target.path.removeprefix(urlsplit(nodes.split(",")[0]).path.rstrip("/")),
                 query=dict(parse_qsl(target.query, keep_blank_values=True)),
@@ -168,14 +168,14 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
                 raise _RejectedToken(request=request) from error
             other = requests.RequestException if error.family == "caller" else requests.ConnectionError
             raise _ERRORS.get(error.code, other)(str(error), request=request) from error
-        if 300 <= answer.status < 400:
-            # requests would send a change again, which may have been carried out.
-            raise requests.ConnectionError("the server redirects to a node that url doesn't name", request=request)
+        if 300 <= reply.status < 400:
+            # requests would follow the redirect and resend a write that may already have been applied.
+            raise requests.ConnectionError("the server redirected to a node that isn't listed in url", request=request)
         response = requests.Response()
-        response.status_code = answer.status
-        response.headers = CaseInsensitiveDict(answer.headers)
+        response.status_code = reply.status
+        response.headers = CaseInsensitiveDict(reply.headers)
         response.encoding = get_encoding_from_headers(response.headers)
-        response.raw = io.BytesIO(answer.expose_bytes())
+        response.raw = io.BytesIO(reply.expose_bytes())
         response.url, response.request, response.connection = request.url, request, self
         return response
 
@@ -190,10 +190,10 @@ def _client(
     tls: Tls,
     proxy: str | None,
 ) -> Client:
-    """A client with the settings that requests has for one request. It has no token: each request brings its own."""
+    """Creates a client from the settings of one request. It has no token, because each request supplies its own."""
     settings = tls.settings()
     settings["urls"], settings["auth_method"], settings["proxy"] = nodes.split(","), "none", proxy
-    # requests has limits for connecting and for reading; here there is one for the whole call.
+    # requests has separate connect and read timeouts, while baokit has one for the whole call.
     settings["timeout"] = sum(limit or 0 for limit in timeout) or None if isinstance(timeout, tuple) else timeout
     return Client(**settings)
 

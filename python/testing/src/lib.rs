@@ -1,7 +1,6 @@
-//! The dev server inside the Python process, on a thread of its own: the class behind `baokit.testing`.
+//! The class behind `baokit.testing`: runs the dev server on a background thread of the Python process.
 //!
-//! A crate of its own, beside the client's, which carries nothing of it but the line that adds the
-//! class to the one module of the package.
+//! It is a separate crate, so that the client crate only has to register the class in the extension module.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -22,7 +21,7 @@ enum Elapsed {
     Delta(Duration),
 }
 
-/// An OpenBao-compatible server in memory, on 127.0.0.1 and a free port. For tests only.
+/// An in-memory OpenBao-compatible server on a free port of 127.0.0.1. For tests only.
 #[pyclass(module = "baokit.testing", frozen)]
 pub struct DevServer(Mutex<Option<baokit_devserver::DevServer>>);
 
@@ -35,7 +34,7 @@ impl DevServer {
         self.lock()
             .as_ref()
             .map(look)
-            .ok_or_else(|| PyRuntimeError::new_err("the dev server was stopped: make a new one"))
+            .ok_or_else(|| PyRuntimeError::new_err("the dev server was stopped: create a new one"))
     }
 }
 
@@ -75,7 +74,7 @@ impl DevServer {
         self.with(|server| server.root_token().to_owned())
     }
 
-    /// The settings of a client for this server: Client.from_env(server.env).
+    /// The environment variables for connecting to this server: Client.from_env(server.env).
     #[getter]
     fn env(&self) -> PyResult<BTreeMap<&'static str, String>> {
         Ok(BTreeMap::from([
@@ -85,7 +84,7 @@ impl DevServer {
         ]))
     }
 
-    /// The requests that the server answered, oldest first.
+    /// The requests that the server handled, oldest first.
     #[getter]
     fn requests(&self, py: Python<'_>) -> PyResult<Vec<Request>> {
         static REQUEST: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
@@ -95,12 +94,12 @@ impl DevServer {
         requests.into_iter().map(|it| request((it.method, it.target, it.headers, it.status))).collect()
     }
 
-    /// Empties the log of requests.
+    /// Clears the request log.
     fn clear_requests(&self) -> PyResult<()> {
         self.with(baokit_devserver::DevServer::clear_requests)
     }
 
-    /// Moves the server's clock forward by a number of seconds or a timedelta: tokens and secret ids expire earlier.
+    /// Advances the server's clock by a number of seconds or a timedelta, so that tokens and secret IDs expire sooner.
     fn advance(&self, seconds: Elapsed) -> PyResult<()> {
         let seconds = match seconds {
             Elapsed::Seconds(seconds) => seconds,
@@ -110,7 +109,7 @@ impl DevServer {
         self.with(|server| server.advance(by))
     }
 
-    /// Seals the server: it answers every request with 503, until unseal().
+    /// Seals the server. It responds to every request with 503 until unseal().
     fn seal(&self) -> PyResult<()> {
         self.with(|server| server.with_model(baokit_devserver::model::Model::seal))
     }
@@ -123,7 +122,7 @@ impl DevServer {
     /// Stops the server.
     fn close(&self, py: Python<'_>) {
         let server = self.lock().take();
-        // It waits for the server's thread.
+        // Dropping the server joins its thread.
         py.detach(|| drop(server));
     }
 
