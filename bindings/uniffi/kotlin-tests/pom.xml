@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A program's project that uses the installed jar. tests/run copies it out of the tree first, so
-     that nothing but the jar can be found. -->
+<!-- A consumer project that uses the installed jar. tests/run first copies it out of the source tree, so
+     that it can only see the jar. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -29,7 +29,7 @@
       <scope>test</scope>
     </dependency>
     <dependency>
-      <!-- JSON of the flow server's control protocol. -->
+      <!-- Parses the JSON of the flow server's control protocol. -->
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
       <version>2.20.1</version>
@@ -68,8 +68,8 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
-          <!-- A heap of one size and the compiler that is soon done, so that resident memory shows what
-               the native half keeps. -->
+          <!-- A fixed, pre-touched heap and only the first JIT tier, so that resident memory reflects the native
+               library's usage. -->
           <argLine>-Xms96m -Xmx96m -XX:+AlwaysPreTouch -XX:TieredStopAtLevel=1</argLine>
           <trimStackTrace>true</trimStackTrace>
           <redirectTestOutputToFile>false</redirectTestOutputToFile>

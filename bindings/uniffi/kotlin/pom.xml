@@ -1,6 +1,6 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- The Kotlin library. `bindings/uniffi/build kotlin` makes the generated sources and the native library in baokit.build, and
-     then runs Maven. -->
+<!-- The Kotlin library. `bindings/uniffi/build kotlin` writes the generated sources and the native library to baokit.build,
+     and then runs Maven. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -46,7 +46,7 @@
   <build>
     <directory>${baokit.build}/maven</directory>
     <resources>
-      <!-- One folder for each system, by JNA's names, such as linux-x86-64. -->
+      <!-- One directory per platform, with JNA's names, such as linux-x86-64. -->
       <resource><directory>${baokit.build}/native</directory></resource>
     </resources>
     <plugins>
@@ -78,7 +78,7 @@
         <version>3.14.1</version>
       </plugin>
       <plugin>
-        <!-- The tests are a project of their own, which sees the jar as a user does: ../kotlin-tests. -->
+        <!-- The tests are a separate project, ../kotlin-tests, which uses the jar as an application would. -->
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>

@@ -12,7 +12,7 @@ include!(concat!(env!("OUT_DIR"), "/results.rs"));
 /// The names in a folder. A folder's name ends in a slash. Each name can be passed back unchanged.
 #[derive(Clone, Debug, uniffi::Record)]
 pub struct Names {
-    /// The names, in the order of their bytes.
+    /// The names, in byte order.
     pub names: Vec<String>,
     /// False if names may be missing, because a policy hides some and limits the length of lists.
     pub is_complete: bool,
@@ -21,13 +21,13 @@ pub struct Names {
 /// The names in a folder, with the metadata of each secret.
 #[derive(Clone, uniffi::Record)]
 pub struct Entries {
-    /// In the order of the names' bytes.
+    /// The entries, in byte order of their names.
     pub entries: Vec<Entry>,
     /// False if names may be missing, because a policy hides some and limits the length of lists.
     pub is_complete: bool,
 }
 
-/// All items of a list, and whether it is complete.
+/// Fetches all pages of a list. Returns the items and whether the list is complete.
 pub(crate) async fn all<T>(mut pages: baokit::Pages<T>) -> Result<(Vec<T>, bool)> {
     let items = pages.all().await?;
     Ok((items, pages.is_complete()))

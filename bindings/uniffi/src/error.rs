@@ -1,4 +1,4 @@
-//! Errors: core's error as a plain record, in one case for each family.
+//! Exports core's error as a plain record, with one variant per error family.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,40 +7,41 @@ use baokit::{Code, Error, Family};
 
 use crate::secret::SecretValue;
 
-/// The result of everything in this crate that can fail.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, BaokitError>;
 
-/// An error of core, as a plain record.
+/// The details of an error.
 #[derive(Clone, Debug, uniffi::Record)]
 pub struct Failure {
-    /// The code's row in core's table.
+    /// The error code and its properties.
     pub code: CodeInfo,
     /// The key, path, setting or host at fault, if it is known.
     pub subject: Option<String>,
-    /// The node that was asked last, if any.
+    /// The last node that was contacted, if any.
     pub node: Option<String>,
     /// How many requests were sent.
     pub tries: u32,
-    /// OpenBao's own error texts, as a list. They may quote the request: show them only to people who may see it.
+    /// The list of OpenBao's own error messages. They may quote the request, so only show them to people who may see
+    /// it.
     pub server_messages: Arc<SecretValue>,
-    /// The whole error in one line, without values and tokens.
+    /// A one-line description that contains no secret values or tokens.
     pub message: String,
 }
 
-/// A failed call. The cases say who has to act.
-#[allow(missing_docs, reason = "the one field of each case is what happened")]
+/// A failed call. The variant indicates where the problem must be fixed.
+#[allow(missing_docs, reason = "each variant's only field is the error's details")]
 #[derive(Clone, Debug, uniffi::Error)]
 #[uniffi::export(Display)]
 pub enum BaokitError {
-    /// The program that called.
+    /// A mistake in the calling application.
     Caller { failure: Failure },
-    /// Whoever grants rights.
+    /// A problem with permissions.
     Policy { failure: Failure },
-    /// Whoever runs the server.
+    /// A problem on the server.
     Server { failure: Failure },
-    /// The network between.
+    /// A network problem.
     Transport { failure: Failure },
-    /// baokit itself.
+    /// A bug in baokit.
     Internal { failure: Failure },
 }
 
@@ -60,7 +61,7 @@ impl From<Error> for BaokitError {
             Family::Policy => Self::Policy { failure },
             Family::Server => Self::Server { failure },
             Family::Transport => Self::Transport { failure },
-            // Bugs of baokit. Core may add a family; tests/crossing.rs compares these cases with core's table.
+            // Bugs in baokit. In case core adds a family, tests/crossing.rs checks these variants against its table.
             _ => Self::Internal { failure },
         }
     }
@@ -79,12 +80,12 @@ impl fmt::Display for BaokitError {
 
 impl std::error::Error for BaokitError {}
 
-/// One row of core's table of codes.
+/// An error code and its properties.
 #[derive(Clone, Debug, uniffi::Record)]
 pub struct CodeInfo {
     /// The stable code, such as `SECRET_NOT_FOUND`.
     pub code: String,
-    /// Who has to act: `caller`, `policy`, `server`, `transport` or `bug`.
+    /// Where the problem must be fixed: `caller`, `policy`, `server`, `transport` or `bug`.
     pub family: String,
     /// The HTTP status with which the Secrets API reports it.
     pub http_status: u16,
@@ -106,7 +107,7 @@ impl From<Code> for CodeInfo {
     }
 }
 
-/// All error codes, with what each means for the caller.
+/// Returns all error codes and their properties.
 #[uniffi::export]
 pub fn codes() -> Vec<CodeInfo> {
     Code::ALL.iter().copied().map(CodeInfo::from).collect()

@@ -1,10 +1,9 @@
-//! baokit for Kotlin and Swift: the native client in types that UniFFI can carry over.
+//! baokit for Kotlin and Swift: the native client, exported through UniFFI.
 //!
-//! Nothing is decided here. Texts and values go through to core and come back; rules about URIs,
-//! settings, retries and answers are core's. The sources of both languages are generated from what
-//! this crate exports (`baokit-bindgen`); Kotlin has a thin layer by hand on top, in `kotlin/`.
+//! This crate only converts values. The logic for URIs, settings, retries and responses is in core. `baokit-bindgen`
+//! generates both languages' sources from this crate's exports, and `kotlin/` adds a thin handwritten layer.
 
-#![allow(clippy::result_large_err, reason = "UniFFI carries records by value; an error is made once and crosses over")]
+#![allow(clippy::result_large_err, reason = "UniFFI passes records by value, and each error is only converted once")]
 
 mod answers;
 mod client;

@@ -1,11 +1,11 @@
-//! Rotations that any process can finish, and to generated values.
+//! Resumable rotations, to a given or a generated value.
 
 use baokit::Generator;
 
 use crate::answers::{IntoFfi, Rotated};
 use crate::client::Client;
 use crate::error::Result;
-use crate::timeout::{Seconds, Within};
+use crate::timeout::{Seconds, WithTimeout};
 use crate::value::Value;
 
 /// The default of the argument `length`, which UniFFI needs as a literal.
@@ -17,7 +17,7 @@ pub struct Rotation(baokit::Rotation);
 
 #[uniffi::export]
 impl Rotation {
-    /// Keep it before the rotation begins: whoever has it can resume the rotation.
+    /// Returns the ID by which any process can resume the rotation. Save it before the rotation starts.
     pub fn operation_id(&self) -> String {
         self.0.operation_id().to_owned()
     }
@@ -25,8 +25,8 @@ impl Rotation {
 
 #[uniffi::export(async_runtime = "tokio")]
 impl Client {
-    /// Prepares a rotation to `value`. Without one, the new value is a generated text of `length` characters from `alphabet`, by
-    /// default letters and digits. With `operation_id`, it resumes the rotation that has this id; say again what it rotates to.
+    /// Prepares a rotation to `value`. Without one, generates `length` characters from `alphabet` (default: letters and
+    /// digits). To resume a rotation, pass its `operation_id` and the same arguments as before.
     #[uniffi::method(default(
         value = None, length = 32, alphabet = None, must_exist = false, operation_id = None
     ))]
@@ -55,9 +55,9 @@ impl Client {
         Ok(Rotation(if must_exist { rotation.must_exist() } else { rotation }))
     }
 
-    /// Carries a rotation out. It makes exactly one new version, however often it is cut off and resumed.
+    /// Runs a rotation. It creates exactly one new version, no matter how often it is interrupted and resumed.
     #[uniffi::method(default(timeout = None))]
     pub async fn rotate_with(&self, uri: String, rotation: &Rotation, timeout: Option<Seconds>) -> Result<Rotated> {
-        Ok(self.0.within(timeout).rotate_with(uri, &rotation.0).await?.into_ffi())
+        Ok(self.0.with_timeout(timeout).rotate_with(uri, &rotation.0).await?.into_ffi())
     }
 }

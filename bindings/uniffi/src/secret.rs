@@ -1,4 +1,4 @@
-//! Secrets: what `expose` alone lets out. Neither type prints, compares or serialises its value.
+//! Types that hold secrets. Only their `expose` methods reveal the value; it is never printed, compared or serialised.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,13 +8,13 @@ use baokit_core::http::Response;
 use crate::error::Result;
 use crate::value::Value;
 
-/// A secret: the whole object, or one value if the URI had a fragment. Its memory is wiped with the last reference.
+/// A secret: the whole object, or one value if the URI had a fragment. Wiped when the last reference is dropped.
 #[derive(Debug, uniffi::Object)]
 pub struct Secret(pub(crate) baokit::Secret);
 
 #[uniffi::export]
 impl Secret {
-    /// The version, counted from 1.
+    /// The version number, starting at 1.
     pub fn version(&self) -> u64 {
         self.0.version()
     }
@@ -29,23 +29,23 @@ impl Secret {
         self.0.custom_metadata().clone().into_iter().collect()
     }
 
-    /// The value.
+    /// Returns the value.
     pub fn expose_value(&self) -> Value {
         self.0.expose().into()
     }
 
-    /// The value, if it is a string; else `WRONG_TYPE`.
+    /// Returns the value if it is a string. Otherwise fails with `WRONG_TYPE`.
     pub fn expose_string(&self) -> Result<String> {
         Ok(self.0.expose_str()?.to_owned())
     }
 
-    /// The value as a JSON document.
+    /// Returns the value serialised as JSON.
     pub fn expose_json(&self) -> String {
         self.0.expose().to_string()
     }
 }
 
-/// An answer of OpenBao. Only `expose_value` and `expose_bytes` return its content.
+/// A response from OpenBao. Only `expose_value` and `expose_bytes` return its body.
 #[derive(Debug, uniffi::Object)]
 pub struct ApiResponse(pub(crate) Response);
 
@@ -61,12 +61,12 @@ impl ApiResponse {
         self.0.headers().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    /// The JSON document. Other text, such as PEM, is a text; an empty body is null.
+    /// Returns the JSON body. Other text, such as PEM, is a string; an empty body is null.
     pub fn expose_value(&self) -> Result<Value> {
         Ok(self.0.value()?.expose().into())
     }
 
-    /// The body, unchanged.
+    /// Returns the raw body.
     pub fn expose_bytes(&self) -> Vec<u8> {
         self.0.body().to_vec()
     }
@@ -78,23 +78,23 @@ pub struct SecretValue(pub(crate) baokit::SecretValue);
 
 #[uniffi::export]
 impl SecretValue {
-    /// The value.
+    /// Returns the value.
     pub fn expose_value(&self) -> Value {
         self.0.expose().into()
     }
 
-    /// The value, if it is a string; else `WRONG_TYPE`.
+    /// Returns the value if it is a string. Otherwise fails with `WRONG_TYPE`.
     pub fn expose_string(&self) -> Result<String> {
         Ok(self.0.expose_str()?.to_owned())
     }
 
-    /// The value as a JSON document.
+    /// Returns the value serialised as JSON.
     pub fn expose_json(&self) -> String {
         self.0.expose().to_string()
     }
 }
 
-/// A secret in another answer. Kotlin has a `SecretValue` of its own for it.
+/// A secret inside another result. Kotlin maps it to its own `SecretValue` class.
 #[derive(Clone, Debug)]
 pub struct Hidden(Arc<SecretValue>);
 

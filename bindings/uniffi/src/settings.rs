@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::token_source::TokenSource;
 use crate::value::Value;
 
-/// The settings that a client would take from an environment, without the credential.
+/// Returns the settings that a client would read from `env`, without the credential.
 #[uniffi::export(default(provider = "openbao+kv2"))]
 pub fn describe_settings(env: HashMap<String, String>, provider: String) -> Result<Value> {
     Ok((&from_env(env, provider, None)?.describe()).into())
@@ -23,7 +23,7 @@ pub(crate) fn from_env(
     provider: String,
     token_from: Option<Arc<dyn TokenSource>>,
 ) -> Result<Settings> {
-    // Some of them may be tokens, so these copies are wiped.
+    // The values may include tokens, so wipe these copies.
     let env: HashMap<_, _> = env.into_iter().map(|(key, value)| (key, Zeroizing::new(value))).collect();
     let options = Options { provider: Some(provider), ..Options::default() };
     settings(options, None, token_from, |key| env.get(key).map(|it| it.to_string()))

@@ -1,24 +1,24 @@
-//! A function of the program that returns the client's token.
+//! The application's token callback.
 
 use std::fmt;
 
 use uniffi::UnexpectedUniFFICallbackError;
 
-/// Returns the client's token, such as one that another store of secrets keeps. It is called at the first operation, and again when
-/// a server doesn't know the token any more.
+/// Supplies the client's token, for example from another secret store. Called on the first operation, and again when a
+/// server no longer recognises the token.
 #[uniffi::export(with_foreign)]
 #[async_trait::async_trait]
 pub trait TokenSource: Send + Sync {
-    /// The token.
+    /// Returns the token.
     async fn token(&self) -> Result<String, TokenError>;
 }
 
-/// There is no token.
+/// A failure to supply the token.
 #[derive(Debug, uniffi::Error)]
 pub enum TokenError {
-    /// The reason is shown, so it must not contain the token.
+    /// The callback failed. The reason appears in errors, so it must not contain the token.
     Failed {
-        /// Such as the name or code of an error.
+        /// For example, the name or code of an error.
         reason: String,
     },
 }
@@ -34,7 +34,7 @@ impl std::error::Error for TokenError {}
 
 impl From<UnexpectedUniFFICallbackError> for TokenError {
     fn from(_: UnexpectedUniFFICallbackError) -> Self {
-        // Its text could quote the token.
+        // Omit the original message, which could contain the token.
         Self::Failed { reason: "it failed with an error other than TokenError".to_owned() }
     }
 }

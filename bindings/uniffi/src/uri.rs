@@ -1,4 +1,4 @@
-//! Secret URIs, prefixes and pointers: core's parser, and the parts of what it accepted.
+//! Exports core's parsers for secret URIs, prefixes and pointers.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use baokit_core::uri::path::Mount;
 
 use crate::error::Result;
 
-/// Escapes a plain name for a mount or path that is given without a URI, where `%XX` is an escape. Names that baokit
-/// returns are escaped already.
+/// Percent-encodes a literal name for use in a mount or path argument, where `%XX` is an escape. Names that baokit
+/// returns are already escaped.
 #[uniffi::export]
 pub fn escape(name: &str) -> String {
     baokit_core::uri::escape(name).into_owned()
@@ -26,9 +26,9 @@ pub struct SecretUri(baokit::SecretUri);
 
 #[uniffi::export]
 impl SecretUri {
-    /// Parses a URI. `accept_legacy` accepts double slashes and white space around the text. `mounts` are the mounts of
-    /// several names, such as `team/kv`, that the URI may begin with. `mount` is a mount from elsewhere: it is always
-    /// refused, because a URI has its own.
+    /// Parses a URI. `accept_legacy` allows double slashes and surrounding whitespace. `mounts` lists multi-segment
+    /// mounts, such as `team/kv`, that the URI may start with. A separate `mount` is always rejected, because the URI
+    /// already contains one.
     #[uniffi::constructor(default(accept_legacy = false, mount = None, mounts = None))]
     pub fn parse(text: &str, accept_legacy: bool, mount: Option<String>, mounts: Option<Vec<String>>) -> Result<Self> {
         let mounts = parse_mounts(mounts)?;
@@ -76,7 +76,7 @@ pub struct SecretPrefix(pub(crate) baokit::SecretPrefix);
 #[uniffi::export]
 impl SecretPrefix {
     /// Parses a prefix. With `wildcard`, it may end in a slash and a star.
-    // In words, since Kotlin would take the two signs for the beginning of a comment.
+    // Spelled out, because Kotlin would parse the two characters as the start of a comment.
     #[uniffi::constructor(default(accept_legacy = false, wildcard = false, mount = None, mounts = None))]
     pub fn parse(
         text: &str,
@@ -119,7 +119,7 @@ impl fmt::Display for SecretPointer {
 }
 
 /// A URI or a pointer.
-#[allow(missing_docs, reason = "the one field of each case is the case itself, parsed")]
+#[allow(missing_docs, reason = "each variant's only field is the parsed value")]
 #[derive(uniffi::Enum)]
 pub enum SecretRef {
     /// A secret URI.

@@ -1,4 +1,4 @@
-//! JSON values in a form that both languages have.
+//! JSON values that Kotlin and Swift can represent.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -12,7 +12,7 @@ use crate::UniFfiTag;
 use crate::error::Result;
 
 /// A JSON value. Printing shows `[redacted]`.
-#[allow(missing_docs, reason = "the one field of each case is the value, its items or its entries")]
+#[allow(missing_docs, reason = "each variant's only field is its content")]
 #[derive(Clone, uniffi::Enum)]
 #[uniffi::export(Display)]
 pub enum Value {
@@ -20,9 +20,9 @@ pub enum Value {
     Null,
     /// `true` or `false`.
     Flag { value: bool },
-    /// A whole number that fits into a signed 64-bit integer.
+    /// An integer that fits in a signed 64-bit integer.
     Integer { value: i64 },
-    /// A whole number that fits only into an unsigned 64-bit integer.
+    /// An integer that only fits in an unsigned 64-bit integer.
     Unsigned { value: u64 },
     /// Any other number.
     Number { value: f64 },
@@ -34,7 +34,7 @@ pub enum Value {
     Object { entries: Nested<HashMap<String, Value>> },
 }
 
-/// A value that a program sends. Kotlin makes it of plain maps, lists, texts and so on.
+/// A JSON argument. Kotlin converts it from plain maps, lists, strings and so on.
 pub struct Json(pub(crate) Value);
 
 uniffi::custom_type!(Json, Value, {
@@ -42,8 +42,8 @@ uniffi::custom_type!(Json, Value, {
     try_lift: |value| Ok(Json(value)),
 });
 
-/// Fails if a list or map at this level (1 is the outermost) is nested too deep. For languages that convert values of
-/// their own first: it ends their recursion, with the same error that baokit would give.
+/// Fails if `levels` (1 is the outermost list or map) exceeds the nesting limit. Bindings that convert their own values
+/// call it to bound their recursion, and get the same error that baokit would return.
 #[uniffi::export]
 pub fn require_depth(levels: u32) -> Result<()> {
     if usize::try_from(levels).is_ok_and(|levels| levels <= MAX_DEPTH) {
@@ -53,18 +53,17 @@ pub fn require_depth(levels: u32) -> Result<()> {
     Err(Error::new(Code::InvalidValue).because(reason).into())
 }
 
-/// The content of an array or object. The other languages only see the content. In Rust, reading it fails if it is
-/// nested deeper than core allows: making, walking and dropping such a value are recursive, and could overflow the
-/// stack.
+/// The content of an array or object, transparent to other languages. Reading it into Rust fails beyond core's nesting
+/// limit, because building, traversing and dropping a value are recursive and could overflow the stack.
 #[derive(Clone)]
 pub struct Nested<T>(pub T);
 
 thread_local! {
-    /// How many levels deep the value is that this thread is reading.
+    /// The current nesting depth of the value that this thread is reading.
     static LEVELS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Counts one level until it is dropped.
+/// Increments the nesting depth until it is dropped.
 struct LevelGuard;
 
 impl LevelGuard {
@@ -86,7 +85,7 @@ impl<T: TypeId<UniFfiTag>> TypeId<UniFfiTag> for Nested<T> {
     const TYPE_ID_META: MetadataBuffer = T::TYPE_ID_META;
 }
 
-// Safety: it is the `Lower` of what it holds, which is also the type that the metadata above name.
+// Safety: delegates to the `Lower` of `T`, which is also the type that the metadata above declares.
 unsafe impl<T: Lower<UniFfiTag>> Lower<UniFfiTag> for Nested<T> {
     type FfiType = T::FfiType;
 
@@ -99,7 +98,7 @@ unsafe impl<T: Lower<UniFfiTag>> Lower<UniFfiTag> for Nested<T> {
     }
 }
 
-// Safety: as for `Lower`; where it reads nothing it fails, and then nothing more is read.
+// Safety: as for `Lower`. If it doesn't delegate, it returns an error, and nothing more is read.
 unsafe impl<T: Lift<UniFfiTag>> Lift<UniFfiTag> for Nested<T> {
     type FfiType = T::FfiType;
 
@@ -141,7 +140,7 @@ impl From<&serde_json::Value> for Value {
 }
 
 impl Value {
-    /// The value on its way into core, which wipes it. JSON has no infinity and no NaN.
+    /// Converts to core's type, which wipes the value on drop. Fails for NaN and infinity.
     pub(crate) fn into_secret(self) -> Result<SecretValue> {
         self.into_json().map(SecretValue::from)
     }

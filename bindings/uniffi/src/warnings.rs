@@ -1,12 +1,12 @@
-//! Passes warnings on to the program's own log.
+//! Forwards warnings to the application's logger.
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
-/// Receives baokit's warnings, such as a setting without effect or a key that a rotation created. They contain no value
-/// and no token.
+/// Receives baokit's warnings, such as an ignored setting or a key that a rotation created. They never contain secret
+/// values or tokens.
 #[uniffi::export(callback_interface)]
 pub trait WarningHandler: Send + Sync {
-    /// One warning.
+    /// Handles one warning.
     fn warn(&self, text: String);
 }
 
@@ -26,7 +26,7 @@ impl Log for Bridge {
     fn flush(&self) {}
 }
 
-/// Passes all later warnings to this handler. Only the first handler is used; without one, warnings are lost.
+/// Sends all later warnings to `handler`. Only the first call has an effect. Without a handler, warnings are discarded.
 #[uniffi::export]
 pub fn set_warning_handler(handler: Box<dyn WarningHandler>) {
     if log::set_boxed_logger(Box::new(Bridge(handler))).is_ok() {

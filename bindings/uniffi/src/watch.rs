@@ -14,8 +14,8 @@ pub struct Watch(Mutex<baokit::Watch>);
 
 #[uniffi::export(async_runtime = "tokio")]
 impl Watch {
-    /// Waits for the next change: the newest version at first, then each new one, and its deletion. While no node answers, it
-    /// goes on waiting.
+    /// Waits for the next change: first the latest version, then each new version and deletion. Keeps waiting while no
+    /// node responds.
     pub async fn next(&self) -> Result<Watched> {
         Ok(self.0.lock().await.next_change().await?.into_ffi())
     }
@@ -23,7 +23,8 @@ impl Watch {
 
 #[uniffi::export]
 impl Client {
-    /// Watches a secret for new versions and deletions, by reading its metadata every 30 seconds or every so many.
+    /// Watches a secret for new versions and deletions by polling its metadata. `every` is the interval in seconds
+    /// (default: 30).
     #[uniffi::method(default(every = None))]
     pub fn watch(&self, uri: String, every: Option<u64>) -> Result<Watch> {
         let watch = self.0.watch(uri)?;

@@ -1,12 +1,11 @@
-//! What Kotlin's tests can't show of the border to other languages: every family of errors, and values that no Kotlin
-//! program could make.
+//! FFI tests that can't be written in Kotlin: every error family, and values that Kotlin code can't construct.
 
 use baokit::{Code, Error, MAX_DEPTH};
 use baokit_uniffi::{BaokitError, Nested, UniFfiTag, Value, require_depth};
 use uniffi::{Lift, Lower};
 
 #[test]
-fn every_code_of_core_becomes_an_error_of_its_family() {
+fn error_codes_map_to_family_variants() {
     for code in Code::ALL {
         let case = match BaokitError::from(Error::new(*code)) {
             BaokitError::Caller { .. } => "caller",
@@ -19,7 +18,7 @@ fn every_code_of_core_becomes_an_error_of_its_family() {
     }
 }
 
-/// A list in a list and so on, as the other languages write it: no value of that depth is made here.
+/// Returns the serialised form of nested lists, as another language would write it, without building the value.
 fn lists(levels: usize) -> Vec<u8> {
     let (mut list, mut null) = (Vec::new(), Vec::new());
     <Value as Lower<UniFfiTag>>::write(Value::Array { items: Nested(vec![Value::Null]) }, &mut list);
@@ -29,14 +28,14 @@ fn lists(levels: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_value_is_read_as_deep_as_core_takes_one() {
+fn nesting_limit_matches_core() {
     fn read(levels: usize) -> uniffi::Result<Value> {
         <Value as Lift<UniFfiTag>>::try_read(&mut lists(levels).as_slice())
     }
     assert!(require_depth(100).is_ok() && require_depth(101).is_err() && require_depth(u32::MAX).is_err());
     for levels in [MAX_DEPTH + 1, 1_000_000, MAX_DEPTH + 1] {
-        let Err(refused) = read(levels) else { panic!("{levels} levels were read") };
-        let Ok(BaokitError::Caller { failure }) = refused.downcast() else { panic!("no error of this crate") };
+        let Err(refused) = read(levels) else { panic!("{levels} levels were accepted") };
+        let Ok(BaokitError::Caller { failure }) = refused.downcast() else { panic!("expected a caller error") };
         assert_eq!(failure.code.code, "INVALID_VALUE");
     }
     let mut value = read(MAX_DEPTH).unwrap_or_else(|error| panic!("{error}"));

@@ -1,5 +1,5 @@
-//! Generates the Kotlin and Swift sources from the built library, so that nobody has to install a
-//! generator: `cargo run -p baokit-uniffi --features cli --bin baokit-bindgen -- generate --help`.
+//! Generates the Kotlin and Swift sources from the built library, with no separate tool to install:
+//! `cargo run -p baokit-uniffi --features cli --bin baokit-bindgen -- generate --help`.
 
 use std::path::Path;
 use std::{env, fs, io};

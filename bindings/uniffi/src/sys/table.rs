@@ -1,9 +1,9 @@
-//! Makes the methods of the operators' classes from a table, so that each of them gets its `timeout` in the same way.
+//! Generates the methods of the administrative classes from a table, so that all handle `timeout` the same way.
 
 pub(super) type Handle = baokit::sys::SysHandle<baokit::Client>;
 
-/// Exports the operations of a class that holds a [`Handle`]. The first line says how the handle leads to core's
-/// operations. Each row is one method: its arguments with their defaults, its answer, and the call.
+/// Exports the operations of a class that holds a [`Handle`]. The first line gets core's operations from the handle.
+/// Each row is one method: its arguments and their defaults, its result type, and the call.
 macro_rules! operations {
     (
         $class:ident |$handle:ident| $it:ident = $open:expr;
@@ -18,7 +18,7 @@ macro_rules! operations {
                 $($argument: $type,)*
                 timeout: Option<crate::timeout::Seconds>,
             ) -> crate::error::Result<$answer> {
-                let $handle = self.0.with_client(crate::timeout::Within::within(self.0.client(), timeout));
+                let $handle = self.0.with_client(crate::timeout::WithTimeout::with_timeout(self.0.client(), timeout));
                 let $it = $open;
                 Ok(crate::answers::IntoFfi::into_ffi($call.await?))
             })*

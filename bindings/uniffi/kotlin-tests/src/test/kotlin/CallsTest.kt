@@ -1,4 +1,4 @@
-// Lists, requests of any kind, rotations of what is not there, and tokens that end with their client.
+// Raw requests, the cache, token callbacks, revocation on close, warnings and binary compatibility.
 
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
@@ -20,7 +20,7 @@ private const val URI = "openbao+kv2://secret/app/api"
 @Timeout(60)
 class CallsTest {
     @Test
-    fun `an empty list of versions deletes nothing`() = withClient { client, _ ->
+    fun `empty version list deletes nothing`() = withClient { client, _ ->
         client.write(URI, mapOf("a" to 1))
         assertEquals("INVALID_VERSION", codeOf { client.kv2("secret").delete("app/api", emptyList()) })
         assertEquals(1UL, client.read(URI).use { it.version })
@@ -29,7 +29,7 @@ class CallsTest {
     }
 
     @Test
-    fun `a cached secret is not read again`() = withClient { other, url ->
+    fun `cached secret is not read again`() = withClient { other, url ->
         val mounts = listOf("secret")
         Client(url = url, token = "root", allowedMounts = mounts, cacheTtl = 60.0, cacheStaleIfError = 60.0).use { client ->
             client.write(URI, mapOf("a" to 1))
@@ -40,7 +40,7 @@ class CallsTest {
     }
 
     @Test
-    fun `what a server said or sent shows only to who asks`() = withClient { client, _ ->
+    fun `response bodies and server messages are redacted`() = withClient { client, _ ->
         val bytes = """{"data":{"token":"canary"}}""".toByteArray()
         client.send("POST", "secret/data/app", body = bytes, headers = mapOf("Content-Type" to "application/json")).close()
         client.send("GET", "secret/data/app").use {
@@ -54,15 +54,15 @@ class CallsTest {
     }
 
     @Test
-    fun `a mount may have several names`() {
+    fun `multi-segment mount is parsed`() {
         val uri = SecretUri.parse("openbao+kv2://team/kv/app", mounts = listOf("team/kv"))
         assertEquals("team/kv" to "app", uri.mount to uri.path)
         SecretPrefix.parse("openbao+kv2://team/kv/", mounts = listOf("team/kv"))
     }
 
     @Test
-    fun `closing can revoke a token that the client obtained and never one that it was given`() = withClient { root, url ->
-        suspend fun ask(client: Client, method: String, path: String, part: String, key: String): String {
+    fun `close revokes login token but not supplied token`() = withClient { root, url ->
+        suspend fun fieldOf(client: Client, method: String, path: String, part: String, key: String): String {
             val body = if (method == "POST") emptyMap<String, Any>() else null
             return client.request(method, path, body).use { ((it.expose() as Map<*, *>)[part] as Map<*, *>)[key] as String }
         }
@@ -73,14 +73,14 @@ class CallsTest {
             Client(url = url, roleId = roleId, secretId = secretId, revokeOnClose = true),
             Client.fromEnv(environment, revokeOnClose = true),
         )
-        val obtained = clients.map { client -> client.use { ask(it, "GET", "auth/token/lookup-self", "data", "id") } }
-        val given = ask(root, "POST", "auth/token/create", "auth", "client_token")
+        val obtained = clients.map { client -> client.use { fieldOf(it, "GET", "auth/token/lookup-self", "data", "id") } }
+        val given = fieldOf(root, "POST", "auth/token/create", "auth", "client_token")
         Client(url = url, token = given, revokeOnClose = true).use { it.lookupSelf() }
         assertEquals(listOf(false, false, true), (obtained + given).map { isAlive(it) })
     }
 
     @Test
-    fun `a function returns the token`() = withClient { _, url ->
+    fun `token callback supplies token and reports failures`() = withClient { _, url ->
         var calls = 0
         suspend fun codeWith(tokenFrom: suspend () -> String) =
             codeOf { Client(url = url, tokenFrom = tokenFrom).use { it.lookupSelf() } }
@@ -104,7 +104,7 @@ class CallsTest {
     }
 
     @Test
-    fun `an ignored argument logs a warning`() = withClient { client, url ->
+    fun `ignored argument logs warning`() = withClient { client, url ->
         val none = warningsOf {
             client.rotation("value").close()
             client.rotation(length = 8U, alphabet = "ab").close()
@@ -118,7 +118,7 @@ class CallsTest {
     }
 
     @Test
-    fun `a program that the first release compiled finds its functions`() {
+    fun `first release stays binary compatible`() {
         fun signatures(type: Class<*>) = type.methods.map { method ->
             "${method.name}(${method.parameterTypes.joinToString { it.simpleName }})"
         }
@@ -147,24 +147,24 @@ class CallsTest {
         assertEquals(emptySet<String>(), ofClient - signatures(Client::class.java))
         assertEquals(emptySet<String>(), ofKv2 - signatures(Kv2::class.java))
         assertEquals(emptySet<String>(), ofCompanion - signatures(Client.Companion::class.java))
-        // 18 settings, with what the compiler adds for arguments that are left out.
+        // 18 settings, plus the parameters that the compiler adds for default arguments.
         assertEquals(emptySet<Int>(), setOf(19, 20) - Client::class.java.constructors.map { it.parameterCount })
     }
 
     @Test
-    fun `warnings go to the logger`() = withClient { client, url ->
-        val texts = warningsOf {
+    fun `warnings are logged`() = withClient { client, url ->
+        val warnings = warningsOf {
             val bundle = mapOf("SSL_CERT_FILE" to "/absent/ca.pem", "VAULT_MAX_RETRIES" to "3")
             Client.fromEnv(mapOf("OPENBAO_URL" to url, "OPENBAO_TOKEN" to "root") + bundle).close()
             client.rotate("$URI#pasword", "one")
         }
         for (word in listOf("VAULT_MAX_RETRIES", "SSL_CERT_FILE /absent/ca.pem", "ROTATION_CREATED")) {
-            assertTrue(texts.any { word in it }) { "$word: $texts" }
+            assertTrue(warnings.any { word in it }) { "$word: $warnings" }
         }
     }
 
     @Test
-    fun `settings of connections`() {
+    fun `connection settings are applied`() {
         val client = Client(url = "https://127.0.0.1:1", token = "t", proxy = "http://127.0.0.1:2", tlsServerName = "bao")
         assertEquals("http://127.0.0.1:2" to "bao", client.settings["proxy"] to client.settings["tls_server_name"])
         client.close()

@@ -1,4 +1,4 @@
-// A program that brings no dispatcher, which ThreadsTest starts as a process of its own.
+// An application without a dispatcher. ThreadsTest runs it as a separate process.
 
 import kotlinx.coroutines.runBlocking
 import org.baokit.Client

@@ -1,4 +1,4 @@
-// The operations on secrets, each once, on the dev server.
+// Runs each secret operation once against the dev server.
 
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.take
@@ -21,7 +21,7 @@ private const val OTHER = "openbao+kv2://secret/app/other"
 @Timeout(60)
 class OperationsTest {
     @Test
-    fun `a patch merges into the newest version`() =
+    fun `patch merges into latest version`() =
         withClient { client, _ ->
             client.write(URI, mapOf("a" to 1L, "b" to 2L))
             val change = client.patch(URI, mapOf("b" to null, "c" to 3L))
@@ -31,7 +31,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `versions come back, and go for good`() =
+    fun `versions are undeleted and destroyed`() =
         withClient { client, _ ->
             client.write("$URI#token", "one")
             client.delete(URI)
@@ -50,7 +50,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `a secret is found by its owner`() =
+    fun `search finds secret by owner`() =
         withClient { client, _ ->
             client.write(URI, mapOf("a" to 1))
             client.write(OTHER, mapOf("a" to 1))
@@ -64,7 +64,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `a secret is copied and moved`() =
+    fun `secret is copied and moved`() =
         withClient { client, _ ->
             client.write(URI, mapOf("a" to 1))
             val copied = client.copy(URI, OTHER)
@@ -79,7 +79,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `a mount has the same operations, and more`() =
+    fun `kv2 engine operations work by path`() =
         withClient { client, _ ->
             val kv2 = client.kv2("secret")
             kv2.write("app/api", mapOf("a" to 1L, "b" to mapOf("c" to "canary")))
@@ -118,7 +118,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `a mount is scanned and set`() =
+    fun `mount is scanned and configured`() =
         withClient { client, _ ->
             val kv2 = client.kv2("secret")
             for (path in listOf("a", "b/c/d")) kv2.write(path, mapOf("a" to 1))
@@ -129,7 +129,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `a watch tells versions and deletions`() =
+    fun `watch reports new versions and deletions`() =
         withClient { client, _ ->
             client.write(URI, mapOf("a" to 1))
             val seen = mutableListOf<Pair<ULong, Boolean>>()
@@ -142,7 +142,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `one call has a deadline of its own`() =
+    fun `per-call timeout overrides client timeout`() =
         SilentServer().use { server ->
             val client = Client(url = server.url, token = "t", allowedMounts = listOf("secret"))
             runBlocking {
@@ -154,7 +154,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `a rotation that is over makes no second version`() =
+    fun `resuming finished rotation creates no new version`() =
         withClient { client, _ ->
             client.write("$URI#token", "one")
             client.rotation(length = 40U, alphabet = "0123456789abcdef").use { rotation ->

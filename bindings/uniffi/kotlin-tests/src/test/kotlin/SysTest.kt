@@ -1,4 +1,4 @@
-// An operator's tasks: on the dev server what it has, and all else on a real cluster of two nodes.
+// Administrative operations: on the dev server if it supports them, otherwise on a real two-node cluster.
 
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
@@ -22,7 +22,7 @@ private const val POLICY = """path "secret/data/app/*" { capabilities = ["read"]
 @Timeout(600)
 class SysTest {
     @Test
-    fun `mounts, policies and roles are made and deleted`() =
+    fun `mounts, policies and roles are created and deleted`() =
         withClient { client, url ->
             val sys = client.sys()
             assertFalse(sys.at(url).health(timeout = 5.seconds).sealed)
@@ -58,7 +58,7 @@ class SysTest {
         }
 
     @Test
-    fun `what is wrapped can be had once`() =
+    fun `wrapping token is single-use`() =
         withClient { client, _ ->
             val first = client.sys().wrap(mapOf("pin" to "canary"), 1.minutes)
             val second = client.sys().rewrap(first.token.exposeString())
@@ -70,7 +70,7 @@ class SysTest {
         }
 
     @Test
-    fun `a cluster is made, joined, saved and restored`() =
+    fun `cluster is initialised, joined, snapshotted and restored`() =
         withNodes { first, second ->
             val sealed = Client(urls = listOf(first, second), token = "none").sys()
             assertEquals("INVALID_NODE", codeOf { sealed.init(3U, 2U) })
@@ -84,7 +84,7 @@ class SysTest {
             until { sealed.at(first).leader().isSelf }
 
             sealed.at(second).raft().join(first, nonVoter = true)
-            // While a node joins, it refuses good shares.
+            // A node rejects valid shares while it is joining.
             until {
                 sealed.at(second).resetUnseal()
                 for (share in made.shares.drop(1)) sealed.at(second).unseal(share.exposeString())
@@ -93,11 +93,11 @@ class SysTest {
             until { sealed.at(second).leader().leaderAddress == first }
             assertEquals(listOf(false, true), listOf(first, second).map { sealed.at(it).health().standby })
 
-            // The standby learns of a new engine a moment after the leader.
-            Client(url = first, token = root).use { runsAndRestores(it, first, second) }
+            // Use only the leader: a standby learns of a new engine slightly later.
+            Client(url = first, token = root).use { checkClusterOperations(it, first, second) }
         }
 
-    private suspend fun runsAndRestores(client: Client, first: String, second: String) {
+    private suspend fun checkClusterOperations(client: Client, first: String, second: String) {
         val (sys, raft) = client.sys() to client.sys().raft()
         // A standby reports to the leader every few seconds.
         until { sys.haStatus().map { it.apiAddress }.toSet() == setOf(first, second) }
@@ -114,7 +114,7 @@ class SysTest {
         assertTrue(sys.lookupLease(lease).ttl > 0)
         assertEquals("REQUEST_REJECTED", codeOf { sys.renewLease(lease, 5.minutes) })
         sys.revokeLease(lease)
-        userLogsIn(client, first)
+        checkUserpassLogin(client, first)
 
         val file = File.createTempFile("baokit", ".snapshot")
         try {
@@ -138,17 +138,17 @@ class SysTest {
         assertTrue(leader.sealStatus().sealed)
     }
 
-    /** The lease of a certificate, which can't be renewed. */
+    /** Issues a certificate and returns the ID of its non-renewable lease. */
     private suspend fun certificate(client: Client): String {
         client.sys().enableMount("pki", "pki")
         client.request("POST", "pki/root/generate/internal", mapOf("common_name" to "root", "key_type" to "ec")).close()
         val role = mapOf("allow_any_name" to true, "generate_lease" to true, "key_type" to "ec")
         client.request("POST", "pki/roles/app", role).close()
-        val answer: SecretValue = client.request("POST", "pki/issue/app", mapOf("common_name" to "app.internal", "ttl" to "1h"))
-        return answer.use { (it.expose() as Map<*, *>)["lease_id"] as String }
+        val response: SecretValue = client.request("POST", "pki/issue/app", mapOf("common_name" to "app.internal", "ttl" to "1h"))
+        return response.use { (it.expose() as Map<*, *>)["lease_id"] as String }
     }
 
-    private suspend fun userLogsIn(client: Client, url: String) {
+    private suspend fun checkUserpassLogin(client: Client, url: String) {
         client.sys().enableAuth("userpass", "userpass")
         client.request("POST", "auth/userpass/users/ann", mapOf("password" to "canary")).close()
         assertTrue("default" in policies(Client(url = url, username = "ann", password = "canary")))
@@ -159,15 +159,15 @@ class SysTest {
 
     private suspend fun policies(client: Client) = client.use { it.lookupSelf().policies }
 
-    private suspend fun until(isSo: suspend () -> Boolean) {
+    private suspend fun until(condition: suspend () -> Boolean) {
         repeat(1200) {
-            if (runCatching { isSo() }.getOrDefault(false)) return
+            if (runCatching { condition() }.getOrDefault(false)) return
             delay(100)
         }
-        error("it did not come so far")
+        error("timed out waiting for the condition")
     }
 
-    /** Two servers on Raft storage that nobody has initialised yet. */
+    /** Runs [body] with two uninitialised servers on Raft storage. */
     private fun withNodes(body: suspend (String, String) -> Unit) {
         val home = Files.createTempDirectory("baokit").toFile()
         val urls = List(2) { "http://127.0.0.1:${freePort()}" }

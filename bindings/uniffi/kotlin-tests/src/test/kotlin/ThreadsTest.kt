@@ -1,4 +1,4 @@
-// Where a program continues after a call: never on the native library's thread, whatever its dispatcher is.
+// Callers never resume on the native library's thread, whatever their dispatcher.
 
 import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.Dispatchers
@@ -22,7 +22,7 @@ private const val LIMIT = 60_000L
 @Timeout(120)
 class ThreadsTest {
     @Test
-    fun `suspend fun main() may block after a call`() = withServer("dev server") { url ->
+    fun `suspend fun main() may block after call`() = withServer("dev server") { url ->
         runBlocking { root(url).close() }
         val java = File(System.getProperty("java.home"), "bin/java").path
         val program = ProcessBuilder(java, "-cp", System.getProperty("java.class.path"), "MainKt").redirectErrorStream(true)
@@ -30,8 +30,8 @@ class ThreadsTest {
         val output = File.createTempFile("baokit", ".log")
         val process = program.redirectOutput(output).start()
         try {
-            assertTrue(process.waitFor(LIMIT, TimeUnit.MILLISECONDS)) { "it hangs: ${output.readText()}" }
-            // A warning about plain HTTP aside, there is nothing else to be said, above all not by JNA.
+            assertTrue(process.waitFor(LIMIT, TimeUnit.MILLISECONDS)) { "the process hangs: ${output.readText()}" }
+            // Expect no other output, especially none from JNA.
             assertEquals("value value", output.readText().trim())
         } finally {
             process.destroyForcibly()
@@ -40,10 +40,10 @@ class ThreadsTest {
     }
 
     @Test
-    fun `programs that block after a call hold up nobody`() = withServer("dev server") { url ->
+    fun `blocking after call does not stall other callers`() = withServer("dev server") { url ->
         runBlocking {
             val client = root(url)
-            // More than any pool of threads has, and all of them block at the same time.
+            // More callers than any thread pool has threads, all blocking at once.
             val barrier = CyclicBarrier(100)
             val programs = List(barrier.parties) {
                 GlobalScope.async(Dispatchers.Unconfined) {
@@ -58,7 +58,7 @@ class ThreadsTest {
     }
 
     @Test
-    fun `an error shows the caller's line`() = withServer("dev server") { url ->
+    fun `stack trace includes caller`() = withServer("dev server") { url ->
         runBlocking {
             val client = root(url)
             for (dispatcher in listOf<CoroutineDispatcher>(Dispatchers.Unconfined, Dispatchers.Default)) {
@@ -70,7 +70,7 @@ class ThreadsTest {
         }
     }
 
-    /** Its call is the last thing that it does, so that the compiler leaves no trace of it in the coroutine. */
+    /** Makes a tail call, so the compiler leaves no frame for this function in the coroutine. */
     private suspend fun absent(client: Client) = client.read("openbao+kv2://secret/absent")
 
     private suspend fun root(url: String): Client {

@@ -1,4 +1,4 @@
-// Captures the warnings of the library.
+// Captures the library's warnings.
 
 import java.util.concurrent.CopyOnWriteArrayList
 import java.util.logging.Handler

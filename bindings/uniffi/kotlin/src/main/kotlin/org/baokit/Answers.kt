@@ -1,4 +1,4 @@
-// The results of lists. The aliases of core's result types are generated, in Results.kt.
+// List results. The aliases of core's result types are generated in Results.kt.
 
 package org.baokit
 

@@ -1,12 +1,12 @@
-// Rotations that any process can finish.
+// Resumable rotations.
 
 package org.baokit
 
 import org.baokit.ffi.Rotation as NativeRotation
 
-/** A rotation that is recorded in the secret's `custom_metadata`. [Client.rotation] makes one. */
+/** A rotation whose progress is recorded in the secret's `custom_metadata`. Created by [Client.rotation]. */
 public class Rotation internal constructor(internal val native: NativeRotation) : AutoCloseable {
-    /** Keep it before the rotation begins: whoever has it can resume the rotation. */
+    /** The ID by which any process can resume the rotation. Save it before the rotation starts. */
     public val operationId: String = native.operationId()
 
     override fun close(): Unit = native.close()

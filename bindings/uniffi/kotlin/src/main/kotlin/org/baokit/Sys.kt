@@ -1,12 +1,12 @@
-// An operator's tasks, as the generated half has them: [Client.sys] returns the first of these classes.
+// Aliases of the generated classes for administrative operations. [Client.sys] is the entry point.
 
 package org.baokit
 
-/** The operations for operators, on any node of the client or on one. */
+/** Administrative operations, on any of the client's nodes or on a specific one. */
 public typealias Sys = org.baokit.ffi.Sys
 
-/** The operations on the Raft cluster. */
+/** Raft cluster operations. */
 public typealias Raft = org.baokit.ffi.Raft
 
-/** The operations on AppRole at one mount. */
+/** AppRole operations for one mount. */
 public typealias AppRole = org.baokit.ffi.AppRole

@@ -1,4 +1,4 @@
-// How calls of the native half are waited for, and on which thread the program continues.
+// Awaits native calls, and controls which thread the caller resumes on.
 
 package org.baokit.ffi
 
@@ -10,18 +10,18 @@ import kotlinx.coroutines.withContext
 import org.baokit.translate
 import kotlin.coroutines.ContinuationInterceptor
 
-/** Threads of the JVM without an upper limit: a program that blocks one of them never holds up another. */
+/** An unbounded pool of JVM threads, so that a caller that blocks one never stalls another caller. */
 private val threads: CoroutineDispatcher = Dispatchers.IO.limitedParallelism(Int.MAX_VALUE)
 
 /**
- * Waits for a call of the generated half, and throws its errors as this library's, with the caller's stack trace.
+ * Awaits a native call. Rethrows its errors as this library's exceptions, with the caller's stack trace.
  *
- * All generated functions that wait call this one rather than UniFFI's own of the same name, because the type of its last
- * parameter is more specific.
+ * The generated suspend functions resolve to this overload instead of UniFFI's, because its last parameter has a more
+ * specific type.
  *
- * The answer arrives on the native library's only thread, which all calls need. A caller with a dispatcher leaves it at
- * once. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers have none that does so: their program
- * would continue there, and a call that blocks would wait for itself. They continue on [threads] instead.
+ * The result arrives on the native library's only thread, which all calls share. A caller with a dispatcher leaves that
+ * thread immediately. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers don't: they would resume on it,
+ * and a blocking call would then deadlock. They resume on [threads] instead.
  */
 internal suspend fun <T, F> uniffiRustCallAsync(
     rustFuture: Long,
@@ -31,7 +31,7 @@ internal suspend fun <T, F> uniffiRustCallAsync(
     liftFunc: (F) -> T,
     errorHandler: BaokitException.ErrorHandler,
 ): T {
-    // UniFFI's own, which has three types. It doesn't free the future: a coroutine that is already cancelled never calls it.
+    // UniFFI's overload has three type parameters. We free the future, because an already cancelled coroutine never calls it.
     suspend fun call() =
         uniffiRustCallAsync<T, F, BaokitException>(rustFuture, pollFunc, completeFunc, {}, liftFunc, errorHandler)
     val caller = Throwable()
