@@ -1,4 +1,4 @@
-//! Settings in code, one method for each.
+//! The builder for client settings.
 
 use std::fmt::Display;
 use std::marker::PhantomData;
@@ -15,23 +15,23 @@ use crate::uri::Provider;
 
 /// A client that a [`Builder`] can create. Hosts implement this.
 pub trait FromSettings: Sized {
-    /// Makes the client. It sends nothing.
+    /// Creates the client without sending a request.
     ///
     /// # Errors
-    /// [`InvalidSetting`](crate::Code::InvalidSetting) for a setting that the host can't use.
+    /// [`InvalidSetting`](crate::Code::InvalidSetting) if the host doesn't support a setting.
     fn from_settings(settings: Settings) -> Result<Self>;
 
-    /// The value of a variable in the environment of the process.
+    /// Returns the value of an environment variable.
     fn variable(name: &str) -> Option<String>;
 }
 
-/// Builds the settings of a client. [`Builder::build`] checks all of them and creates the client, or the [`Settings`]
-/// alone. Its error names the method of the first illegal setting.
+/// Builds the settings of a client. [`Builder::build`] validates them and creates the client, or just the
+/// [`Settings`]. Its error names the method that set the first invalid value.
 ///
-/// A client needs [`Builder::url`] or [`Builder::urls`], and one way to log in; of several, the last counts. Tokens, role
-/// ids, secret ids, passwords and JWTs have [`MAX_CREDENTIAL`](super::MAX_CREDENTIAL) bytes at most.
-/// A log-in is made at the first operation that needs one, and its errors are that operation's:
-/// [`AuthenticationFailed`](crate::Code::AuthenticationFailed) where it is refused.
+/// A client needs [`Builder::url`] or [`Builder::urls`], and a credential; if several are set, the last one wins.
+/// Tokens, role IDs, secret IDs, passwords and JWTs are limited to [`MAX_CREDENTIAL`](super::MAX_CREDENTIAL) bytes.
+/// The first operation that needs a token logs in, and fails with
+/// [`AuthenticationFailed`](crate::Code::AuthenticationFailed) if the login is rejected.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -58,31 +58,31 @@ pub trait FromSettings: Sized {
 #[must_use]
 pub struct Builder<T> {
     draft: Draft,
-    makes: PhantomData<fn() -> T>,
+    target: PhantomData<fn() -> T>,
 }
 
-/// A [`Builder`] of [`Settings`], for a client that a host makes of them.
+/// A [`Builder`] that produces [`Settings`], from which a host can create a client.
 pub type SettingsBuilder = Builder<Settings>;
 
 impl<T> Builder<T> {
-    /// The defaults for a provider, without nodes and credential.
+    /// Creates a builder with the provider's defaults, and no nodes or credential.
     pub fn new(provider: Provider) -> Self {
-        Self { draft: Draft::new(provider), makes: PhantomData }
+        Self { draft: Draft::new(provider), target: PhantomData }
     }
 
-    /// The settings that a function from variable to value finds, to be completed or overruled in code.
+    /// Reads settings through `lookup`, which maps variable names to values. Later calls add to or override them.
     pub fn from_lookup(provider: Provider, lookup: impl Fn(&str) -> Option<String>) -> Self {
         Self::new(provider).attempt(|draft| super::lookup::read(draft, &lookup))
     }
 
-    /// The address of a single node, or of a load balancer: `https://host:port`, with a path where a reverse proxy
-    /// serves OpenBao below one. `http` is taken too, with a warning where the host is not this machine, and
-    /// `unix:///path` for the socket of an agent or a proxy. See [`Origin`](super::Origin).
+    /// Sets the address of a single node or load balancer: `https://host:port`, with a path prefix if OpenBao is behind
+    /// a reverse proxy. Also accepts `http`, with a warning unless the host is loopback, and `unix:///path` for the
+    /// socket of an agent or proxy. See [`Origin`](super::Origin).
     pub fn url(self, url: impl AsRef<str>) -> Self {
         self.urls([url])
     }
 
-    /// The addresses of the nodes of one cluster, 1 to 64.
+    /// Sets the addresses of a cluster's nodes, 1 to 64.
     pub fn urls<I>(self, urls: I) -> Self
     where
         I: IntoIterator,
@@ -92,12 +92,12 @@ impl<T> Builder<T> {
         self.attempt(|draft| draft.put_urls("urls", urls.iter().map(AsRef::as_ref)))
     }
 
-    /// The address of a Secrets API, which the client asks instead of OpenBao: for programs without a token of the cluster, such
-    /// as those on phones. It is `https`, or `http` on this machine.
+    /// Connects to a Secrets API instead of OpenBao, for applications that have no OpenBao token, such as mobile apps.
+    /// The URL must be `https`, or `http` on loopback.
     ///
-    /// [`token_from`](Self::token_from) gets the access tokens. The service decides which mounts may be used, so
-    /// [`allowed_mounts`](Self::allowed_mounts) may be left out. The repository's page `docs/secrets-api.md` lists the
-    /// operations; others fail with [`NotSupported`](crate::Code::NotSupported).
+    /// [`token_from`](Self::token_from) supplies the access tokens. The service decides which mounts may be used, so
+    /// [`allowed_mounts`](Self::allowed_mounts) is optional. `docs/secrets-api.md` in the repository lists the
+    /// supported operations; others fail with [`NotSupported`](crate::Code::NotSupported).
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -108,7 +108,7 @@ impl<T> Builder<T> {
         self.attempt(|draft| draft.put_secrets_api(url.as_ref()))
     }
 
-    /// The key that the access tokens for the Secrets API are bound to (DPoP, RFC 9449).
+    /// Sets the key that access tokens for the Secrets API are bound to (DPoP, RFC 9449).
     pub fn dpop_key(mut self, key: DpopKey) -> Self {
         self.draft.values.dpop_key = Some(key);
         self
@@ -120,7 +120,7 @@ impl<T> Builder<T> {
         self.credential(Credential::token(token.into()))
     }
 
-    /// AppRole at its default mount, `auth/approle`. End point: `POST auth/approle/login`.
+    /// Logs in with AppRole at its default mount, `auth/approle`. Endpoint: `POST auth/approle/login`.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -131,9 +131,8 @@ impl<T> Builder<T> {
         self.try_credential(Credential::app_role(role_id.into(), secret_id.into()))
     }
 
-    /// No credential: for [`Sys`](crate::Sys)' calls that need none, such as those that open a sealed
-    /// server. Every other call fails with
-    /// [`AuthenticationFailed`](crate::Code::AuthenticationFailed).
+    /// Sets no credential, for the unauthenticated calls of [`Sys`](crate::Sys), such as unsealing. All other calls
+    /// fail with [`AuthenticationFailed`](crate::Code::AuthenticationFailed).
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -144,7 +143,7 @@ impl<T> Builder<T> {
         self.credential(Credential::None)
     }
 
-    /// Any credential, such as one at another mount:
+    /// Sets any [`Credential`], for example one with a custom mount:
     ///
     /// ```
     /// # fn main() -> baokit_core::Result<()> {
@@ -159,60 +158,59 @@ impl<T> Builder<T> {
         self.try_credential(Ok(credential))
     }
 
-    /// The same with a credential that may have failed to be made. [`build`](Self::build) reports the error.
+    /// Like [`credential`](Self::credential), but takes a `Result`. [`build`](Self::build) reports the error.
     pub fn try_credential(self, credential: Result<Credential>) -> Self {
         self.attempt(|draft| {
             let credential = credential?;
             credential.check()?;
             draft.credential = Some(credential);
-            // What was said in code about the log-in holds for any credential.
+            // Keep `inline` and a login namespace that was set in code: they apply to any credential.
             let namespace = draft.log_in.namespace.take().filter(|raw| !raw.is_variable());
             draft.log_in = LogIn { inline: draft.log_in.inline, namespace, ..LogIn::default() };
             Ok(())
         })
     }
 
-    /// The namespace, plain ASCII names separated by slashes; the root namespace where none is given.
+    /// Sets the namespace: plain ASCII names separated by slashes. Defaults to the root namespace.
     pub fn namespace(self, namespace: &str) -> Self {
         self.option("namespace", namespace)
     }
 
-    /// The private authority that signs the nodes' certificates. No other is trusted then; without it, those of the
-    /// system are.
+    /// Sets the private CA that signs the nodes' certificates. It replaces the system's CAs, which are the default.
     pub fn ca(self, ca: Pem) -> Self {
         self.attempt(|draft| draft.put_ca("ca", ca))
     }
 
-    /// The same as PEM text.
+    /// Sets the private CA from PEM text.
     pub fn ca_pem(self, pem: impl Into<String>) -> Self {
         self.ca(Pem::Text(pem.into().into()))
     }
 
-    /// The same from a file, or from a folder of files, which the host reads when it makes the client.
+    /// Sets the private CA from a file or directory, which the host reads when it creates the client.
     pub fn ca_path(self, path: impl Into<String>) -> Self {
         self.ca(Pem::File(path.into()))
     }
 
-    /// The certificate that the client shows, and its key. If one PEM file contains both, pass it twice.
+    /// Sets the TLS client certificate and its key. If one PEM file contains both, pass it twice.
     pub fn client_certificate(self, certificate: Pem, key: Pem) -> Self {
         let keys = ("client_certificate", "client_certificate key");
         self.attempt(|draft| draft.put_client_certificate(keys, certificate, key))
     }
 
-    /// The same as PEM texts. `certificate` logs in with it.
+    /// Sets the TLS client certificate and its key from PEM text. To log in with it, call `certificate`.
     pub fn client_certificate_pem(self, certificate: impl Into<String>, key: impl Into<String>) -> Self {
         self.client_certificate(Pem::Text(certificate.into().into()), Pem::Text(key.into().into()))
     }
 
-    /// Whether the nodes' certificates are verified; true by default. If not, anybody on the network path can read
-    /// every secret, and a warning says so.
+    /// Sets whether the nodes' certificates are verified; `true` by default. Disabling this lets anyone on the network
+    /// path read every secret, and produces a warning.
     pub fn verify_tls(mut self, verify: bool) -> Self {
         self.draft.put_verify("verify_tls", verify);
         self
     }
 
-    /// The name that the nodes' certificates must have, where it is not the host of the URL: behind a tunnel or a
-    /// load balancer that is reached by its address.
+    /// Sets the name to expect in the nodes' certificates if it differs from the URL's host, as with a tunnel or a
+    /// load balancer that is reached by IP address.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao).token("hvs.example");
@@ -223,8 +221,8 @@ impl<T> Builder<T> {
         self.option("tls_server_name", name)
     }
 
-    /// The HTTP proxy on the way to the nodes, `http://host:port` or `http://user:password@host:port`; none by default.
-    /// `HTTP_PROXY` and `HTTPS_PROXY` don't count, since a proxy may see every token.
+    /// Sets an HTTP proxy: `http://host:port` or `http://user:password@host:port`; none by default. `HTTP_PROXY` and
+    /// `HTTPS_PROXY` are ignored, because a proxy may see every token.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao).token("hvs.example");
@@ -235,39 +233,39 @@ impl<T> Builder<T> {
         self.option("proxy", url)
     }
 
-    /// The deadline of a whole operation, with its retries and log-ins; 30 s by default, above 0 and up to a day. An
-    /// operation that isn't finished by then fails with [`DeadlineExceeded`](crate::Code::DeadlineExceeded), or with
-    /// the error that it was retrying.
+    /// Sets the deadline for a whole operation, including retries and logins: 30 s by default, above 0 and at most a
+    /// day. When it passes, the operation fails with [`DeadlineExceeded`](crate::Code::DeadlineExceeded), or with the
+    /// error that it was retrying.
     pub fn deadline(self, deadline: Duration) -> Self {
         self.attempt(|draft| draft.put_deadline("deadline", deadline))
     }
 
-    /// How long before its end a token is renewed, or replaced by a new log-in where it can't be: 600 s by default, 0
-    /// to 30 days, and a third of its lease at most. This happens during an operation; nothing is sent in between. With
-    /// 0, a token that was given is never renewed.
+    /// Sets how long before expiry a token is renewed, or replaced by a new login if it isn't renewable: 600 s by
+    /// default, 0 to 30 days, capped at a third of the lease. Renewal happens during an operation, never in the
+    /// background. With 0, a supplied token is never renewed.
     pub fn renewal_threshold(self, threshold: Duration) -> Self {
         self.attempt(|draft| draft.put_renewal_threshold("renewal_threshold", threshold))
     }
 
-    /// How many idle connections are kept for each node, 1 to 10,000: by default as many as operations may be in flight,
-    /// since one more than is kept costs a handshake each time.
+    /// Sets the number of idle connections kept per node, 1 to 10,000. Defaults to `max_concurrent`, because every
+    /// connection beyond the pool size costs a new handshake.
     pub fn pool_size(self, size: usize) -> Self {
         self.option("pool_size", &size.to_string())
     }
 
-    /// How many operations may be in flight at once; 50 by default, 1 to 100,000. Others wait their turn, within
+    /// Sets the maximum number of concurrent operations: 50 by default, 1 to 100,000. Further operations queue until
     /// their deadline.
     pub fn max_concurrent(self, operations: usize) -> Self {
         self.option("max_concurrent", &operations.to_string())
     }
 
-    /// The tenant that errors name; `dev` by default, 1 to 128 bytes without white space.
+    /// Sets the tenant ID shown in errors: `dev` by default, 1 to 128 bytes without whitespace.
     pub fn tenant_id(self, id: impl Into<String>) -> Self {
         self.option("tenant_id", &id.into())
     }
 
-    /// The mounts that URIs may name; none by default. Any other is refused with
-    /// [`TenantMountMismatch`](crate::Code::TenantMountMismatch) before anything is sent.
+    /// Sets the mounts that URIs may refer to; none by default. Any other mount is rejected with
+    /// [`TenantMountMismatch`](crate::Code::TenantMountMismatch) before a request is sent.
     pub fn allowed_mounts<I>(mut self, mounts: I) -> Self
     where
         I: IntoIterator,
@@ -277,16 +275,15 @@ impl<T> Builder<T> {
         self
     }
 
-    /// Whether URIs with duplicate slashes, or white space around them, are forgiven; false by
-    /// default. See [`ParseOptions::accept_legacy`](crate::uri::ParseOptions::accept_legacy).
+    /// Sets whether URIs with duplicate slashes or surrounding whitespace are accepted; `false` by default. See
+    /// [`ParseOptions::accept_legacy`](crate::uri::ParseOptions::accept_legacy).
     pub fn accept_legacy(mut self, accept: bool) -> Self {
         self.draft.values.accept_legacy = accept;
         self
     }
 
-    /// Caches what [`Client::read`](crate::Client::read) has read, to answer later reads; off by default. Such a read
-    /// may miss what other clients have changed meanwhile, but never what this client has changed; see
-    /// [`CacheConfig`](super::CacheConfig).
+    /// Enables caching for [`Client::read`](crate::Client::read); off by default. A cached read may miss recent changes
+    /// by other clients, but never this client's own. See [`CacheConfig`](super::CacheConfig).
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -307,10 +304,10 @@ impl<T> Builder<T> {
         })
     }
 
-    /// AppRole at its default mount with a secret id that came wrapped. It is unwrapped once, at the first operation,
-    /// which fails with [`WrappingTokenSpent`](crate::Code::WrappingTokenSpent) if somebody else has unwrapped it
-    /// before. [`Credential::wrapped_app_role`] also checks for which role it was made. End points: `POST
-    /// sys/wrapping/unwrap`, once, and `POST auth/approle/login`.
+    /// Logs in with AppRole at its default mount, using a response-wrapped secret ID. The first operation unwraps it,
+    /// and fails with [`WrappingTokenSpent`](crate::Code::WrappingTokenSpent) if someone else already has.
+    /// [`Credential::wrapped_app_role`] can also check which role it was issued for. Endpoints:
+    /// `POST sys/wrapping/unwrap` (once) and `POST auth/approle/login`.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -321,8 +318,8 @@ impl<T> Builder<T> {
         self.try_credential(Credential::wrapped_app_role(role_id.into(), wrapping_token.into(), None))
     }
 
-    /// A file with a token that somebody else keeps fresh, such as OpenBao's agent. It is read at the first operation,
-    /// and again when its token has expired; see [`Credential::token_file`].
+    /// Reads the token from a file that another process, such as OpenBao's agent, keeps up to date. The file is read on
+    /// the first operation and again when the token has expired. See [`Credential::token_file`].
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -333,8 +330,8 @@ impl<T> Builder<T> {
         self.credential(Credential::token_file(path))
     }
 
-    /// An async function that returns a token, for a program that keeps it in another store. It is called at the first
-    /// operation, and again when a server doesn't know the token any more; see [`Credential::token_from`].
+    /// Gets the token from an async function, for applications that store it elsewhere. The function is called on the
+    /// first operation and again when the server rejects the token. See [`Credential::token_from`].
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -351,8 +348,8 @@ impl<T> Builder<T> {
         self.credential(Credential::token_from(function))
     }
 
-    /// The service account of the pod, at `auth/kubernetes`; its token is read at each log-in from
-    /// `/var/run/secrets/kubernetes.io/serviceaccount/token`. End point: `POST auth/kubernetes/login`.
+    /// Logs in with the pod's service account at `auth/kubernetes`. Each login reads its token from
+    /// `/var/run/secrets/kubernetes.io/serviceaccount/token`. Endpoint: `POST auth/kubernetes/login`.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -363,7 +360,7 @@ impl<T> Builder<T> {
         self.try_credential(Credential::kubernetes(role))
     }
 
-    /// A JWT, at `auth/jwt`. End point: `POST auth/jwt/login`.
+    /// Logs in with a JWT at `auth/jwt`. Endpoint: `POST auth/jwt/login`.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -375,8 +372,8 @@ impl<T> Builder<T> {
         self.try_credential(Credential::jwt(role, jwt.into()))
     }
 
-    /// A file with a JWT, which is read at each log-in, at `auth/jwt`. End point: `POST auth/jwt/login`. A file that
-    /// can't be read ends the operation with [`InvalidSetting`](crate::Code::InvalidSetting).
+    /// Logs in at `auth/jwt` with a JWT that is read from a file on each login. Endpoint: `POST auth/jwt/login`. If the
+    /// file can't be read, the operation fails with [`InvalidSetting`](crate::Code::InvalidSetting).
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -387,7 +384,7 @@ impl<T> Builder<T> {
         self.try_credential(Credential::jwt_file(role, path))
     }
 
-    /// A user's name and password, at `auth/userpass`. End point: `POST auth/userpass/login/name`.
+    /// Logs in with a username and password at `auth/userpass`. Endpoint: `POST auth/userpass/login/name`.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -399,14 +396,14 @@ impl<T> Builder<T> {
         self.try_credential(Credential::user_pass(name, password.into()))
     }
 
-    /// The certificate of [`Builder::client_certificate`], at `auth/cert`: of the role of this name.
-    /// [`Credential::certificate`] takes any role that fits as well. End point: `POST auth/cert/login`.
+    /// Logs in at `auth/cert` as the role `name`, with the certificate from [`Builder::client_certificate`]. To use any
+    /// matching role, see [`Credential::certificate`]. Endpoint: `POST auth/cert/login`.
     pub fn certificate(self, name: impl Into<String>) -> Self {
         self.try_credential(Credential::certificate(Some(name.into())))
     }
 
-    /// Sends the credential with every request, so that the server stores no token. See [`Credential::inline`] for which
-    /// credentials it works, and for its limits. Others are refused.
+    /// Sends the credential with every request, so that the server stores no token. See [`Credential::inline`] for the
+    /// limits and the supported credentials; others are rejected.
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -418,35 +415,35 @@ impl<T> Builder<T> {
         self.option("inline", "true")
     }
 
-    /// Runs a setter, unless one failed before it.
+    /// Runs `setter`, unless an earlier one failed.
     pub(super) fn attempt(mut self, setter: impl FnOnce(&mut Draft) -> Result<()>) -> Self {
-        if self.draft.fault.is_none() {
-            self.draft.fault = setter(&mut self.draft).err();
+        if self.draft.first_error.is_none() {
+            self.draft.first_error = setter(&mut self.draft).err();
         }
         self
     }
 }
 
 impl Builder<Settings> {
-    /// Checks the settings.
+    /// Validates and returns the settings.
     ///
     /// # Errors
-    /// [`InvalidSetting`](crate::Code::InvalidSetting) for the first illegal setting,
-    /// [`MissingSetting`](crate::Code::MissingSetting) where there are no nodes or no credential,
-    /// [`UnsupportedEngine`](crate::Code::UnsupportedEngine) for a provider without a server.
+    /// [`InvalidSetting`](crate::Code::InvalidSetting) for the first invalid setting,
+    /// [`MissingSetting`](crate::Code::MissingSetting) if the nodes or the credential are missing,
+    /// [`UnsupportedEngine`](crate::Code::UnsupportedEngine) if the provider isn't a server.
     pub fn build(self) -> Result<Settings> {
         self.draft.finish()
     }
 }
 
 impl<T: FromSettings> Builder<T> {
-    /// The settings of the environment for a provider: `OPENBAO_…` or `HASHICORP_…`, else `BAO_…`,
-    /// else `VAULT_…`; [`config`](crate::config) lists them.
+    /// Reads the provider's settings from the environment: `OPENBAO_…` or `HASHICORP_…`, falling back to `BAO_…` and
+    /// `VAULT_…`. [`config`](crate::config) lists the variables.
     pub fn from_env(provider: Provider) -> Self {
         Self::from_lookup(provider, T::variable)
     }
 
-    /// Checks the settings and makes the client. Sends nothing.
+    /// Validates the settings and creates the client, without sending a request.
     ///
     /// # Errors
     /// [`MissingSetting`](crate::Code::MissingSetting),

@@ -1,4 +1,4 @@
-//! The settings of the cache: how long, how much, and for how long more when nobody answers.
+//! Cache settings: TTL, size limits and stale-if-error.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -12,16 +12,15 @@ const ENTRIES: RangeInclusive<usize> = 1..=10_000_000;
 const TTL_REASON: &str = "it must be 1 to 86400 seconds";
 const STALE_REASON: &str = "it must be at most 86400 seconds";
 const BYTES: RangeInclusive<usize> = 1024..=usize::MAX / 2;
-
-/// How long, and how much, a client caches of what it reads; see
+/// The TTL and size limits of a client's cache. See [`SettingsBuilder::cache`](super::SettingsBuilder::cache).
 /// [`SettingsBuilder::cache`](super::SettingsBuilder::cache).
+/// A cached read may miss changes by *other* clients for up to `ttl`, plus `stale_if_error` while the cluster is
+/// unavailable (unreachable, timing out, sealed or without a leader). It never misses anything that this client has
+/// read, written or deleted. A secret is zeroized when it is replaced, purged, evicted or expired, and when the client
+/// is closed.
 ///
-/// A read from the cache may miss what *other* clients have changed, for `ttl` at most, and for `stale_if_error` more
-/// while the cluster is unavailable: no node is reached or answers in time, all are sealed, or none leads. It never
-/// misses what this client itself has seen, written or deleted. A secret is wiped when it leaves the cache: when it is
-/// replaced, purged, evicted or too old, or the client is closed.
-///
-/// A value outside its bounds is refused when the client is made, with [`InvalidSetting`](crate::Code::InvalidSetting)
+/// If a value is out of range, creating the client fails with [`InvalidSetting`](crate::Code::InvalidSetting), which
+/// names the field, for example `cache.ttl`.
 /// about `cache.ttl` and so on.
 ///
 /// ```
@@ -31,8 +30,8 @@ const BYTES: RangeInclusive<usize> = 1024..=usize::MAX / 2;
 /// use baokit::uri::Provider;
 ///
 /// # fn main() -> baokit_core::Result<()> {
-/// let cache = CacheConfig::new(Duration::from_secs(60)) // how old an answer may be
-///     .stale_if_error(Duration::from_secs(300)) // how much older where nobody answers
+/// let cache = CacheConfig::new(Duration::from_secs(60)) // TTL
+///     .stale_if_error(Duration::from_secs(300)) // extra time during an outage
 ///     .max_entries(1000)
 ///     .max_bytes(8 << 20);
 /// let settings = Settings::builder(Provider::OpenBao)
@@ -55,32 +54,32 @@ pub struct CacheConfig {
 }
 
 impl CacheConfig {
-    /// How long a secret is cached: 1 s to a day.
+    /// Caches each secret for `ttl`: 1 s to a day.
     pub const fn new(ttl: Duration) -> Self {
         Self { ttl, stale_if_error: Duration::ZERO, max_entries: 10_000, max_bytes: 64 << 20 }
     }
 
-    /// How much longer a cached secret is served while the cluster can't be reached, is sealed or has no leader: up to
-    /// a day; not at all by default. Other errors, such as 403, 404, 429 and 500, are returned.
+    /// How long past its TTL a secret is served while the cluster is unreachable, sealed or without a leader: 0 by
+    /// default, up to a day. Other errors, such as 403, 404, 429 and 500, are returned.
     pub const fn stale_if_error(mut self, duration: Duration) -> Self {
         self.stale_if_error = duration;
         self
     }
 
-    /// How many secrets are cached: 10,000 by default, 1 to 10,000,000. A version that a URI names counts as one, and
-    /// so does the same secret in another partition.
+    /// The maximum number of entries: 10,000 by default, 1 to 10,000,000. Each pinned version of a secret, and each
+    /// partition that holds it, takes a separate entry.
     pub const fn max_entries(mut self, entries: usize) -> Self {
         self.max_entries = entries;
         self
     }
 
-    /// How many bytes the cache may take, estimated: 64 MiB by default, at least 1024. A larger secret isn't cached.
+    /// The approximate size limit in bytes: 64 MiB by default, at least 1024. Larger secrets aren't cached.
     pub const fn max_bytes(mut self, bytes: usize) -> Self {
         self.max_bytes = bytes;
         self
     }
 
-    /// How old a secret may be at most that the cache returns.
+    /// Returns the maximum age of a secret served from the cache.
     #[must_use]
     pub fn longest(&self) -> Duration {
         self.ttl.saturating_add(self.stale_if_error)

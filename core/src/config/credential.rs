@@ -1,4 +1,4 @@
-//! What a client logs in with. Every part is wiped when it is dropped, and no `Debug` shows one.
+//! Client credentials. Secret fields are zeroized on drop and redacted in `Debug` output.
 
 mod check;
 mod source;
@@ -18,12 +18,12 @@ use crate::error::Code;
 use crate::error::Result;
 use crate::uri::path::{ApiPath, Mount};
 
-/// Where Kubernetes puts the token of a pod's service account.
+/// The path of a Kubernetes pod's service account token.
 pub const SERVICE_ACCOUNT_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 
-/// A token, or what the client logs in with to get one.
+/// A token, or the credentials to log in and obtain one.
 ///
-/// The methods are expected at their default mounts; [`Credential::at`] names another.
+/// Auth methods use their default mounts, unless [`Credential::at`] sets another.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -44,87 +44,85 @@ pub const SERVICE_ACCOUNT_TOKEN: &str = "/var/run/secrets/kubernetes.io/servicea
 #[derive(Clone)]
 #[non_exhaustive]
 pub enum Credential {
-    /// Nothing: for calls that need no token, such as those that open a sealed server.
+    /// No credential, for unauthenticated calls such as unsealing.
     None,
-    /// A token that somebody else obtained. When it has expired, the client can't get another one.
+    /// A token that was obtained elsewhere. The client can't replace it once it expires.
     ///
-    /// While it stays in use it is renewed, from the middle of its lease on. For that it is looked up once
-    /// (`auth/token/lookup-self`, which the default policy allows), on the way of a later request: 2 s after the first
-    /// at the earliest, and the first five within 20 s are left alone. That takes one use of a token that counts its
-    /// uses. With a [`renewal_threshold`](super::SettingsBuilder::renewal_threshold) of 0 it is never looked up.
+    /// While in use, the token is renewed halfway through its lease. To learn the lease, the client calls
+    /// `auth/token/lookup-self` (allowed by the default policy) once, as part of a later request: at least 2 s after
+    /// the first request, or 20 s for the first five requests. The lookup consumes one use of a limited-use token. A
+    /// [`renewal_threshold`](super::SettingsBuilder::renewal_threshold) of 0 disables it.
     Token(SecretString),
-    /// A file with a token that somebody else keeps fresh, such as OpenBao's agent. It is read when a token is
-    /// first needed, and again when a server does not know the token that it held.
+    /// A token file that another process, such as OpenBao's agent, keeps up to date. It is read when a token is first
+    /// needed, and again when the server rejects that token.
     TokenFile(Arc<str>, Gate),
-    /// AppRole: the client logs in with a role id and a secret id, and again when its token has expired.
+    /// AppRole: the client logs in with a role ID and a secret ID, and again when its token expires.
     AppRole {
-        /// Where the method is mounted, below `auth/`; `approle` by default.
+        /// The mount path under `auth/`; `approle` by default.
         mount: ApiPath,
-        /// The role id.
+        /// The role ID.
         role_id: SecretString,
-        /// The secret id.
+        /// The secret ID.
         secret_id: SecretString,
     },
-    /// AppRole with a role that needs no secret id (`bind_secret_id=false`).
+    /// AppRole for a role that needs no secret ID (`bind_secret_id=false`).
     AppRoleId {
-        /// Where the method is mounted, below `auth/`; `approle` by default.
+        /// The mount path under `auth/`; `approle` by default.
         mount: ApiPath,
-        /// The role id.
+        /// The role ID.
         role_id: SecretString,
     },
-    /// No credential is shown: an agent or proxy with auto-auth adds its own token to each request.
+    /// The client sends no credential: an agent or proxy with auto-auth adds its own token to each request.
     AutoAuth,
-    /// Another credential, which logs in in this namespace instead of the client's. See [`Credential::in_namespace`].
+    /// A credential that logs in to a namespace other than the client's. See [`Credential::in_namespace`].
     Elsewhere(Box<Credential>, Arc<str>),
-    /// AppRole with a secret id that came wrapped. It is unwrapped once, at the first log-in, and kept from then
-    /// on in the client's memory only.
+    /// AppRole with a response-wrapped secret ID. It is unwrapped on the first login and then kept only in memory.
     #[non_exhaustive]
     WrappedAppRole {
-        /// Where the method is mounted, below `auth/`; `approle` by default.
+        /// The mount path under `auth/`; `approle` by default.
         mount: ApiPath,
-        /// The role id.
+        /// The role ID.
         role_id: SecretString,
-        /// The wrapping token that stands for the secret id.
+        /// The token that wraps the secret ID.
         wrapping_token: Arc<SecretString>,
-        /// The name of the role. Where it is known, the wrapping token must have been made for a secret id of
-        /// this role, which is asked before it is unwrapped.
+        /// The role name. If set, the client checks before unwrapping that the token wraps a secret ID of this role.
         role: Option<Mount>,
     },
-    /// A user's name and password.
+    /// A username and password.
     #[non_exhaustive]
     UserPass {
-        /// Where the method is mounted, below `auth/`; `userpass` by default.
+        /// The mount path under `auth/`; `userpass` by default.
         mount: ApiPath,
-        /// The name.
+        /// The username.
         name: Mount,
         /// The password.
         password: SecretString,
     },
-    /// A JWT that the method of that name checks, or the one for Kubernetes.
+    /// A JWT for the `jwt` or `kubernetes` auth method.
     #[non_exhaustive]
     Jwt {
-        /// Where the method is mounted, below `auth/`; `jwt` or `kubernetes` by default.
+        /// The mount path under `auth/`; `jwt` or `kubernetes` by default.
         mount: ApiPath,
-        /// The role; the default role of the mount where there is none.
+        /// The role, or `None` for the mount's default role.
         role: Option<String>,
-        /// The JWT, or the file that it is read from at each log-in.
+        /// The JWT, or a file to read it from on each login.
         jwt: JwtSource,
     },
     /// The TLS certificate of [`SettingsBuilder::client_certificate`](super::SettingsBuilder::client_certificate).
     #[non_exhaustive]
     Certificate {
-        /// Where the method is mounted, below `auth/`; `cert` by default.
+        /// The mount path under `auth/`; `cert` by default.
         mount: ApiPath,
-        /// The role; any that fits the certificate where there is none.
+        /// The role, or `None` for any role that matches the certificate.
         name: Option<String>,
     },
-    /// Another credential, sent with every request in place of a token: the server logs in for that one request and
+    /// A credential that is sent with every request instead of a token. The server authenticates that one request and
     /// stores nothing. See [`Credential::inline`].
     Inline(Box<Credential>, Gate),
-    /// A token that a function of the program returns. See [`Credential::token_from`].
+    /// A token returned by an application callback. See [`Credential::token_from`].
     TokenFrom(TokenFunction),
-    /// The same where the host has the function, which it calls in [`Host::load`](crate::Host::load): for hosts whose
-    /// functions stay on one thread, such as JavaScript's. It has 5 s.
+    /// Like `TokenFrom`, but the host owns the callback and calls it in [`Host::load`](crate::Host::load). For hosts
+    /// whose functions can't leave their thread, such as JavaScript.
     HostToken,
 }
 
@@ -147,31 +145,31 @@ pub struct Gate(());
 /// ```
 #[derive(Clone)]
 pub enum JwtSource {
-    /// The text itself.
+    /// The JWT itself.
     Text(SecretString),
-    /// A file, which is read at each log-in: whoever issues JWTs replaces them before they expire.
+    /// A file that is read on each login, because the issuer replaces the JWT before it expires.
     File(Arc<str>),
 }
 
 impl Credential {
-    /// A token.
+    /// Uses an existing token.
     #[must_use]
     pub fn token(token: impl Into<SecretString>) -> Self {
         Self::Token(token.into())
     }
 
-    /// AppRole at its default mount. End point: `POST auth/approle/login`.
+    /// Logs in with AppRole at its default mount. Endpoint: `POST auth/approle/login`.
     ///
     /// # Errors
-    /// None in practice: the default mount is a legal path.
+    /// Never fails in practice: the default mount is a valid path.
     pub fn app_role(role_id: impl Into<SecretString>, secret_id: impl Into<SecretString>) -> Result<Self> {
         Self::app_role_at("approle", role_id, secret_id)
     }
 
-    /// AppRole at another mount, such as `team-approle`. End point: `POST auth/team-approle/login`.
+    /// Logs in with AppRole at a custom mount, such as `team-approle`. Endpoint: `POST auth/team-approle/login`.
     ///
     /// # Errors
-    /// Those of [`ApiPath::parse`].
+    /// See [`ApiPath::parse`].
     pub fn app_role_at(
         mount: &str,
         role_id: impl Into<SecretString>,
@@ -181,27 +179,27 @@ impl Credential {
         Ok(Self::AppRole { mount, role_id: role_id.into(), secret_id: secret_id.into() })
     }
 
-    /// AppRole at its default mount, with a role that needs no secret id. End point: `POST auth/approle/login`.
+    /// Logs in with AppRole at its default mount, without a secret ID. Endpoint: `POST auth/approle/login`.
     ///
     /// # Errors
-    /// None in practice: the default mount is a legal path.
+    /// Never fails in practice: the default mount is a valid path.
     pub fn app_role_id(role_id: impl Into<SecretString>) -> Result<Self> {
         Ok(Self::AppRoleId { mount: ApiPath::parse("approle")?, role_id: role_id.into() })
     }
 
-    /// Logs in, and renews the token, in this namespace instead of the client's; `/` is the root.
+    /// Logs in and renews the token in `namespace` instead of the client's namespace; `/` is the root.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`] for an illegal namespace.
+    /// [`Code::InvalidSetting`] if the namespace is invalid.
     pub fn in_namespace(self, namespace: &str) -> Result<Self> {
         let path = super::log_in::namespace(namespace).map_err(|reason| invalid("auth_namespace", reason))?;
         Ok(Self::Elsewhere(Box::new(self), path.unwrap_or_default().into()))
     }
 
-    /// The same method at another mount below `auth/`, such as `team-approle`. A token has none and stays as it is.
+    /// Sets the auth method's mount path under `auth/`, such as `team-approle`. Has no effect on a token.
     ///
     /// # Errors
-    /// Those of [`ApiPath::parse`].
+    /// See [`ApiPath::parse`].
     pub fn at(mut self, path: &str) -> Result<Self> {
         let path = ApiPath::parse(path)?;
         if let Some(mount) = self.mount() {
@@ -228,7 +226,7 @@ impl Credential {
         }
     }
 
-    /// Whether the client can log in with it at any time to get a new token.
+    /// Returns `true` if the client can log in with this credential whenever it needs a new token.
     pub(crate) fn logs_in(&self) -> bool {
         !matches!(
             self,
@@ -259,26 +257,26 @@ impl Credential {
         }
     }
 
-    /// A file with a token, as OpenBao's agent writes it; one line break at its end does not count.
+    /// Reads the token from a file, such as the one that OpenBao's agent writes. One trailing newline is ignored.
     ///
-    /// Where a server does not know the token, the file is read again. If it still holds the same, the operation
-    /// ends with [`Code::AuthenticationFailed`].
+    /// If the server rejects the token, the file is read again. If it still contains the same token, the operation
+    /// fails with [`Code::AuthenticationFailed`].
     #[must_use]
     pub fn token_file(path: impl Into<Arc<str>>) -> Self {
         Self::TokenFile(path.into(), Gate(()))
     }
 
-    /// A token that a function of the program returns, such as one that asks another store of secrets. It is called when
-    /// a token is first needed, and again when a server doesn't know the one that it returned. All operations that need
-    /// the token wait for one call. Where its caller is dropped, the call is too, and another operation calls it.
+    /// Gets the token from `function`, which might query another secret store. It is called when a token is first
+    /// needed, and again when the server rejects that token. Concurrent operations share one call. If the calling
+    /// operation is dropped, the call is cancelled and another operation repeats it.
     ///
-    /// The client neither renews nor revokes the token, except by `renew_self` and `revoke_self`. One line break at its
-    /// end does not count.
+    /// The client doesn't renew or revoke the token, except through `renew_self` and `revoke_self`. One trailing
+    /// newline is ignored.
     ///
-    /// The operation fails with [`Code::LocalIo`] and the function's own words where the function fails, with
-    /// [`Code::DeadlineExceeded`] where it isn't done by the deadline, with [`Code::InvalidSetting`] where it returns no
-    /// token, and with [`Code::AuthenticationFailed`] where it returns one that the server has rejected. The next
-    /// operation calls it again. Its errors are shown, so they must not contain the token.
+    /// The operation fails with [`Code::LocalIo`] and the function's message if the function fails, with
+    /// [`Code::DeadlineExceeded`] if it misses the deadline, with [`Code::InvalidSetting`] if it returns a malformed
+    /// token, and with [`Code::AuthenticationFailed`] if it returns one that the server has rejected. The next
+    /// operation calls it again. Its error messages aren't redacted, so they must not contain the token.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -296,18 +294,18 @@ impl Credential {
         Self::TokenFrom(TokenFunction::new(function))
     }
 
-    /// AppRole with a secret id that came wrapped (`X-Vault-Wrap-TTL`): whoever delivers it never sees it, and if
-    /// anybody else unwrapped it on the way, this client finds out.
+    /// Logs in with AppRole and a response-wrapped secret ID (`X-Vault-Wrap-TTL`). The system that delivers the secret
+    /// ID never sees it, and the client detects if it was unwrapped in transit.
     ///
-    /// End points: `POST sys/wrapping/lookup` where `role` is given, `POST sys/wrapping/unwrap`, both once, and
+    /// Endpoints: `POST sys/wrapping/lookup` if `role` is set and `POST sys/wrapping/unwrap` (once each), and
     /// `POST auth/approle/login`.
     ///
-    /// The first operation fails with [`Code::WrappingTokenSpent`] where it was unwrapped before, and with
-    /// [`Code::AuthenticationFailed`] where it was made for something else than a secret id of `role`; with
-    /// [`Code::Indeterminate`] where the answer to the unwrapping was lost, and the secret id most likely with it.
+    /// The first operation fails with [`Code::WrappingTokenSpent`] if the token was already unwrapped, with
+    /// [`Code::AuthenticationFailed`] if it wraps anything but a secret ID of `role`, and with [`Code::Indeterminate`]
+    /// if the unwrap response was lost, most likely along with the secret ID.
     ///
     /// # Errors
-    /// [`Code::IllegalSegment`] for an illegal name of a role.
+    /// [`Code::IllegalSegment`] if the role name is invalid.
     pub fn wrapped_app_role(
         role_id: impl Into<SecretString>,
         wrapping_token: impl Into<SecretString>,
@@ -321,10 +319,10 @@ impl Credential {
         })
     }
 
-    /// A user's name and password. End point: `POST auth/userpass/login/name`.
+    /// Logs in with a username and password. Endpoint: `POST auth/userpass/login/name`.
     ///
     /// # Errors
-    /// [`Code::IllegalSegment`] for a name that can't be part of a path.
+    /// [`Code::IllegalSegment`] if `name` isn't a valid path segment.
     pub fn user_pass(name: &str, password: impl Into<SecretString>) -> Result<Self> {
         Ok(Self::UserPass {
             mount: ApiPath::parse("userpass")?,
@@ -333,50 +331,49 @@ impl Credential {
         })
     }
 
-    /// A role and a JWT. End point: `POST auth/jwt/login`.
+    /// Logs in with a role and a JWT. Endpoint: `POST auth/jwt/login`.
     ///
     /// # Errors
-    /// None in practice: the default mount is a legal path.
+    /// Never fails in practice: the default mount is a valid path.
     pub fn jwt(role: impl Into<String>, jwt: impl Into<SecretString>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
         Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()) })
     }
 
-    /// The same with a file that the JWT is read from at each log-in; one line break at its end does not count. End
-    /// point: `POST auth/jwt/login`.
+    /// Logs in with a JWT that is read from a file on each login. One trailing newline is ignored. Endpoint:
+    /// `POST auth/jwt/login`.
     ///
     /// # Errors
-    /// None in practice: the default mount is a legal path.
+    /// Never fails in practice: the default mount is a valid path.
     pub fn jwt_file(role: impl Into<String>, path: impl Into<Arc<str>>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
         Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()) })
     }
 
-    /// The service account of a pod in Kubernetes, whose token is read from [`SERVICE_ACCOUNT_TOKEN`] at each
-    /// log-in. End point: `POST auth/kubernetes/login`.
+    /// Logs in with a Kubernetes pod's service account token, which is read from [`SERVICE_ACCOUNT_TOKEN`] on each
+    /// login. Endpoint: `POST auth/kubernetes/login`.
     ///
     /// # Errors
-    /// None in practice: the default mount is a legal path.
+    /// Never fails in practice: the default mount is a valid path.
     pub fn kubernetes(role: impl Into<String>) -> Result<Self> {
         Self::jwt_file(role, SERVICE_ACCOUNT_TOKEN)?.at("kubernetes")
     }
 
-    /// The TLS certificate of [`SettingsBuilder::client_certificate`](super::SettingsBuilder::client_certificate),
-    /// with a role or with any that fits. End point: `POST auth/cert/login`.
+    /// Logs in with the [TLS client certificate](super::SettingsBuilder::client_certificate), as the role `name` or,
+    /// if that is `None`, as any matching role. Endpoint: `POST auth/cert/login`.
     ///
     /// # Errors
-    /// None in practice: the default mount is a legal path.
+    /// Never fails in practice: the default mount is a valid path.
     pub fn certificate(name: Option<String>) -> Result<Self> {
         Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name })
     }
 
-    /// Sends the credential with every request (OpenBao's inline auth, since 2.4): there is no log-in before, no token
-    /// is stored on the server, and none is left when the client ends. For AppRole, user and password, and JWT.
+    /// Sends the credential with every request (inline auth, OpenBao 2.4 and later). There is no separate login, and
+    /// the server stores no token that could outlive the client. Supports AppRole, userpass and JWT.
     ///
-    /// The server checks the credential at every request, which takes it longer. `lookup_self` and `renew_self` don't
-    /// work without a stored token (403, 400), nor do requests that create a lease or a child token. Each request,
-    /// retries included, takes one use of a secret id that counts its uses. Response wrapping works, and so do leader
-    /// reads.
+    /// Requests are slower, because the server verifies the credential each time. `lookup_self` and `renew_self` fail
+    /// without a stored token (403, 400), as do requests that create a lease or a child token. Each request, including
+    /// retries, consumes one use of a limited-use secret ID. Response wrapping and leader reads work.
     #[must_use]
     pub fn inline(self) -> Self {
         Self::Inline(Box::new(self), Gate(()))

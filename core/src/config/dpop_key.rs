@@ -13,11 +13,10 @@ use crate::error::Result;
 use crate::http::{Failure, FailureKind};
 use crate::secret::from_json;
 
-/// The future of a signature.
-type Signing = Pin<Box<dyn Future<Output = Result<Vec<u8>, Failure>> + Send>>;
+type SignatureFuture = Pin<Box<dyn Future<Output = Result<Vec<u8>, Failure>> + Send>>;
 
-/// A P-256 key that access tokens are bound to (DPoP, RFC 9449): its public half, and a function that signs with the private
-/// one, which may stay in the hardware of a phone.
+/// A P-256 key that access tokens are bound to (DPoP, RFC 9449). It consists of the public key and a signing function,
+/// so the private key can stay in a phone's secure hardware.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -25,7 +24,7 @@ type Signing = Pin<Box<dyn Future<Output = Result<Vec<u8>, Failure>> + Send>>;
 ///
 /// # fn sign(_: &[u8]) -> Vec<u8> { vec![0; 64] }
 /// let jwk = r#"{"kty":"EC","crv":"P-256","x":"l8tFrhx-34tV3hRICRDY9zCkDlpBhF42UQUfWVAWBFs","y":"9VE4jf_Ok_o64zbTTlcuNJajHmt6v9TDVrU0CdvGRDA"}"#;
-/// // The function returns r and s, 32 bytes each: ES256 as a JWS has it.
+/// // The function returns r and s, 32 bytes each: the JWS encoding of an ES256 signature.
 /// let key = DpopKey::new(jwk, async |text: String| Ok::<_, std::io::Error>(sign(text.as_bytes())))?;
 /// # let _ = key;
 /// # Ok::<(), baokit_core::Error>(())
@@ -33,14 +32,14 @@ type Signing = Pin<Box<dyn Future<Output = Result<Vec<u8>, Failure>> + Send>>;
 #[derive(Clone)]
 pub struct DpopKey {
     jwk: Arc<str>,
-    sign: Arc<dyn Fn(String) -> Signing + Send + Sync + UnwindSafe + RefUnwindSafe>,
+    sign: Arc<dyn Fn(String) -> SignatureFuture + Send + Sync + UnwindSafe + RefUnwindSafe>,
 }
 
 impl DpopKey {
-    /// A key. Of the JWK only the public half is kept.
+    /// Creates a key from a JWK and a signing function. Only the public part of the JWK is kept.
     ///
     /// # Errors
-    /// [`InvalidSetting`](crate::Code::InvalidSetting) if it is no JWK of a P-256 key.
+    /// [`InvalidSetting`](crate::Code::InvalidSetting) if `jwk` isn't a P-256 JWK.
     pub fn new<F, E>(jwk: &str, sign: impl Fn(String) -> F + Send + Sync + 'static) -> Result<Self>
     where
         F: Future<Output = Result<Vec<u8>, E>> + Send + 'static,
@@ -55,9 +54,9 @@ impl DpopKey {
         let (Some("EC"), Some("P-256"), Some(x), Some(y)) = (text("kty"), text("crv"), number("x"), number("y")) else {
             return Err(invalid("dpop_key", "it isn't the JWK of a P-256 key"));
         };
-        // A panic in the function changes nothing in the client, which stays unwind-safe.
+        // A panic in the callback can't corrupt the client's state.
         let sign = AssertUnwindSafe(sign);
-        let sign = move |text| -> Signing {
+        let sign = move |text| -> SignatureFuture {
             let signature = (*sign)(text);
             Box::pin(async { signature.await.map_err(|error| Failure::new(FailureKind::NotSigned, error.to_string())) })
         };
@@ -65,20 +64,20 @@ impl DpopKey {
         Ok(Self { jwk: jwk.into(), sign: Arc::new(sign) })
     }
 
-    /// The public key as a JWK.
+    /// Returns the public key as a JWK.
     #[must_use]
     pub fn jwk(&self) -> &str {
         &self.jwk
     }
 
-    /// Signs a text. Returns the signature in base64url.
+    /// Signs `text` and returns the signature in base64url.
     ///
     /// # Errors
-    /// [`FailureKind::NotSigned`], with what the function said, or if it returned no such signature.
+    /// [`FailureKind::NotSigned`] if the signing function fails, with its message, or doesn't return 64 bytes.
     pub async fn sign(&self, text: &str) -> Result<String, Failure> {
         let signature = (self.sign)(text.to_owned()).await?;
         if signature.len() != 64 {
-            let reason = "the signature isn't r and s with 32 bytes each; DER isn't accepted";
+            let reason = "the signature must be r and s with 32 bytes each; DER isn't accepted";
             return Err(Failure::new(FailureKind::NotSigned, reason));
         }
         Ok(Base64UrlUnpadded::encode_string(&signature))

@@ -1,4 +1,4 @@
-//! Settings that are not complete yet. Each is checked as it is set, whether it comes from an environment or from code.
+//! Settings under construction. Each value is validated as it is set, whether from the environment or from code.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -22,15 +22,15 @@ const RENEWAL: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(3
 /// The parameter that lists the tenant's mounts.
 const MOUNTS: &str = "allowed_mounts";
 
-/// The settings so far. It also keeps the keys that set them, since errors and warnings name those.
+/// The settings collected so far, with the keys that set them for use in errors and warnings.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
     pub values: Values,
     urls: Vec<Origin>,
     urls_key: String,
-    /// A credential that was made in code.
+    /// A credential that was built in code.
     pub credential: Option<Credential>,
-    /// The log-in as an environment or another language describes it.
+    /// Login settings from the environment or from a binding's options.
     pub log_in: LogIn,
     /// A client certificate whose key isn't set yet. If it never is, the certificate's PEM text must contain it.
     pub certificate: Option<RawSetting>,
@@ -38,14 +38,14 @@ pub(super) struct Draft {
     verify_key: String,
     pub tenant_id: String,
     mounts: Vec<String>,
-    /// Whether the mounts were given in code, where errors name the parameter.
+    /// Whether the mounts were set in code. If so, errors name the parameter instead of the variable.
     mounts_in_code: bool,
-    /// The first setting that was refused.
-    pub fault: Option<Error>,
+    /// The error for the first invalid setting.
+    pub first_error: Option<Error>,
 }
 
 impl Draft {
-    /// The defaults, without nodes and credential.
+    /// Creates a draft with the defaults, and no nodes or credential.
     pub fn new(provider: Provider) -> Self {
         Self {
             values: Values::new(provider),
@@ -59,19 +59,19 @@ impl Draft {
             tenant_id: "dev".to_owned(),
             mounts: Vec::new(),
             mounts_in_code: false,
-            fault: None,
+            first_error: None,
         }
     }
 
-    /// Checks how the settings fit together. Reports the first one that was refused.
+    /// Validates the settings as a whole. Reports the first invalid one.
     pub fn finish(mut self) -> Result<Settings> {
         let missing = |key: String, parameter| {
             let reason = format!("neither the variable nor the parameter {parameter} is set");
             Err(Error::new(Code::MissingSetting).about(key).because(reason))
         };
         let prefix = variable_prefix(self.values.provider)?;
-        if let Some(fault) = self.fault.take() {
-            return Err(fault);
+        if let Some(error) = self.first_error.take() {
+            return Err(error);
         }
         if let Some(certificate) = self.certificate.take() {
             let key = &certificate.key;
@@ -96,10 +96,10 @@ impl Draft {
         };
         if self.values.is_via_secrets_api {
             if credential.logs_in() || matches!(credential, Credential::Inline(..)) {
-                return Err(invalid("secrets_api", "it takes an access token, and none of OpenBao's log-ins"));
+                return Err(invalid("secrets_api", "it needs an access token, not an OpenBao login"));
             }
             if self.values.cache.is_some() {
-                return Err(invalid("cache_ttl", "a client of a Secrets API has no cache"));
+                return Err(invalid("cache_ttl", "a Secrets API client has no cache"));
             }
         } else if self.values.dpop_key.is_some() {
             return Err(invalid("dpop_key", "it is for a Secrets API, and secrets_api isn't set"));
@@ -149,19 +149,19 @@ impl Draft {
         Ok(Settings { nodes, credential: Some(credential), credential_kind, tenant, values: self.values, warnings })
     }
 
-    /// Sets the option `name` from its text.
+    /// Parses and sets the option `name`.
     pub fn put_option(&mut self, name: &str, raw: RawSetting) -> Result<()> {
         let setting = SETTINGS.iter().find(|setting| setting.name == name);
         self.put(setting.ok_or_else(|| unknown(name))?, raw)
     }
 
-    /// Sets a setting from the text of a variable or an option.
+    /// Parses and applies the value of a variable or option.
     pub fn put(&mut self, setting: &Setting, raw: RawSetting) -> Result<()> {
         let set = setting.set.ok_or_else(|| unknown(setting.name))?;
         self.warn_of_other_product(&raw.key);
         if setting.is_credential && !raw.is_variable() {
             self.credential = None;
-            self.log_in.overrule(setting.name);
+            self.log_in.override_env(setting.name);
         }
         set(self, raw)
     }
@@ -182,13 +182,13 @@ impl Draft {
         Ok(())
     }
 
-    /// Sets the address of a Secrets API. What an environment says of OpenBao's log-in is not for that.
+    /// Sets the address of a Secrets API, and discards the OpenBao login settings, which don't apply to it.
     pub fn put_secrets_api(&mut self, url: &str) -> Result<()> {
         (self.values.is_via_secrets_api, self.log_in) = (true, LogIn::default());
         self.put_urls("secrets_api", [url].into_iter())
     }
 
-    /// Warns of a variable that has no effect.
+    /// Warns that a variable has no effect.
     pub fn ignore(&mut self, key: &str, reason: &str) {
         self.warnings.push(Warning::new(WarningCode::VariableIgnored, format!("{key} has no effect: {reason}")));
     }
@@ -216,7 +216,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Completes the certificate that was set before.
+    /// Adds the key to the pending client certificate.
     pub fn put_client_key(&mut self, key: &RawSetting) -> Result<()> {
         let missing = || invalid("client_certificate_pem", "client_key_pem is set without it");
         let certificate = self.certificate.take().ok_or_else(missing)?;
@@ -271,7 +271,7 @@ impl Draft {
     }
 }
 
-/// The prefix of a provider's own variables, which errors name.
+/// Returns the prefix of the provider's own variables, as named in errors.
 pub(super) fn variable_prefix(provider: Provider) -> Result<&'static str> {
     match provider {
         Provider::OpenBao => Ok("OPENBAO"),
@@ -283,7 +283,7 @@ pub(super) fn variable_prefix(provider: Provider) -> Result<&'static str> {
     }
 }
 
-/// Returns a value that is within its limits. The reason names them.
+/// Returns `value` if it is within `limits`, and otherwise an error with `reason`, which states the limits.
 pub(super) fn within<T: PartialOrd>(
     key: &str,
     limits: &RangeInclusive<T>,
@@ -296,7 +296,7 @@ pub(super) fn within<T: PartialOrd>(
 fn checked_pem(key: &str, pem: Pem) -> Result<Pem> {
     match &pem {
         Pem::File(path) if path.is_empty() || path.contains(char::is_control) || path.trim() != path => {
-            Err(invalid(key, "a path must not be empty, contain control characters, or begin or end with blanks"))
+            Err(invalid(key, "a path must not be empty, contain control characters, or begin or end with whitespace"))
         }
         Pem::Text(text) if !text.expose_secret().contains("-----BEGIN ") => Err(invalid(key, "this isn't PEM text")),
         _ => Ok(pem),

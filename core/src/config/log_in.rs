@@ -1,4 +1,4 @@
-//! How to log in, as an environment and other languages name it: a method, and what it needs.
+//! Login settings from the environment or a binding's options: an auth method and its parameters.
 
 use super::draft::invalid;
 use super::lookup::RawSetting;
@@ -6,7 +6,7 @@ use super::{Credential, SERVICE_ACCOUNT_TOKEN, Warning, WarningCode, check_secre
 use crate::error::{Code, Error, Result};
 use crate::uri::path::ApiPath;
 
-/// The settings of the log-in as they were given. [`LogIn::credential`] makes a [`Credential`] of them.
+/// The raw login settings. [`LogIn::credential`] turns them into a [`Credential`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogIn {
     pub token: Option<RawSetting>,
@@ -16,7 +16,7 @@ pub(super) struct LogIn {
     pub role: Option<RawSetting>,
     pub mount: Option<RawSetting>,
     pub namespace: Option<RawSetting>,
-    /// A file with the JWT of a method that takes one, else with a token.
+    /// A file with a JWT if the auth method takes one, and with a token otherwise.
     pub token_file: Option<RawSetting>,
     /// A JWT.
     pub id_token: Option<RawSetting>,
@@ -28,9 +28,10 @@ pub(super) struct LogIn {
 }
 
 impl LogIn {
-    /// Forgets the credentials of an environment, since this setting gives another in code. How to log in is forgotten too,
-    /// except for a JWT, a file or a wrapped secret id, which need it. The last also needs the role id.
-    pub fn overrule(&mut self, setting: &str) {
+    /// Discards credentials from the environment, because `setting` supplies one in code. Also discards the auth
+    /// method's variables, unless `setting` is a JWT, a token file or a wrapped secret ID, which need them. A wrapped
+    /// secret ID keeps the role ID too.
+    pub fn override_env(&mut self, setting: &str) {
         let is_wrapped = setting == "wrapped_secret_id";
         let keeps_method = is_wrapped || matches!(setting, "token_file" | "id_token");
         let credentials = [&mut self.token, &mut self.secret_id, &mut self.token_file, &mut self.id_token];
@@ -41,7 +42,7 @@ impl LogIn {
         }
     }
 
-    /// Whether there is a token or a whole AppRole, and no half of one.
+    /// Returns `true` if a token or an AppRole is set, and the AppRole isn't missing one of its two IDs.
     pub fn has_credential(&self) -> bool {
         self.role_id.is_some() == self.secret_id.is_some() && (self.role_id.is_some() || self.token.is_some())
     }
@@ -57,7 +58,7 @@ impl LogIn {
         self.token_file.take_if(|file| has_jwt && matches!(file.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH"))
     }
 
-    /// A warning about the environment's token, if an AppRole goes before it.
+    /// Returns a warning if an AppRole takes precedence over the environment's token.
     pub fn ignored_token(&self) -> Option<Warning> {
         if self.method.is_some() && !self.has_method("approle") {
             return None;
@@ -68,8 +69,8 @@ impl LogIn {
         Some(Warning::new(WarningCode::TokenIgnored, text))
     }
 
-    /// The AppRole, else the token; with the method `token` it is the token. Half an AppRole is an error even beside a
-    /// token, since somebody meant to use it.
+    /// Returns the AppRole if set, and the token otherwise or if the method is `token`. An incomplete AppRole is an
+    /// error even if there is a token, because the user meant to use it.
     fn app_role_or_token(&self) -> Result<Option<Credential>> {
         match (&self.role_id, &self.secret_id, &self.token) {
             (_, secret_id, Some(token)) if secret_id.is_none() || self.has_method("token") => {
@@ -89,10 +90,10 @@ impl LogIn {
         }
     }
 
-    /// Makes the credential, unless one was `made` in code. An agent needs none. `prefix` is for the names of missing
+    /// Builds the credential, unless `explicit` is set in code. An agent needs none. `prefix` is used to name missing
     /// variables.
-    pub fn credential(self, made: Option<Credential>, is_agent: bool, prefix: &str) -> Result<Option<Credential>> {
-        let given = if made.is_some() { made } else { self.app_role_or_token()? };
+    pub fn credential(self, explicit: Option<Credential>, is_agent: bool, prefix: &str) -> Result<Option<Credential>> {
+        let given = if explicit.is_some() { explicit } else { self.app_role_or_token()? };
         let only_in_code = [&self.username, &self.password, &self.wrapped_secret_id].into_iter().flatten().next();
         let is_given = given.is_some() || self.token_file.is_some() || self.id_token.is_some();
         if let Some(other) = only_in_code.filter(|_| is_given) {
@@ -127,16 +128,16 @@ impl LogIn {
         };
         let credential = match &self.mount {
             Some(mount) => {
-                // Agents are told `auth/kubernetes`, and the command line `kubernetes/`.
+                // Agent configurations use `auth/kubernetes`, and the CLI uses `kubernetes/`.
                 let path = mount.value.trim_matches('/');
                 let path = path.strip_prefix("auth/").unwrap_or(path);
-                credential.at(path).map_err(|_| invalid(&mount.key, "this isn't the path of a mount"))?
+                credential.at(path).map_err(|_| invalid(&mount.key, "this isn't a valid mount path"))?
             }
             None => credential,
         };
         let credential = if self.inline { credential.inline() } else { credential };
         let credential = match self.namespace {
-            // One that names its own keeps that.
+            // The credential's own namespace takes precedence.
             Some(_) if matches!(credential, Credential::Elsewhere(..)) => credential,
             Some(namespace) => credential.in_namespace(&namespace.value).map_err(|error| error.about(namespace.key))?,
             None => credential,
@@ -145,8 +146,8 @@ impl LogIn {
         Ok(Some(credential))
     }
 
-    /// The credential of a method that needs more than a token or an AppRole. If no method is named, the other settings
-    /// decide it.
+    /// Builds any credential other than a plain token or AppRole. If `method` is empty, it is inferred from the other
+    /// settings.
     fn log_in(&self, method: &str, missing: &dyn Fn(&str) -> Error) -> Result<Credential> {
         let role = self.role.as_ref().map(|role| role.value.to_string());
         let file = self.token_file.as_ref().map(|file| file.value.as_str());
@@ -160,11 +161,11 @@ impl LogIn {
             }
             (None, Some(name), Some(password)) if matches!(method, "" | "userpass") => {
                 let user = Credential::user_pass(&name.value, password.secret());
-                return user.map_err(|_| invalid(&name.key, "this can't be a user's name"));
+                return user.map_err(|_| invalid(&name.key, "this isn't a valid username"));
             }
             (None, Some(name), None) => return Err(of_pair("password", &name.key)),
             (None, None, Some(password)) => return Err(of_pair("username", &password.key)),
-            _ => return Err(self.unknown("it doesn't go with username, password or wrapped_secret_id")),
+            _ => return Err(self.unknown("it can't be combined with username, password or wrapped_secret_id")),
         }
         match (method, file, &self.id_token) {
             ("", Some(path), _) => Ok(Credential::token_file(path)),
@@ -194,26 +195,26 @@ impl LogIn {
     }
 }
 
-/// The error for a role id without a secret id, which was probably forgotten.
+/// Returns the error for a role ID without a secret ID, which was probably forgotten.
 fn missing_secret_id(role_id: &RawSetting) -> Error {
     if !role_id.is_variable() {
-        return invalid("secret_id", "role_id is set without it; a role without secret ids needs auth_method approle");
+        return invalid("secret_id", "role_id is set without it; a role without secret IDs needs auth_method approle");
     }
     let error = Error::new(Code::MissingSetting).about(role_id.sibling("ROLE_ID", "SECRET_ID"));
-    error.because("a role without secret ids needs AUTH_METHOD=approle")
+    error.because("a role without secret IDs needs AUTH_METHOD=approle")
 }
 
-/// Checks a namespace and removes the slashes around it. The root is `None`.
+/// Validates a namespace and strips the surrounding slashes. Returns `None` for the root.
 pub(super) fn namespace(text: &str) -> Result<Option<String>, &'static str> {
     let path = text.strip_prefix('/').unwrap_or(text);
     let path = path.strip_suffix('/').unwrap_or(path);
     if path.is_empty() && text.len() < 2 {
         return Ok(None);
     }
-    // It goes into a header as it is: nothing may need an escape, and nothing is decoded.
+    // The namespace is sent verbatim in a header, so it must not need escaping or decoding.
     if !ApiPath::parse(path).is_ok_and(|parsed| parsed.wire() == path) {
         return Err(
-            "a namespace is one or more names of plain ASCII characters, separated by single slashes, without blanks",
+            "a namespace must be one or more plain ASCII names, separated by single slashes, without whitespace",
         );
     }
     Ok(Some(path.to_owned()))

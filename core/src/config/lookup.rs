@@ -1,4 +1,4 @@
-//! Reading settings by their variables: which variables count, in which order, and what an empty one means.
+//! Reads settings from environment variables: their names, their precedence, and how empty values are handled.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -12,11 +12,10 @@ use super::{Pem, parse};
 use crate::error::{Code, Error, Result};
 use crate::uri::Provider;
 
-/// The function from variable to value.
+/// Maps a variable name to its value.
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// A setting as it was given: its text, and the variable or parameter that it came from. The text is wiped, since it may
-/// be a token.
+/// An unparsed value and the variable or parameter that it came from. The value is zeroized, since it may be a token.
 #[derive(Clone)]
 pub(super) struct RawSetting {
     pub key: String,
@@ -44,7 +43,7 @@ impl RawSetting {
         if self.key.ends_with("_BYTES") { self.pem() } else { Pem::File(self.value.to_string()) }
     }
 
-    /// PEM text. In a variable, its line breaks are often written as `\n`.
+    /// Returns the value as PEM text. Unescapes `\n`, which variables often use for line breaks.
     pub fn pem(&self) -> Pem {
         Pem::Text(self.value.replace("\\n", "\n").into())
     }
@@ -54,12 +53,12 @@ impl RawSetting {
         self.value.contains("PRIVATE KEY-----")
     }
 
-    /// Whether it comes from an environment. Settings that are given in code have keys in lower case.
+    /// Returns `true` if the setting comes from the environment. Settings from code have lowercase keys.
     pub fn is_variable(&self) -> bool {
         self.key.starts_with(|letter: char| letter.is_ascii_uppercase())
     }
 
-    /// The key of the other half of a pair, with the same prefix.
+    /// Returns the key with its suffix `own` replaced by `other`.
     pub fn sibling(&self, own: &str, other: &str) -> String {
         format!("{}{other}", self.key.strip_suffix(own).unwrap_or_default())
     }
@@ -71,10 +70,10 @@ impl fmt::Debug for RawSetting {
     }
 }
 
-/// The variables that count for one provider.
+/// The environment variables of one provider.
 pub(super) struct Variables<'a> {
     lookup: Lookup<'a>,
-    /// Prefixes in the order in which they count: ours, the official client's, the other client's.
+    /// Prefixes in order of precedence: ours, the official client's, the other product's.
     prefixes: [&'static str; 3],
 }
 
@@ -95,10 +94,10 @@ impl Variables<'_> {
         })
     }
 
-    /// The first of the provider's variables that is set and not empty.
+    /// Returns the first non-empty variable `name` under any prefix.
     ///
-    /// An empty variable of the official client hides the other client's, as it does there. But an empty address or
-    /// credential counts as unset, since Docker Compose writes an unset `${…}` like this.
+    /// As in the official client, an empty variable of its own masks the other product's. But an empty address or
+    /// credential is treated as unset, because Docker Compose expands an unset `${…}` to an empty string.
     fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
         let hides = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
         for (place, prefix) in self.prefixes.iter().enumerate() {
@@ -115,18 +114,18 @@ impl Variables<'_> {
         None
     }
 
-    /// This very variable, if it is set and not empty.
+    /// Returns the variable `key` if it is set and not empty.
     fn non_empty(&self, key: &str) -> Option<RawSetting> {
         self.get(key.to_owned()).filter(|found| !found.value.is_empty())
     }
 
-    /// The first variable of this name that is set, even if it is empty.
+    /// Returns the first variable `name` under any prefix, even if it is empty.
     fn first_set(&self, name: &str) -> Option<RawSetting> {
         let [own, official, other] = self.prefixes;
         [own, official, "OPENBAO", other].iter().find_map(|prefix| self.get(format!("{prefix}_{name}")))
     }
 
-    /// This very variable, if it is set.
+    /// Returns the variable `key` if it is set.
     fn get(&self, key: String) -> Option<RawSetting> {
         let value = (self.lookup)(&key).map(Zeroizing::new)?;
         Some(RawSetting { key, value })
@@ -136,17 +135,17 @@ impl Variables<'_> {
 pub(super) const CLIENT_CERT: &[&str] = &["*_CLIENT_CERT", "*_CLIENT_CERT_BYTES"];
 pub(super) const CLIENT_KEY: &[&str] = &["*_CLIENT_KEY", "*_CLIENT_KEY_BYTES"];
 
-/// Variables of the official clients that do nothing here, and what does it instead.
+/// Variables of the official clients that have no effect here, each with the alternative.
 const WITHOUT_EFFECT: [(&str, &str); 6] = [
-    ("MAX_RETRIES", "the deadline ends retries"),
+    ("MAX_RETRIES", "the deadline limits retries"),
     ("RATE_LIMIT", "OPENBAO_MAX_CONCURRENT_OPERATIONS limits the load"),
-    ("SRV_LOOKUP", "list all nodes in the setting url"),
-    ("DISABLE_REDIRECTS", "redirects are followed to the configured nodes only"),
-    ("WRAP_TTL", "an answer is wrapped when a call asks for it"),
-    ("MFA", "second factors aren't supported"),
+    ("SRV_LOOKUP", "list all nodes in the url setting"),
+    ("DISABLE_REDIRECTS", "only redirects to configured nodes are followed"),
+    ("WRAP_TTL", "request response wrapping per call"),
+    ("MFA", "MFA isn't supported"),
 ];
 
-/// Reads everything that the lookup knows into the draft.
+/// Reads all settings from `lookup` into `draft`.
 pub(super) fn read(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
     parse::with_plain_values(lookup, |lookup| read_plain(draft, lookup))
 }
@@ -171,11 +170,11 @@ fn read_plain(draft: &mut Draft, lookup: Lookup<'_>) -> Result<()> {
 pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
     let Some(found) = variables.first(setting.variables, setting.kind) else { return Ok(()) };
     let own = variables.prefixes[0];
-    // Many systems set VAULT_AUTH_PATH and the like for other programs. They are ignored if there is a token or an
-    // AppRole.
+    // Many systems set VAULT_AUTH_PATH and similar variables for other applications. Ignore them if there is a token
+    // or an AppRole.
     if setting.name.starts_with("auth_") && draft.log_in.has_credential() && !found.key.starts_with(own) {
         if setting.name != "auth_role" && !matches!(found.value.as_str(), "token" | "approle") {
-            draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* counts"));
+            draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
         }
         return Ok(());
     }
@@ -196,8 +195,8 @@ pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Settin
     draft.put_urls(&key, urls.into_iter())
 }
 
-/// The variable with the nodes. As in the official clients, an agent wins over a server. There are two exceptions: our
-/// own `*_URL` wins over both, and a client for Vault prefers Vault's server to OpenBao's agent.
+/// Returns the variable with the node addresses. As in the official clients, an agent wins over a server, with two
+/// exceptions: our own `*_URL` wins over both, and a Vault client prefers Vault's server to OpenBao's agent.
 fn address(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     let own = variables.prefixes[0];
     let agent = variables.first_non_empty("AGENT_ADDR");

@@ -1,4 +1,4 @@
-//! Options: settings as another language hands them over, by name and in types that every language has.
+//! Options: settings as the bindings pass them, by name and in types that every language has.
 
 use std::cell::RefCell;
 
@@ -10,53 +10,53 @@ use super::parse;
 use crate::error::Result;
 use crate::uri::Provider;
 
-/// The settings of a client as the bindings for other languages take them. What is left out comes from the environment,
-/// or has its default. Limits are those of [`crate::config`]; errors name the field.
+/// Client settings as passed by the language bindings. Unset fields fall back to the environment, then to their
+/// defaults. [`crate::config`] lists the limits; errors name the field.
 ///
-/// A number is an `f64`, the one type of numbers that all languages have. There is no `Debug`, since
-/// it would show credentials.
+/// Numbers are `f64`, the only numeric type that all languages share. `Debug` isn't implemented, because it would
+/// expose credentials.
 #[derive(Clone, Default)]
 pub struct Options {
-    /// `openbao+kv2`, which is the default, or `hashicorp+kv2`.
+    /// `openbao+kv2` (the default) or `hashicorp+kv2`.
     pub provider: Option<String>,
-    /// The node, or a load balancer: `https://host:port`.
+    /// The address of a node or load balancer: `https://host:port`.
     pub url: Option<String>,
-    /// The nodes of one cluster, in place of `url`.
+    /// The addresses of a cluster's nodes, instead of `url`.
     pub urls: Option<Vec<String>>,
-    /// A token that somebody else obtained.
+    /// A token that was obtained elsewhere.
     pub token: Option<String>,
-    /// AppRole's role id, which wins over a token and needs `secret_id`.
+    /// The AppRole role ID. Requires `secret_id`, and takes precedence over a token.
     pub role_id: Option<String>,
-    /// AppRole's secret id, which needs `role_id`.
+    /// The AppRole secret ID. Requires `role_id`.
     pub secret_id: Option<String>,
     /// The namespace; the root namespace by default.
     pub namespace: Option<String>,
     /// The private CA, as PEM text.
     pub ca_pem: Option<String>,
-    /// The certificate that the client shows, as PEM text. Without `client_key_pem`, it must contain the key too.
+    /// The TLS client certificate, as PEM text. Without `client_key_pem`, it must contain the key too.
     pub client_certificate_pem: Option<String>,
-    /// The key of that certificate, as PEM text.
+    /// The client certificate's key, as PEM text.
     pub client_key_pem: Option<String>,
     /// Whether the nodes' certificates are verified.
     pub verify_tls: Option<bool>,
-    /// The deadline of a whole operation, in seconds.
+    /// The deadline for a whole operation, in seconds.
     pub timeout: Option<f64>,
-    /// How long before its end a token is renewed, in seconds.
+    /// How long before expiry a token is renewed, in seconds.
     pub renewal_threshold: Option<f64>,
-    /// How many idle connections are kept for each node; a whole number.
+    /// The number of idle connections kept per node; an integer.
     pub pool_size: Option<f64>,
-    /// How many operations may be in flight at once; a whole number.
+    /// The maximum number of concurrent operations; an integer.
     pub max_concurrent: Option<f64>,
-    /// The tenant that errors name.
+    /// The tenant ID shown in errors.
     pub tenant_id: Option<String>,
-    /// The mounts that URIs may name.
+    /// The mounts that URIs may refer to.
     pub allowed_mounts: Option<Vec<String>>,
-    /// Whether URIs are read leniently.
+    /// Whether URIs are parsed leniently.
     pub accept_legacy: Option<bool>,
 }
 
 /// The names that [`Builder::option`] accepted in version 0.2, besides the fields of [`Options`]. Like that struct, this
-/// list doesn't grow; the repository's page `docs/settings.md` has all options.
+/// list is frozen; `docs/settings.md` in the repository lists all options.
 pub const MORE_OPTIONS: &[&str] = &[
     "ca_path",
     "tls_server_name",
@@ -76,8 +76,8 @@ pub const MORE_OPTIONS: &[&str] = &[
 ];
 
 impl<T> Builder<T> {
-    /// The settings that a lookup finds, completed and overruled by options. A binding without an environment passes a
-    /// lookup that finds nothing.
+    /// Reads settings through `lookup`, then applies `options` on top. A binding without an environment passes a lookup
+    /// that always returns `None`.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -95,7 +95,7 @@ impl<T> Builder<T> {
     /// ```
     ///
     /// # Errors
-    /// The first error of the lookup. What is illegal is reported by [`Builder::build`].
+    /// The first error from `lookup`. Invalid settings are reported by [`Builder::build`].
     pub fn from_options<E>(options: Options, lookup: impl Fn(&str) -> Result<Option<String>, E>) -> Result<Self, E> {
         let whole = |number: Option<f64>| number.map(|number| number.to_string());
         let flag = |flag: Option<bool>| flag.map(|flag| flag.to_string());
@@ -127,18 +127,18 @@ impl<T> Builder<T> {
         Ok(builder)
     }
 
-    /// The settings that a lookup finds, which may fail. The provider is given by its name, and is OpenBao by default.
+    /// Reads settings through a fallible `lookup`. `provider` is the provider's name, and defaults to OpenBao.
     ///
     /// ```
     /// # use baokit_core as baokit;
     /// use baokit::config::SettingsBuilder;
     ///
-    /// let lookup = |key: &str| if key == "VAULT_TOKEN" { Err("it may not be read") } else { Ok(None) };
-    /// assert_eq!(SettingsBuilder::from_environment(Some("hashicorp+kv2"), lookup).unwrap_err(), "it may not be read");
+    /// let lookup = |key: &str| if key == "VAULT_TOKEN" { Err("access denied") } else { Ok(None) };
+    /// assert_eq!(SettingsBuilder::from_environment(Some("hashicorp+kv2"), lookup).unwrap_err(), "access denied");
     /// ```
     ///
     /// # Errors
-    /// The first error of the lookup. What is illegal is reported by [`Builder::build`].
+    /// The first error from `lookup`. Invalid settings are reported by [`Builder::build`].
     pub fn from_environment<E>(
         provider: Option<&str>,
         lookup: impl Fn(&str) -> Result<Option<String>, E>,
@@ -157,9 +157,9 @@ impl<T> Builder<T> {
         failure.into_inner().map_or(Ok(builder), Err)
     }
 
-    /// Sets an option by its name; the repository's page `docs/settings.md` lists them. The value is written as in
-    /// an environment. Lists are set by [`urls`](Self::urls) and [`allowed_mounts`](Self::allowed_mounts); a
-    /// certificate is set before its key.
+    /// Sets an option by name; `docs/settings.md` in the repository lists them. `value` has the same syntax as an
+    /// environment variable. For lists, use [`urls`](Self::urls) and [`allowed_mounts`](Self::allowed_mounts). Set a
+    /// certificate before its key.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -171,7 +171,7 @@ impl<T> Builder<T> {
         self.options([(name, value.to_owned())])
     }
 
-    /// Sets several options in order, like [`option`](Self::option). All values are wiped, even after an invalid one.
+    /// Sets several options in order, like [`option`](Self::option). Zeroizes all values, even after an invalid one.
     pub fn options(self, options: impl IntoIterator<Item = (impl AsRef<str>, String)>) -> Self {
         options.into_iter().fold(self, |builder, (name, value)| {
             let raw = RawSetting { key: name.as_ref().to_owned(), value: Zeroizing::new(value) };

@@ -1,4 +1,4 @@
-//! Addresses of nodes, with one text for each: scheme, host and port, a path before OpenBao's own, or a socket.
+//! Node addresses in canonical form: scheme, host, port and an optional path prefix, or a Unix socket.
 
 use std::fmt;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use crate::error::{Code, Error, Reason, Result};
 
-/// Longest host name, in bytes: the limit of DNS.
+/// The maximum length of a DNS name, in bytes.
 const MAX_HOST: usize = 253;
-/// Longest label of a host name, in bytes.
+/// The maximum length of a DNS label, in bytes.
 const MAX_LABEL: usize = 63;
-/// What the address of a Unix socket begins with.
+/// The prefix of a Unix socket address.
 const SOCKET: &str = "unix://";
 
-/// The address of one node: `scheme://host:port`, with a path where a reverse proxy serves OpenBao below one, or
-/// `unix:///path` for the socket of an agent or a proxy.
+/// The address of a node: `scheme://host:port`, with a path prefix if OpenBao is behind a reverse proxy, or
+/// `unix:///path` for the socket of an agent or proxy.
 ///
-/// The text is canonical: scheme and host in lower case, the port always there, IPv6 in brackets
-/// and in RFC 5952's form. Two origins are equal exactly when they name the same address.
+/// The address is canonical: lowercase scheme and host, an explicit port, and IPv6 in brackets and RFC 5952 form. Two
+/// origins are equal if and only if they refer to the same address.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -39,17 +39,17 @@ pub struct Origin {
     scheme: Scheme,
 }
 
-/// The protocol that an origin speaks.
+/// The URL scheme of an [`Origin`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Scheme {
-    /// Plain text.
+    /// HTTP without TLS.
     Http,
-    /// TLS.
+    /// HTTP over TLS.
     Https,
 }
 
 impl Scheme {
-    /// The canonical text, `http` or `https`.
+    /// Returns `http` or `https`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -67,96 +67,94 @@ impl Scheme {
 }
 
 impl Origin {
-    /// Parses `scheme://host[:port][/path]` or `unix:///path`. A slash at the end of the former does not count.
+    /// Parses `scheme://host[:port][/path]`, ignoring a trailing slash, or `unix:///path`.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`], which says what is wrong and does not repeat the text: it could
-    /// hold a password. Refused are other schemes, a user, a query, a fragment, a path with escapes or one that is
-    /// OpenBao's own (`/v1`, `/ui/…`), names that are not ASCII (write them in Punycode), a
-    /// trailing dot, and numbers that only some programs take for an IPv4 address.
+    /// [`Code::InvalidSetting`] for other schemes, user info, a query, a fragment, a path with escapes, OpenBao's own
+    /// paths (`/v1`, `/ui/…`), non-ASCII names (use Punycode), a trailing dot, and IPv4 notations that parsers disagree
+    /// on. The error gives the reason but not the input, which could contain a password.
     pub fn parse(text: &str) -> Result<Self> {
         if let Some(path) = text.strip_prefix(SOCKET) {
             if !path.starts_with('/') || path.ends_with('/') || path.contains(char::is_control) {
-                return Err(refusal("a socket is unix:// and its absolute path, as in unix:///run/openbao/agent.sock"));
+                return Err(invalid_url("a socket needs unix:// and an absolute path, as in unix:///run/openbao/agent.sock"));
             }
             return Ok(Self { text: text.into(), port: Scheme::Http.default_port(), scheme: Scheme::Http });
         }
         if text.contains([' ', '\t']) {
-            return Err(refusal("a URL has no blanks; a comment needs a line of its own"));
+            return Err(invalid_url("a URL must not contain whitespace; a comment needs a line of its own"));
         }
         let (origin, rest) = split(text)?;
-        match prefix(rest).map_err(refusal)? {
+        match prefix(rest).map_err(invalid_url)? {
             "" => Ok(origin),
             prefix => Ok(Self { text: format!("{}{prefix}", origin.text).into(), ..origin }),
         }
     }
 
-    /// Splits the absolute URL of a redirect into its origin, and path and query as they stand.
+    /// Splits a redirect's absolute URL into its origin and its unmodified path and query.
     ///
-    /// `None` for a relative URL, and for anything whose origin [`parse`](Self::parse) refuses.
+    /// Returns `None` if the URL is relative or [`parse`](Self::parse) rejects its origin.
     #[must_use]
     pub fn of_location(location: &str) -> Option<(Self, &str)> {
         split(location).ok()
     }
 
-    /// The canonical text.
+    /// Returns the canonical address.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// What the URL of a request begins with, before its target: the text itself, or `http://localhost` for a socket.
+    /// Returns the base URL for requests: the address itself, or `http://localhost` for a socket.
     #[must_use]
     pub fn base(&self) -> &str {
         if self.socket().is_some() { "http://localhost" } else { &self.text }
     }
 
-    /// The path of the Unix socket, if the node is reached by one. It speaks HTTP without TLS.
+    /// Returns the path of the node's Unix socket, if any. Sockets use HTTP without TLS.
     #[must_use]
     pub fn socket(&self) -> Option<&str> {
         self.text.strip_prefix(SOCKET)
     }
 
-    /// The path below which a reverse proxy serves OpenBao, such as `/openbao`; mostly empty. OpenBao does not see it.
+    /// Returns the reverse proxy's path prefix, such as `/openbao`. It is usually empty, and OpenBao never sees it.
     #[must_use]
     pub fn prefix(&self) -> &str {
         self.parts().1
     }
 
-    /// The protocol.
+    /// Returns the scheme.
     #[must_use]
     pub fn scheme(&self) -> Scheme {
         self.scheme
     }
 
-    /// The host; an IPv6 address with its brackets. `localhost` for a socket.
+    /// Returns the host, with brackets for an IPv6 address, or `localhost` for a socket.
     #[must_use]
     pub fn host(&self) -> &str {
         let authority = self.parts().0;
         authority.rsplit_once(':').map_or(authority, |(host, _)| host)
     }
 
-    /// Host and port, and the prefix.
+    /// Returns `host:port` and the path prefix.
     fn parts(&self) -> (&str, &str) {
         let rest = self.base().split("://").nth(1).unwrap_or_default();
         rest.split_at_checked(rest.find('/').unwrap_or(rest.len())).unwrap_or((rest, ""))
     }
 
-    /// Whether a redirect to this address, as [`of_location`](Self::of_location) splits it, asks this node for this
-    /// target. OpenBao does not know the prefix, so a redirect may lack it.
-    pub(crate) fn is_meant_by(&self, origin: &Self, path: &str, target: &str) -> bool {
+    /// Returns `true` if a redirect to `origin` and `path` (from [`of_location`](Self::of_location)) points to `target`
+    /// on this node. OpenBao doesn't know the path prefix, so a redirect may omit it.
+    pub(crate) fn matches_redirect(&self, origin: &Self, path: &str, target: &str) -> bool {
         let prefix = self.prefix();
         self.text.strip_suffix(prefix) == Some(origin.as_str()) && path.strip_prefix(prefix).unwrap_or(path) == target
     }
 
-    /// The port, also where it is the scheme's own.
+    /// Returns the port, even if it is the scheme's default.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// Whether the host's name or address always means this machine: a socket, `localhost` and names below it,
-    /// 127.0.0.0/8, `::1`.
+    /// Returns `true` if the address is always local: a socket, `localhost` or a subdomain of it, 127.0.0.0/8 or `::1`.
     #[must_use]
     pub fn is_loopback(&self) -> bool {
         let host = self.host();
@@ -167,55 +165,55 @@ impl Origin {
     }
 }
 
-/// Reads the origin that the text begins with; the rest is empty or begins with `/`, `?` or `#`.
+/// Parses the origin at the start of `text`. The remainder is empty or starts with `/`, `?` or `#`.
 fn split(text: &str) -> Result<(Origin, &str)> {
-    const SCHEMES: &str = "a URL begins with https:// or http://, or with unix:// for a socket";
-    let (scheme, rest) = text.split_once("://").ok_or_else(|| refusal(SCHEMES))?;
+    const SCHEMES: &str = "a URL must begin with https:// or http://, or with unix:// for a socket";
+    let (scheme, rest) = text.split_once("://").ok_or_else(|| invalid_url(SCHEMES))?;
     let scheme = match () {
         () if scheme.eq_ignore_ascii_case("https") => Scheme::Https,
         () if scheme.eq_ignore_ascii_case("http") => Scheme::Http,
-        () => return Err(refusal(SCHEMES)),
+        () => return Err(invalid_url(SCHEMES)),
     };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
     let (authority, rest) = rest.split_at_checked(end).unwrap_or((rest, ""));
     if authority.contains('@') {
-        return Err(refusal("a URL of a node has no user and no password"));
+        return Err(invalid_url("a node URL must not contain a username or password"));
     }
     let (host, port) = match authority.strip_prefix('[') {
         Some(bracketed) => {
             let (address, port) =
-                bracketed.split_once(']').ok_or_else(|| refusal("an IPv6 address without its closing bracket"))?;
-            (v6(address).map_err(refusal)?, port)
+                bracketed.split_once(']').ok_or_else(|| invalid_url("the IPv6 address has no closing bracket"))?;
+            (v6(address).map_err(invalid_url)?, port)
         }
         None if is_bare_ipv6(authority) => return Err(Error::new(Code::InvalidSetting).with_reason(Reason::BareIpv6)),
         None => {
             let end = authority.find(':').unwrap_or(authority.len());
             let (name, port) = authority.split_at_checked(end).unwrap_or((authority, ""));
-            (name_or_v4(name).map_err(refusal)?, port)
+            (name_or_v4(name).map_err(invalid_url)?, port)
         }
     };
     let port = match port.strip_prefix(':') {
-        Some(digits) => port_number(digits).ok_or_else(|| refusal("a port is a number from 1 to 65535"))?,
+        Some(digits) => port_number(digits).ok_or_else(|| invalid_url("a port must be a number from 1 to 65535"))?,
         None if port.is_empty() => scheme.default_port(),
-        None => return Err(refusal("something between the IPv6 address and the port")),
+        None => return Err(invalid_url("unexpected characters between the IPv6 address and the port")),
     };
     let text = format!("{}://{host}:{port}", scheme.as_str());
     Ok((Origin { text: text.into(), port, scheme }, rest))
 }
 
-/// Checks what follows host and port: the path of a reverse proxy. Returns it without the slash at its end.
+/// Validates the path prefix that follows host and port, and strips its trailing slash.
 fn prefix(rest: &str) -> Result<&str, &'static str> {
     if rest.contains(['?', '#']) {
-        return Err("a URL of a node has no query and no fragment");
+        return Err("a node URL must not have a query or fragment");
     }
     let path = rest.strip_suffix('/').unwrap_or(rest);
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:@".contains(&byte);
     let plain = |segment: &str| !matches!(segment, "" | "." | "..") && segment.bytes().all(legal);
     if !path.split('/').skip(1).all(plain) {
-        return Err("the path of a URL is plain names between single slashes, without escapes");
+        return Err("a URL path must be plain names separated by single slashes, without escapes");
     }
     if path.ends_with("/v1") || path == "/ui" || path.starts_with("/ui/") {
-        return Err("/v1 and /ui are OpenBao's own paths: leave them out, with all that follows");
+        return Err("/v1 and /ui are OpenBao's own paths: remove them and everything after them");
     }
     Ok(path)
 }
@@ -231,21 +229,21 @@ fn v6(address: &str) -> Result<String, &'static str> {
     Ok(format!("[{address}]"))
 }
 
-/// Checks a DNS name or IPv4 address.
+/// Validates a DNS name or IPv4 address.
 ///
-/// What ends in a number is an IPv4 address to a URL parser of the web, in one of many notations
-/// (`127.1`, `0x7f.1`). Only four plain decimal numbers are accepted, so that all parsers agree.
+/// WHATWG URL parsers treat any host that ends in a number as IPv4, in one of many notations (`127.1`, `0x7f.1`).
+/// Only dotted decimal is accepted here, so that all parsers agree.
 pub(super) fn name_or_v4(name: &str) -> Result<String, &'static str> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     if name.is_empty() || name.len() > MAX_HOST {
-        return Err("a host has 1 to 253 bytes");
+        return Err("a host must be 1 to 253 bytes long");
     }
     for label in name.split('.') {
         if label.is_empty() || label.len() > MAX_LABEL {
-            return Err("an empty or over-long label in the host (a trailing dot is not supported)");
+            return Err("the host has an empty or overlong label (a trailing dot is not supported)");
         }
         if !label.bytes().all(legal) {
-            return Err("a host consists of ASCII letters, digits, dots, - and _; write others in Punycode");
+            return Err("a host may contain only ASCII letters, digits, dots, - and _; use Punycode for others");
         }
     }
     let name = name.to_ascii_lowercase();
@@ -254,7 +252,7 @@ pub(super) fn name_or_v4(name: &str) -> Result<String, &'static str> {
     let hexadecimal = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
     let numeric = digits(last) || last.strip_prefix("0x").is_some_and(hexadecimal);
     if numeric && name.parse::<Ipv4Addr>().is_err() {
-        return Err("an IPv4 address is four decimal numbers without leading zeros");
+        return Err("an IPv4 address must be four decimal numbers without leading zeros");
     }
     Ok(name)
 }
@@ -264,7 +262,7 @@ fn port_number(digits: &str) -> Option<u16> {
     if plain { digits.parse().ok() } else { None }
 }
 
-fn refusal(reason: &'static str) -> Error {
+fn invalid_url(reason: &'static str) -> Error {
     Error::new(Code::InvalidSetting).because(reason)
 }
 

@@ -1,4 +1,4 @@
-//! Parsers for the text of settings. Each refuses what it doesn't understand; none has a default.
+//! Parsers for setting values. Each rejects invalid input instead of falling back to a default.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use crate::error::{Code, Error};
 
-/// Reads `true`/`false`, `1`/`0`, `yes`/`no`, `on`/`off`, in any case.
+/// Parses `true`/`false`, `1`/`0`, `yes`/`no` or `on`/`off`, ignoring case.
 pub fn boolean(text: &str) -> Result<bool, &'static str> {
     const TRUE: [&str; 4] = ["true", "1", "yes", "on"];
     const FALSE: [&str; 4] = ["false", "0", "no", "off"];
@@ -15,7 +15,7 @@ pub fn boolean(text: &str) -> Result<bool, &'static str> {
     match (among(TRUE), among(FALSE)) {
         (true, _) => Ok(true),
         (_, true) => Ok(false),
-        _ => Err("a boolean is true or false, 1 or 0, yes or no, on or off, without blanks"),
+        _ => Err("a boolean must be true or false, 1 or 0, yes or no, on or off, without whitespace"),
     }
 }
 
@@ -28,16 +28,16 @@ pub(super) fn go_boolean(text: &str) -> Result<bool, &'static str> {
     }
 }
 
-/// Reads a whole number: decimal digits without sign or leading zeros.
+/// Parses a decimal integer without sign or leading zeros.
 pub fn whole(text: &str) -> Result<usize, &'static str> {
     let number = if is_whole(text) { text.parse().ok() } else { None };
-    number.ok_or("a whole number is written in decimal digits, without sign, blanks or leading zeros")
+    number.ok_or("a whole number must be decimal digits, without sign, whitespace or leading zeros")
 }
 
-/// Reads a time: seconds such as `30` or `2.5`, or numbers with units such as `60s`, `2m` or `1h30m`.
+/// Parses a duration: seconds such as `30` or `2.5`, or numbers with units such as `60s`, `2m` or `1h30m`.
 pub fn seconds(text: &str) -> Result<Duration, &'static str> {
     const REASON: &str =
-        "a time is a number of seconds such as 30 or 2.5, or has units, as 500ms, 60s, 2m or 1h30m have; no blanks";
+        "a duration must be in seconds (30, 2.5) or have units (500ms, 60s, 2m, 1h30m), without whitespace";
     if let Some(time) = plain_seconds(text) {
         return Ok(time);
     }
@@ -59,8 +59,8 @@ pub fn seconds(text: &str) -> Result<Duration, &'static str> {
     if text.is_empty() { Err(REASON) } else { Ok(sum) }
 }
 
-/// Formats a number of seconds so that [`seconds`] parses it. A number that can't be a duration becomes one beyond every
-/// limit, so that the error names the limits.
+/// Formats a number of seconds so that [`seconds`] can parse it. An invalid number is mapped to a value above every
+/// limit, so that the resulting error states the limits.
 #[must_use]
 pub fn seconds_text(seconds: f64) -> String {
     format!("{:.9}", if (0.0..1e9).contains(&seconds) { seconds } else { 1e9 })
@@ -70,7 +70,7 @@ fn split(text: &str, end: fn(char) -> bool) -> (&str, &str) {
     text.split_at_checked(text.find(end).unwrap_or(text.len())).unwrap_or((text, ""))
 }
 
-/// A whole number, or one with up to nine decimals.
+/// Parses a number of seconds with up to nine decimal places.
 fn plain_seconds(text: &str) -> Option<Duration> {
     let (whole, decimals) = text.split_once('.').unwrap_or((text, "0"));
     if !is_whole(whole) || !(1..=9).contains(&decimals.len()) || !is_digits(decimals) {
@@ -79,8 +79,8 @@ fn plain_seconds(text: &str) -> Option<Duration> {
     Some(Duration::new(whole.parse().ok()?, format!("{decimals:0<9}").parse().ok()?))
 }
 
-/// The value itself, without what files and shells leave around it: a byte-order mark, line breaks at the end, and a pair
-/// of quotes with the blanks outside it.
+/// Strips what files and shells leave around a value: a byte-order mark, trailing newlines, and a pair of quotes with
+/// any whitespace outside it.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -92,7 +92,7 @@ fn plain_seconds(text: &str) -> Option<Duration> {
 /// ```
 ///
 /// # Errors
-/// Says that a quote stands on one side only.
+/// Fails if the value has an unmatched opening or closing quote.
 pub fn plain(text: &str) -> Result<&str, &'static str> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text).trim_end_matches(['\r', '\n']);
     let bare = text.trim_matches([' ', '\t']);
@@ -108,35 +108,35 @@ pub fn plain(text: &str) -> Result<&str, &'static str> {
     Ok(text)
 }
 
-/// Reads settings through a lookup that makes each value [`plain`]. The first value for which that fails is the error,
-/// which names its key.
+/// Calls `read` with a lookup that passes each value through [`plain`]. If that fails for any value, returns the first
+/// such error, which names the key.
 ///
-/// A key at the beginning of a file with a byte-order mark is found too: some programs take the mark for a part of it.
+/// Also finds keys prefixed with a byte-order mark, which some tools treat as part of a file's first key.
 pub fn with_plain_values<T>(
     lookup: &dyn Fn(&str) -> Option<String>,
     read: impl FnOnce(&dyn Fn(&str) -> Option<String>) -> crate::Result<T>,
 ) -> crate::Result<T> {
-    let fault = RefCell::new(None);
+    let first_error = RefCell::new(None);
     let read = read(&|key| {
         let value = Zeroizing::new(lookup(key).or_else(|| lookup(&format!("\u{feff}{key}")))?);
         match plain(&value) {
             Ok(value) => Some(value.to_owned()),
             Err(reason) => {
                 let error = Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason);
-                fault.borrow_mut().get_or_insert(error);
+                first_error.borrow_mut().get_or_insert(error);
                 None
             }
         }
     });
-    fault.into_inner().map_or(read, Err)
+    first_error.into_inner().map_or(read, Err)
 }
 
-/// Splits a comma-separated list, such as URLs or mounts. Blanks and quotes around an entry do not count, an empty entry is refused.
+/// Splits a comma-separated list, stripping whitespace and quotes around each entry. Rejects empty entries.
 pub fn list(text: &str) -> Result<Vec<&str>, &'static str> {
     let entries = text.split(',').map(|entry| plain(entry.trim_matches([' ', '\t'])));
     let entries: Vec<_> = entries.collect::<Result<_, _>>()?;
     if entries.contains(&"") {
-        return Err("an empty entry in the list: a comma too many, or nothing but blanks");
+        return Err("the list has an empty entry: check for an extra comma");
     }
     Ok(entries)
 }

@@ -1,4 +1,4 @@
-//! The HTTP proxy on the way to the nodes.
+//! The HTTP proxy setting.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use secrecy::SecretString;
 use super::origin::Origin;
 use crate::error::{Code, Error, Reason, Result};
 
-/// An HTTP proxy that all requests to the nodes go through, except those to a socket. `Debug` shows its address alone.
+/// An HTTP proxy for all requests to the nodes, except those to a socket. `Debug` omits its credentials.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -26,14 +26,14 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// Parses `http://host:port` or `https://host:port`, with `user:password@` before the host where the proxy asks for
-    /// them. Without a scheme, it is `http`.
+    /// Parses `http://host:port` or `https://host:port`, with an optional `user:password@` before the host. The scheme
+    /// defaults to `http`.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`], which does not repeat the text.
+    /// [`Code::InvalidSetting`] if the URL is invalid. The error doesn't include the input.
     pub fn parse(text: &str) -> Result<Self> {
         let refused = || {
-            Error::new(Code::InvalidSetting).because("a proxy is http://host:port or http://user:password@host:port")
+            Error::new(Code::InvalidSetting).because("a proxy must be http://host:port or http://user:password@host:port")
         };
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
         let (user, host) = rest.rsplit_once('@').map_or(("", rest), |(_, host)| rest.split_at(rest.len() - host.len()));
@@ -47,13 +47,13 @@ impl Proxy {
         Ok(Self { address, url: url.into() })
     }
 
-    /// Scheme, host and port.
+    /// Returns the scheme, host and port.
     #[must_use]
     pub fn address(&self) -> &Origin {
         &self.address
     }
 
-    /// The whole URL for the host's HTTP library, with user and password where there are any.
+    /// Returns the full URL, including any credentials, for the host's HTTP library.
     #[must_use]
     pub fn url(&self) -> &SecretString {
         &self.url

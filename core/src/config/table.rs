@@ -14,111 +14,108 @@ use super::origin::name_or_v4;
 use super::{MAX_POOL_SIZE, Proxy, Settings, log_in, parse, seconds_json};
 use crate::error::Result;
 
-/// All settings, in the order in which they are applied. Of several invalid ones, the first is reported.
+/// All settings, in the order in which they are applied. If several are invalid, the first is reported.
 #[rustfmt::skip]
 pub const SETTINGS: &[Setting] = &[
     Setting::new("provider", Cluster, Text)
-        .doc("`hashicorp+kv2` for a client of Vault")
+        .doc("`hashicorp+kv2` for Vault")
         .note("In Rust: `Builder::new(Provider::HashiCorp)`")
         .default(Words("`openbao+kv2`"))
         .get(|settings| settings.provider().as_str().into()),
-    // It resets the login, so it comes before all credentials.
+    // Resets the login settings, so it must come before all credentials.
     Setting::new("secrets_api", Internal, Text).set(|draft, raw| draft.put_secrets_api(&raw.value)),
     Setting::new("url", Cluster, Text)
-        .doc("The address of a node or load balancer: `https://host:port`, with a path if a reverse proxy serves \
-              OpenBao below one, or `unix:///path`")
+        .doc("The address of a node or load balancer: `https://host:port`, with a path prefix behind a reverse proxy, \
+              or `unix:///path`")
         .variables(&["*_URL", "*_AGENT_ADDR", "*_ADDR"])
-        .note("A variable may list all nodes of one cluster, separated by commas. `OPENBAO_AGENT_ADDR` is the address \
-               of an agent or proxy that adds its own token; it takes precedence over all addresses except \
-               `OPENBAO_URL`")
+        .note("A variable may list a cluster's nodes, comma-separated. `OPENBAO_AGENT_ADDR` is an agent or proxy \
+               that adds its own token; it overrides all addresses except `OPENBAO_URL`")
         .default(Words("required"))
         .read(lookup::read_urls)
         .set(|draft, raw| draft.put_urls(&raw.key, [raw.value.as_str()].into_iter())),
-    Setting::new("urls", Cluster, List).doc("The addresses of all nodes of one cluster, 64 at most, instead of `url`"),
+    Setting::new("urls", Cluster, List).doc("The addresses of up to 64 nodes of one cluster, instead of `url`"),
     Setting::new("token", Login, Text)
-        .doc("The token. If an AppRole is set too, the AppRole is used")
+        .doc("The token. An AppRole takes precedence")
         .variables(&["*_TOKEN"])
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.token, raw)),
     Setting::new("role_id", Login, Text)
-        .doc("AppRole: the role id")
+        .doc("The AppRole role ID")
         .variables(&["*_ROLE_ID"])
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.role_id, raw)),
     Setting::new("secret_id", Login, Text)
-        .doc("AppRole: the secret id")
+        .doc("The AppRole secret ID")
         .variables(&["*_SECRET_ID"])
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.secret_id, raw)),
     Setting::new("auth_method", Login, Choice(&["approle", "cert", "jwt", "kubernetes", "token", "userpass", "none"]))
-        .doc("How to log in: `approle` (also without a secret id), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, \
-              or `none` for an agent that adds its own token")
+        .doc("`approle` (secret ID optional), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an \
+              agent that adds its own token")
         .variables(&["*_AUTH_METHOD"])
         .default(Words("inferred from the other settings"))
         .set(|draft, raw| store(&mut draft.log_in.method, raw)),
     Setting::new("auth_role", Login, Text)
-        .doc("The role of `cert`, `jwt` and `kubernetes`; with `wrapped_secret_id`, the role that it must have been \
-              issued for")
+        .doc("The role for `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to")
         .variables(&["*_AUTH_ROLE"])
         .set(|draft, raw| store(&mut draft.log_in.role, raw)),
     Setting::new("auth_mount", Login, Text)
-        .doc("Where the auth method is mounted, with or without `auth/`")
+        .doc("The auth method's mount path, with or without `auth/`")
         .variables(&["*_AUTH_MOUNT", "*_AUTH_PATH"])
         .default(Words("the method's name"))
         .set(|draft, raw| store(&mut draft.log_in.mount, raw)),
     Setting::new("auth_namespace", Login, Text)
-        .doc("The namespace of the login")
+        .doc("The namespace to log in to")
         .variables(&["*_AUTH_NAMESPACE"])
         .default(Words("the client's namespace"))
         .set(|draft, raw| store(&mut draft.log_in.namespace, raw)),
     Setting::new("token_file", Login, Path)
-        .doc("A file with the JWT of `jwt` and `kubernetes`; without a method, a file with a token that an agent \
-              keeps fresh")
+        .doc("The JWT file for `jwt` and `kubernetes`; without a method, a token file that an agent keeps up to date")
         .variables(&["*_TOKEN_FILE", "*_TOKEN_PATH"])
         .note("`BAO_TOKEN_PATH` and `VAULT_TOKEN_PATH` are the CLI's token file: `kubernetes` ignores them with a \
                warning, and so does `jwt` if `OPENBAO_ID_TOKEN` is set")
-        .default(Words("for `kubernetes` the pod's service account"))
+        .default(Words("for `kubernetes`, the pod's service account"))
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.token_file, raw)),
     Setting::new("id_token", Login, Text)
-        .doc("The JWT of `jwt`. It needs `auth_role`")
+        .doc("The JWT for `jwt`. Requires `auth_role`")
         .variables(&["*_ID_TOKEN"])
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.id_token, raw)),
     Setting::new("username", Login, Text)
-        .doc("The user's name for `userpass`")
+        .doc("The username for `userpass`")
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.username, raw)),
     Setting::new("password", Login, Text)
-        .doc("The user's password")
+        .doc("The password for `userpass`")
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.password, raw)),
     Setting::new("wrapped_secret_id", Login, Text)
-        .doc("AppRole: the wrapping token of the secret id, together with `role_id`")
+        .doc("The token that wraps an AppRole secret ID. Requires `role_id`")
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.wrapped_secret_id, raw)),
     Setting::new("inline", Login, Bool)
-        .doc("Whether the credential is sent with every request, so that the server stores no token")
+        .doc("Sends the credential with every request, so the server stores no token")
         .default(Words("false"))
         .set(|draft, raw| store(&mut draft.log_in.inline, raw.parse(parse::boolean)?)),
     Setting::new("revoke_on_close", Login, Bool)
-        .doc("Whether closing the client revokes the token of its login. A token that was passed in stays valid")
+        .doc("Revokes the login's token when the client is closed. A token that you supply stays valid")
         .note("In Rust and Swift: `log_out`, `logOut`")
         .default(Words("false")),
     Setting::new("namespace", Cluster, Text)
-        .doc("The namespace: ASCII names, separated by slashes")
+        .doc("The namespace: ASCII names separated by slashes")
         .variables(&["*_NAMESPACE"])
         .default(Words("the root namespace"))
         .set(|draft, raw| store(&mut draft.values.namespace, raw.parse(log_in::namespace)?))
         .get(|settings| settings.namespace().into()),
     Setting::new("tls_server_name", Tls, Text)
-        .doc("The name in the nodes' certificates")
+        .doc("The name to expect in the nodes' certificates")
         .variables(&["*_TLS_SERVER_NAME"])
-        .default(Words("the host of the URL"))
+        .default(Words("the URL's host"))
         .set(|draft, raw| store(&mut draft.values.tls.server_name, raw.parse(name_or_v4)?))
         .get(|settings| settings.tls().server_name().into()),
     Setting::new("proxy", Tls, Text)
-        .doc("An HTTP proxy on the way to the nodes: `http://host:port` or `http://user:password@host:port`")
+        .doc("An HTTP proxy: `http://host:port` or `http://user:password@host:port`")
         .variables(&["*_PROXY_ADDR", "*_HTTP_PROXY"])
         .note("`HTTP_PROXY` and `HTTPS_PROXY` are ignored")
         .set(|draft, raw| store(&mut draft.values.proxy, Proxy::parse(&raw.value).map_err(|e| e.about(raw.key))?))
@@ -127,75 +124,75 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The private CA as PEM text, instead of `ca_path`")
         .set(|draft, raw| draft.put_ca(&raw.key, raw.pem())),
     Setting::new("ca_path", Tls, Path)
-        .doc("The private CA: a file or folder")
+        .doc("The private CA: a file or directory")
         .variables(&["*_CACERT", "*_CACERT_BYTES", "*_CAPATH", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"])
         .note("`OPENBAO_CACERT_BYTES` contains PEM text")
         .default(Words("the system's CAs"))
         .set(|draft, raw| draft.put_ca(&raw.key, raw.file_or_pem())),
     Setting::new("client_certificate_pem", Tls, Text)
-        .doc("The client certificate. It may contain the key too, before or after the certificate")
+        .doc("The client certificate, optionally with its key before or after it")
         .variables(lookup::CLIENT_CERT)
-        .note("`OPENBAO_CLIENT_CERT` names a file; `OPENBAO_CLIENT_CERT_BYTES` and the option contain PEM text")
+        .note("`OPENBAO_CLIENT_CERT` is a path; `OPENBAO_CLIENT_CERT_BYTES` and the option are PEM text")
         .read(lookup::read_client_certificate)
         .set(|draft, raw| store(&mut draft.certificate, raw)),
     Setting::new("client_key_pem", Tls, Text)
-        .doc("The key of the client certificate")
+        .doc("The client certificate's key")
         .variables(lookup::CLIENT_KEY)
-        .note("`OPENBAO_CLIENT_KEY` names a file; `OPENBAO_CLIENT_KEY_BYTES` and the option contain PEM text")
-        .default(Words("the key in the certificate's file or text"))
+        .note("`OPENBAO_CLIENT_KEY` is a path; `OPENBAO_CLIENT_KEY_BYTES` and the option are PEM text")
+        .default(Words("the key in the certificate's PEM"))
         .read(|_, _, _| Ok(())) // Read with the certificate.
         .set(|draft, raw| draft.put_client_key(&raw)),
     Setting::new("verify_tls", Tls, Bool)
-        .doc("Whether certificates are verified")
+        .doc("Verifies the nodes' certificates")
         .variables(&["*_VERIFY_SSL", "*_SKIP_VERIFY"])
-        .note("`OPENBAO_SKIP_VERIFY` says the opposite, and also accepts `t` and `f`")
+        .note("`OPENBAO_SKIP_VERIFY` is the inverse, and also accepts `t` and `f`")
         .default(Literal("true"))
         .set(|draft, raw| draft.put_verify_text(&raw))
         .get(|settings| settings.tls().verify().into()),
     Setting::new("timeout", Load, Seconds)
-        .doc("The deadline of a whole operation, with login, retries and waiting")
+        .doc("The deadline for a whole operation, including login, retries and queueing")
         .variables(&["*_TIMEOUT", "*_CLIENT_TIMEOUT"])
         .note("`OPENBAO_CLIENT_TIMEOUT=0` selects the default, as in OpenBao's Go client")
         .default(Literal("30s"))
         .set(|draft, raw| draft.put_timeout(&raw))
         .get(|settings| seconds_json(settings.deadline())),
     Setting::new("pool_size", Load, Count)
-        .doc("How many idle connections are kept for each node. JavaScript ignores it")
+        .doc("The number of idle connections kept per node. Ignored in JavaScript")
         .variables(&["*_POOL_SIZE"])
         .default(Words("the value of `max_concurrent`"))
         .set(|draft, raw| store(&mut draft.values.pool_size, raw.count(1..=MAX_POOL_SIZE)?))
         .get(|settings| settings.pool_size().into()),
     Setting::new("renewal_threshold", Load, Seconds)
-        .doc("How long before its expiry a token from a login is renewed; at most a third of its lease. A token that \
-              was passed in is renewed in the middle of its lease, and never with 0")
+        .doc("How long before expiry a login's token is renewed, capped at a third of its lease. A token that you \
+              supply is renewed halfway through its lease, or never if this is 0")
         .variables(&["*_TOKEN_RENEWAL_THRESHOLD"])
         .default(Literal("600s"))
         .set(|draft, raw| draft.put_renewal_threshold(&raw.key, raw.parse(parse::seconds)?))
         .get(|settings| seconds_json(settings.renewal_threshold())),
     Setting::new("max_concurrent", Load, Count)
-        .doc("How many operations run concurrently. Others wait, within their deadline")
+        .doc("The maximum number of concurrent operations. Others queue until their deadline")
         .variables(&["*_MAX_CONCURRENT_OPERATIONS"])
-        .note("Processes that read one secret may have [64 together](consistency.md#many-requests-for-one-secret)")
+        .note("Processes that read the same secret can have [64 in total](consistency.md#many-requests-for-one-secret)")
         .default(Literal("50"))
         .set(|draft, raw| store(&mut draft.values.max_concurrent, raw.count(1..=100_000)?))
         .get(|settings| settings.max_concurrent().into()),
     Setting::new("tenant_id", Tenant, Text)
-        .doc("The tenant that errors name, 1 to 128 bytes")
+        .doc("The tenant ID shown in errors, 1 to 128 bytes")
         .variables(&["TENANT_ID"])
         .default(Literal("dev"))
         .set(|draft, raw| store(&mut draft.tenant_id, raw.value.as_str()))
         .get(|settings| settings.tenant().tenant().into()),
     Setting::new("allowed_mounts", Tenant, List)
-        .doc("The mounts that URIs may name. A mount may have several segments, such as `team/kv`; `*`, `sys`, `auth`, \
-              `identity` and `cubbyhole` are refused")
+        .doc("The mounts that URIs may use, including nested ones such as `team/kv`. `*`, `sys`, `auth`, `identity` \
+              and `cubbyhole` are rejected")
         .variables(&["TENANT_ALLOWED_MOUNTS"])
-        .note("In the variable, commas separate them. For providers that an application adds to the Secrets API: \
-               `azure:vault`, `db:credentials`")
-        .default(Words("none, so all URIs are refused"))
+        .note("The variable is comma-separated. For custom providers of the Secrets API: `azure:vault`, \
+               `db:credentials`")
+        .default(Words("none, so all URIs are rejected"))
         .read(lookup::read_mounts)
         .get(|settings| settings.tenant().mounts().iter().map(|mount| mount.decoded()).collect()),
     Setting::new("accept_legacy", Tenant, Bool)
-        .doc("Whether URIs with double slashes or surrounding white space are accepted")
+        .doc("Accepts URIs with double slashes or surrounding whitespace")
         .variables(&["SECRET_URI_ACCEPT_LEGACY"])
         .note("See [URIs](uris.md#old-uris)")
         .default(Literal("false"))
@@ -206,8 +203,8 @@ pub const SETTINGS: &[Setting] = &[
         .default(Words("no cache"))
         .set(|draft, raw| draft.cache().put_ttl(&raw.key, raw.parse(parse::seconds)?)),
     Setting::new("cache_stale_if_error", Cache, Seconds)
-        .doc("How much longer a cached secret is served while the cluster can't be reached, is sealed or has no \
-              leader: up to a day")
+        .doc("How long past its TTL a secret is served while the cluster is unreachable, sealed or without a leader: \
+              up to a day")
         .default(Words("0"))
         .set(|draft, raw| draft.cache().put_stale_if_error(&raw.key, raw.parse(parse::seconds)?)),
 ];
@@ -216,19 +213,19 @@ pub const SETTINGS: &[Setting] = &[
 pub struct Setting {
     /// The option's name in Rust and Python.
     pub name: &'static str,
-    /// Where the docs list it.
+    /// The table that lists it in the docs.
     pub group: Group,
     /// The option's type.
     pub kind: Kind,
-    /// Its meaning, in Markdown, for the docs and for editors.
+    /// The description in Markdown, for the docs and for editor tooltips.
     pub doc: &'static str,
-    /// Its environment variables, of which the first that is set is used. `*` stands for the provider's prefixes.
+    /// Its environment variables; the first that is set wins. `*` is a placeholder for the provider's prefixes.
     pub variables: &'static [&'static str],
-    /// More text for `docs/settings.md` only.
+    /// Extra text that appears only in `docs/settings.md`.
     pub note: &'static str,
     /// The documented default.
     pub default: DefaultValue,
-    /// Whether the option replaces the credentials of the environment.
+    /// Whether setting the option overrides credentials from the environment.
     pub is_credential: bool,
     /// Reads the variables into the draft.
     pub(super) read: Read,
@@ -267,7 +264,7 @@ pub enum Kind {
     Text,
     /// One of these strings.
     Choice(&'static [&'static str]),
-    /// The name of a file or folder.
+    /// The path of a file or directory.
     Path,
     /// A list of strings.
     List,
@@ -279,7 +276,7 @@ pub enum Kind {
     Seconds,
 }
 
-/// A default as the docs state it.
+/// A default value as shown in the docs.
 #[derive(Clone, Copy, Debug)]
 pub enum DefaultValue {
     /// A value of the first variable. `tests/docs` checks that setting it changes nothing.

@@ -2,28 +2,28 @@
 
 use std::fmt;
 
-/// What a [`Warning`] is about, as a stable name that programs may compare.
+/// The kind of a [`Warning`], as a stable code that applications can match on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum WarningCode {
-    /// A token and an AppRole are set; the AppRole is used.
+    /// Both a token and an AppRole are set; the AppRole is used.
     TokenIgnored,
-    /// A node that is not this machine is reached without TLS.
+    /// A remote node is used without TLS.
     PlainHttp,
     /// TLS certificates are not verified.
     TlsNotVerified,
-    /// A node stands twice in the list; it is used once.
+    /// A node is listed twice; the duplicate is ignored.
     DuplicateNode,
-    /// A variable of the official clients is set that has no effect here.
+    /// A variable of the official clients is set, but has no effect.
     VariableIgnored,
-    /// A client for Vault reads one of OpenBao's variables.
+    /// A Vault client reads an OpenBao variable.
     OtherProduct,
-    /// A deadline of more than an hour, without a unit; perhaps it was meant as milliseconds.
+    /// The timeout exceeds an hour and has no unit; it may have been meant as milliseconds.
     LongTimeout,
 }
 
 impl WarningCode {
-    /// The stable text, such as `PLAIN_HTTP`.
+    /// Returns the stable name, such as `PLAIN_HTTP`.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -44,7 +44,7 @@ impl fmt::Display for WarningCode {
     }
 }
 
-/// A warning: a stable code, and a text that names the keys and shows no value of a credential.
+/// A warning with a stable code and a message. The message names the settings, and never contains a credential.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -69,13 +69,13 @@ impl Warning {
         Self { code, text: text.into() }
     }
 
-    /// The stable code.
+    /// Returns the stable code.
     #[must_use]
     pub fn code(&self) -> WarningCode {
         self.code
     }
 
-    /// What is unusual, and what to do about it.
+    /// Returns the message, which describes the problem and how to fix it.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text

@@ -1,4 +1,4 @@
-//! Validates the parts of a credential. Errors name the part, never its value.
+//! Credential validation. Errors name the field, never its value.
 
 use secrecy::{ExposeSecret, SecretString};
 
@@ -6,12 +6,12 @@ use super::{Credential, JwtSource};
 use crate::config::draft::invalid;
 use crate::error::Result;
 
-/// Longest token, role id, secret id, password or JWT, in bytes: more does not fit into the headers that the usual
-/// proxies take.
+/// The maximum length of a token, role ID, secret ID, password or JWT, in bytes. Longer values exceed the header limits
+/// of common proxies.
 pub const MAX_CREDENTIAL: usize = 8192;
 
 impl Credential {
-    /// Checks every part. Errors name the part.
+    /// Validates every field.
     pub(in crate::config) fn check(&self) -> Result<()> {
         match self {
             Self::None | Self::AutoAuth | Self::TokenFrom(_) | Self::HostToken => Ok(()),
@@ -31,7 +31,7 @@ impl Credential {
                 check_secret("role_id", role_id)?;
                 check_token("wrapping_token", wrapping_token)
             }
-            // A password may be anything; only its size is limited.
+            // A password may contain any character; only its size is limited.
             Self::UserPass { password, .. } => check_size("password", password),
             Self::Jwt { jwt: JwtSource::Text(jwt), .. } => check_secret("jwt", jwt),
             Self::Jwt { jwt: JwtSource::File(path), .. } => check_path("jwt_file", path),
@@ -44,16 +44,16 @@ impl Credential {
     }
 }
 
-/// Checks a token: it goes into a header, where only visible ASCII arrives unchanged everywhere.
+/// Validates a token. It is sent in a header, where only visible ASCII reliably arrives unchanged.
 pub(crate) fn check_token(key: &str, token: &SecretString) -> Result<()> {
     check_secret(key, token)?;
     if token.expose_secret().bytes().all(|byte| byte.is_ascii_graphic()) {
         return Ok(());
     }
-    Err(invalid(key, "a token consists of visible ASCII characters, without white space"))
+    Err(invalid(key, "a token must contain only visible ASCII characters, without white space"))
 }
 
-/// Checks a role id or secret id: it goes into a JSON body, so any readable text will do.
+/// Validates a role ID or secret ID. It is sent in a JSON body, so any printable text is allowed.
 pub(crate) fn check_secret(key: &str, secret: &SecretString) -> Result<()> {
     check_size(key, secret)?;
     let secret = secret.expose_secret();

@@ -1,4 +1,4 @@
-//! Credentials that are loaded on demand, from a file or from a function of the application.
+//! Credentials that are loaded on demand, from a file or an application callback.
 
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -10,10 +10,9 @@ use secrecy::SecretString;
 use super::{Credential, JwtSource};
 use crate::http::{Failure, FailureKind};
 
-/// The future of a token.
 type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + Send>>;
 
-/// A function of the program that returns a token. [`Credential::token_from`] makes it.
+/// An application callback that returns a token. Created by [`Credential::token_from`].
 #[derive(Clone)]
 pub struct TokenFunction(Arc<dyn Fn() -> TokenFuture + Send + Sync + UnwindSafe + RefUnwindSafe>);
 
@@ -24,7 +23,7 @@ impl TokenFunction {
         T: Into<SecretString>,
         E: fmt::Display,
     {
-        // A panic in the function changes nothing in the client, which stays unwind-safe.
+        // A panic in the callback can't corrupt the client's state.
         let function = std::panic::AssertUnwindSafe(function);
         let call = move || -> TokenFuture {
             let token = (*function)();
@@ -46,7 +45,7 @@ impl fmt::Debug for TokenFunction {
     }
 }
 
-/// What a credential is read from when it is needed.
+/// Where a credential is loaded from.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
     File(Arc<str>),
@@ -55,7 +54,7 @@ pub(crate) enum Source {
 }
 
 impl Source {
-    /// The name for errors, and for the host.
+    /// Returns the name that is shown in errors and passed to the host.
     pub fn name(&self) -> &str {
         match self {
             Self::File(path) => path,
