@@ -1,14 +1,14 @@
-//! How long to wait before the next round of tries: doubled, capped, with full jitter.
+//! Capped exponential backoff with full jitter, applied between rounds of attempts.
 
 use std::time::Duration;
 
 const BASE: Duration = Duration::from_millis(50);
 const CAP: Duration = Duration::from_secs(1);
-/// A server that throttles is asked less often from the start.
+/// Throttled requests start with a longer delay.
 const THROTTLED_BASE: Duration = Duration::from_secs(1);
 const THROTTLED_CAP: Duration = Duration::from_secs(10);
 
-/// The waits of one request.
+/// The backoff state of one request.
 #[derive(Debug)]
 pub(super) struct Backoff {
     rounds: u32,
@@ -20,16 +20,16 @@ impl Backoff {
         Self { rounds: 0, state: seed }
     }
 
-    /// After every node has failed once more.
+    /// Returns the delay after a round in which every node failed.
     pub fn failed(&mut self) -> Duration {
         self.next(BASE, CAP)
     }
 
-    /// After a node throttled the request. If it said for how long, that counts; the jitter on top keeps those who were
-    /// throttled together from coming back together.
-    pub fn throttled(&mut self, wish: Option<Duration>) -> Duration {
-        match wish {
-            Some(wish) => wish.saturating_add(self.next(BASE, CAP)),
+    /// Returns the delay after a node throttled the request. Honours `retry_after`, and adds jitter so that clients
+    /// that were throttled together don't retry together.
+    pub fn throttled(&mut self, retry_after: Option<Duration>) -> Duration {
+        match retry_after {
+            Some(retry_after) => retry_after.saturating_add(self.next(BASE, CAP)),
             None => self.next(THROTTLED_BASE, THROTTLED_CAP),
         }
     }
@@ -38,11 +38,11 @@ impl Backoff {
         let longest = base.saturating_mul(1 << self.rounds.min(16)).min(cap);
         self.rounds = self.rounds.saturating_add(1);
         let share = self.random() >> 11;
-        // 53 random bits, the precision of an f64, make a number in [0, 1).
+        // 53 random bits, the precision of an f64, give a number in [0, 1).
         longest.mul_f64(share as f64 / (1u64 << 53) as f64)
     }
 
-    /// splitmix64: jitter has to differ between clients, not to be unpredictable.
+    /// splitmix64. Jitter has to differ between clients, but needn't be unpredictable.
     pub fn random(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.state;
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_up_to_the_cap_and_are_spread_over_their_whole_range() {
+    fn delays_double_up_to_cap_with_full_jitter() {
         let mut longest = [Duration::ZERO; 8];
         let mut shortest = [Duration::MAX; 8];
         for seed in 0..2000 {
@@ -76,10 +76,10 @@ mod tests {
     }
 
     #[test]
-    fn a_server_s_own_wish_is_never_undercut() {
+    fn throttled_delay_is_at_least_retry_after() {
         for seed in 0..100 {
-            let wish = Duration::from_secs(3);
-            assert!(Backoff::new(seed).throttled(Some(wish)) >= wish);
+            let retry_after = Duration::from_secs(3);
+            assert!(Backoff::new(seed).throttled(Some(retry_after)) >= retry_after);
         }
     }
 }

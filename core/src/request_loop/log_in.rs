@@ -1,6 +1,6 @@
-//! Gets a token step by step: credentials that are read from somewhere, and requests with retries of their own.
+//! The login state machine: loads credentials and sends login requests, each with its own retries.
 //!
-//! [`crate::session::log_in_step`] says which step comes next; the call run, when to begin and for whom.
+//! [`crate::session::log_in_step`] decides the next step. The parent module decides when to log in, and for whom.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::session::log_in_step::LogInStep;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
 
-/// The time limit for reading a credential file. A function may take until the deadline.
+/// The timeout for reading a credential file. A token callback may run until the deadline.
 const LOAD_LIMIT: Duration = Duration::from_secs(5);
 
-/// What the host has to do next, or the token and when it was asked for.
+/// The host's next step, or the token and the time at which it was requested.
 pub(super) type LogInProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
 
 #[derive(Debug)]
@@ -28,17 +28,17 @@ pub(super) struct LogIn {
     pub purpose: Purpose,
     pub began: Duration,
     until: Duration,
-    /// When a server was asked last.
+    /// When the last request was sent.
     sent: Duration,
     stage: Stage,
 }
 
 #[derive(Debug)]
 enum Stage {
-    /// A credential is read.
+    /// Loading a credential.
     Loading,
-    /// A server is asked.
-    Asking(Call<LogInAnswer>, Box<RetriedRequest>),
+    /// Waiting for a request to complete.
+    Requesting(Call<LogInAnswer>, Box<RetriedRequest>),
 }
 
 impl LogIn {
@@ -46,7 +46,7 @@ impl LogIn {
         Self { requester, purpose, began, until, sent: Duration::ZERO, stage: Stage::Loading }
     }
 
-    /// Begins the next step, or ends with what the last one brought.
+    /// Starts the step `next`, or finishes with its token or error.
     pub fn begin(
         &mut self,
         session: &mut Session,
@@ -55,7 +55,7 @@ impl LogIn {
         next: Result<LogInStep>,
     ) -> LogInProgress {
         match next {
-            Ok(LogInStep::Have(grant)) => {
+            Ok(LogInStep::Done(grant)) => {
                 let sent = if matches!(self.stage, Stage::Loading) { now } else { self.sent };
                 ControlFlow::Break(Ok((grant, sent)))
             }
@@ -65,7 +65,7 @@ impl LogIn {
                 let limit = if matches!(source, Source::File(..)) { LOAD_LIMIT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(source, limit))
             }
-            Ok(LogInStep::Ask(call)) => {
+            Ok(LogInStep::Send(call)) => {
                 let call = session.tokens.in_login_namespace(call);
                 if session.tokens.unwraps(&call.spec) {
                     session.tokens.unanswered_unwraps += 1;
@@ -74,14 +74,14 @@ impl LogIn {
                 if let Bearer::Token(token) = &call.spec.bearer {
                     request.carry(token.clone());
                 }
-                self.stage = Stage::Asking(call, Box::new(request));
+                self.stage = Stage::Requesting(call, Box::new(request));
                 self.step(session, now, parent, Input::Start)
             }
             Err(error) => ControlFlow::Break(Err(error)),
         }
     }
 
-    /// Takes in what happened.
+    /// Advances the login with the outcome of the last step.
     pub fn step(
         &mut self,
         session: &mut Session,
@@ -92,62 +92,62 @@ impl LogIn {
         let next = match (&mut self.stage, input) {
             (Stage::Loading, Input::Loaded(loaded)) => session.tokens.loaded(loaded),
             (Stage::Loading, _) => {
-                Err(Error::new(Code::Internal).because("a log-in was given an input that it did not wait for"))
+                Err(Error::new(Code::Internal).because("a login received an unexpected input"))
             }
-            (Stage::Asking(call, request), input) => {
-                let gain = match request.step(session, now, input) {
+            (Stage::Requesting(call, request), input) => {
+                let result = match request.step(session, now, input) {
                     Progress::Next(step) => return ControlFlow::Continue(step),
                     Progress::TokenDead(error) | Progress::Done(Err(error)) => Err(error),
                     Progress::Done(Ok(answer)) => call.parse(answer).map_err(|error| request.with_node(session, error)),
                 };
                 self.sent = request.sent;
-                match gain {
-                    gain if session.tokens.unwraps(&call.spec) => unwrapped(session, gain, request.in_doubt),
-                    // Another call had the secret id meanwhile: what was wrapped is there.
+                match result {
+                    result if session.tokens.unwraps(&call.spec) => unwrapped(session, result, request.in_doubt),
+                    // Another call may have unwrapped the secret ID in the meantime. If so, use it.
                     Err(error) if error.code() == Code::WrappingTokenSpent => session.tokens.unwrapped().ok_or(error),
-                    gain => gain.and_then(|gain| session.tokens.gained(gain)),
+                    result => result.and_then(|result| session.tokens.on_login_response(result)),
                 }
             }
         };
         self.begin(session, now, parent, next)
     }
 
-    /// Whether it was the deadline that ended it, and not what the servers said.
+    /// Returns `true` if the login failed because of the deadline rather than a server response.
     pub fn has_expired(&self, now: Duration) -> bool {
         match &self.stage {
-            Stage::Asking(_, request) => request.has_expired,
+            Stage::Requesting(_, request) => request.has_expired,
             Stage::Loading => now >= self.until,
         }
     }
 
-    /// Another call has taken over. An answer that can't be had again counts all the same; the log-in that it was for is
-    /// the other's.
+    /// Handles a response that arrives after another call has taken over the login. An unwrapped secret ID can't be
+    /// fetched again, so it is stored for the other call to use.
     pub fn keep_secret_id(&mut self, session: &mut Session, now: Duration, input: Input) {
-        if let (Stage::Asking(call, request), Input::Response(_)) = (&mut self.stage, &input)
+        if let (Stage::Requesting(call, request), Input::Response(_)) = (&mut self.stage, &input)
             && session.tokens.unwraps(&call.spec)
             && let Progress::Done(answer) = request.step(session, now, input)
         {
             session.tokens.unanswered_unwraps -= u32::from(!request.in_doubt);
-            if let Ok(gain) = answer.and_then(|answer| call.parse(answer)) {
-                let _ = session.tokens.gained(gain);
+            if let Ok(result) = answer.and_then(|answer| call.parse(answer)) {
+                let _ = session.tokens.on_login_response(result);
             }
         }
     }
 }
 
-/// The next step after the request that unwraps the secret id.
-fn unwrapped(session: &mut Session, gain: Result<LogInAnswer>, in_doubt: bool) -> Result<LogInStep> {
+/// Returns the step that follows the request to unwrap the secret ID.
+fn unwrapped(session: &mut Session, result: Result<LogInAnswer>, in_doubt: bool) -> Result<LogInStep> {
     if !in_doubt {
         session.tokens.unanswered_unwraps -= 1;
     }
-    match gain {
-        Ok(gain) => session.tokens.gained(gain),
+    match result {
+        Ok(result) => session.tokens.on_login_response(result),
         Err(error) if in_doubt => {
-            let reason = "the answer with the secret id was lost, and probably the secret id with it";
+            let reason = "the unwrap response was lost, and probably the secret ID with it";
             Err(error.because(reason).into_indeterminate())
         }
         Err(error) if error.code() == Code::WrappingTokenSpent && session.tokens.unanswered_unwraps > 0 => {
-            let reason = "this client may have unwrapped it itself: an earlier answer was lost";
+            let reason = "this client may have unwrapped it itself: an earlier response was lost";
             Err(error.because(reason))
         }
         Err(error) => Err(error),

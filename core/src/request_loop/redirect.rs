@@ -1,18 +1,18 @@
-//! Redirects: followed to a configured node and for the very same path only.
+//! Redirects, which are followed only to the same path on a configured node.
 //!
-//! Any other would carry the token to a stranger, or to another secret. With a change that no guard protects none is
-//! followed: the node that sends it on may have forwarded it as well.
+//! Any other redirect would send the token to an unknown host, or address a different secret. Non-idempotent writes
+//! without check-and-set follow no redirects, because the redirecting node may also have forwarded the request.
 //!
-//! A standby of OpenBao forwards requests, and redirects only those that don't reach the leader. So a redirect to an address
-//! that the client doesn't have mostly means that there is no leader. The node is asked, since a cluster without forwarding
-//! redirects to a leader that is well.
+//! An OpenBao standby forwards requests, and redirects only if it can't reach the leader. So a redirect to an unknown
+//! address usually means that there is no leader. The client confirms this with the node, because a cluster with
+//! forwarding disabled also redirects to a healthy leader.
 
 use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::retry::{Progress, RetriedRequest, TRY_LIMIT};
-use super::verdict::{Executed, Scope, Trouble};
+use super::retry::{Progress, RetriedRequest, ATTEMPT_TIMEOUT};
+use super::verdict::{Executed, Scope, AttemptError};
 use super::{Input, Step};
 use crate::call::Replay;
 use crate::call::auth::Proof;
@@ -23,8 +23,8 @@ use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 
-/// Why there is no leader.
-const CUT_OFF: &str = "a node redirected to the leader, which can't be reached";
+/// The reason given in `NoLeader` errors after a redirect.
+const LEADER_UNREACHABLE: &str = "a node redirected to the leader, which can't be reached";
 
 impl RetriedRequest {
     pub(super) fn on_redirect(&mut self, session: &mut Session, now: Duration, response: &Response) -> Progress {
@@ -32,48 +32,48 @@ impl RetriedRequest {
             Ok(node) => {
                 self.in_doubt = true;
                 session.breaker.redirected();
-                // If that node doesn't answer either, this is why.
-                self.cause = Some(self.error(Code::NoLeader, CUT_OFF));
-                self.next_try(session, now, node)
+                // Report this error if the redirect target doesn't respond either.
+                self.cause = Some(self.error(Code::NoLeader, LEADER_UNREACHABLE));
+                self.send_attempt(session, now, node)
             }
-            Err(trouble) if trouble.error.code() == Code::RedirectRefused => self.ask_for_leader(session, now, trouble),
-            Err(trouble) => self.on_trouble(session, now, trouble),
+            Err(failed) if failed.error.code() == Code::RedirectRefused => self.query_leader(session, now, failed),
+            Err(failed) => self.on_attempt_error(session, now, failed),
         }
     }
 
-    /// Asks the node that redirected whether it would forward the request to its leader, if it could.
-    fn ask_for_leader(&mut self, session: &mut Session, now: Duration, refused: Trouble) -> Progress {
+    /// Queries `sys/leader` on the node that redirected, to learn whether it normally forwards requests.
+    fn query_leader(&mut self, session: &mut Session, now: Duration, refused: AttemptError) -> Progress {
         let left = self.deadline.saturating_sub(now);
-        // Snapshots are never forwarded, nor is what the caller forbids to forward.
+        // Snapshots are never forwarded, and the caller can disable forwarding with a header.
         let is_forwarded = self.spec.transfer.is_none()
             && self.spec.headers.iter().all(|header| header.name() != "x-vault-no-request-forwarding")
             && !self.spec.is_for_secrets_api();
         let node = self.node.and_then(|node| session.nodes.origin(node)).filter(|_| is_forwarded && !left.is_zero());
-        let Some(node) = node.cloned() else { return self.on_trouble(session, now, refused) };
+        let Some(node) = node.cloned() else { return self.on_attempt_error(session, now, refused) };
         session.breaker.redirected();
         self.refused = Some(refused);
         let request = Request::new(Method::Get, node, "/v1/sys/leader").with_header("x-vault-request", "true");
-        Progress::Next(Step::Send(request, left.min(TRY_LIMIT)))
+        Progress::Next(Step::Send(request, left.min(ATTEMPT_TIMEOUT)))
     }
 
-    /// What the node said to that. Without forwarding, its leader has no address for other nodes.
+    /// Handles the `sys/leader` response. If forwarding is disabled, the leader has no cluster address.
     pub(super) fn on_leader(
         &mut self,
         session: &mut Session,
         now: Duration,
-        mut refused: Trouble,
+        mut refused: AttemptError,
         input: Input,
     ) -> Progress {
         if matches!(input, Input::Response(response) if response.says(r#""leader_cluster_address":"http"#)) {
             refused.scope = Scope::Node;
-            refused.error = self.error(Code::NoLeader, CUT_OFF);
+            refused.error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
         }
-        self.on_trouble(session, now, refused)
+        self.on_attempt_error(session, now, refused)
     }
 
-    /// The node to follow a redirect to, or why it is not followed.
-    fn redirected_to(&self, session: &mut Session, response: &Response) -> Result<NodeId, Trouble> {
-        let refused = |code, reason| Err(Trouble::at_node(Executed::Maybe, self.error(code, reason)));
+    /// Returns the node to follow the redirect to, or the reason not to follow it.
+    fn redirected_to(&self, session: &mut Session, response: &Response) -> Result<NodeId, AttemptError> {
+        let refused = |code, reason| Err(AttemptError::at_node(Executed::Maybe, self.error(code, reason)));
         let Some(location) = response.header_value("location") else {
             return refused(Code::RedirectRefused, "a redirect without an address");
         };
@@ -81,27 +81,27 @@ impl RetriedRequest {
             if location.starts_with("//") || location.contains("://") {
                 return refused(Code::RedirectRefused, "a redirect to an illegal address");
             }
-            // OpenBao answers so to a path that it would clean, before it does anything.
+            // OpenBao redirects like this to normalize a path, before it executes anything.
             let error = self.error(Code::PathRewritten, "a redirect to another path of the same node");
-            return Err(Trouble::at_all_nodes(Executed::No, error));
+            return Err(AttemptError::at_all_nodes(Executed::No, error));
         };
         if self.only.is_some() {
-            let reason = "the node redirected a request that is for this node alone";
-            return Err(Trouble::at_all_nodes(Executed::Maybe, self.error(Code::RedirectRefused, reason)));
+            let reason = "the node redirected a request that is for this node only";
+            return Err(AttemptError::at_all_nodes(Executed::Maybe, self.error(Code::RedirectRefused, reason)));
         }
         let found = session.nodes.redirected(&origin, path, &self.spec.target, &self.asked);
         if found.is_none() && path != &*self.spec.target {
             let error = self.error(Code::PathRewritten, "a redirect to another path");
-            return Err(Trouble::at_all_nodes(Executed::Maybe, error));
+            return Err(AttemptError::at_all_nodes(Executed::Maybe, error));
         }
         let Some(node) = found else {
             let error = self.error(Code::RedirectRefused, "a redirect to a node that is not configured");
             let address = origin.as_str();
-            let error = if self.may_repeat_secret(address) { error } else { error.about(address.to_owned()) };
-            return Err(Trouble::at_node(Executed::Maybe, error));
+            let error = if self.may_echo_secret(address) { error } else { error.about(address.to_owned()) };
+            return Err(AttemptError::at_node(Executed::Maybe, error));
         };
         if self.node == Some(node) {
-            // It takes itself for the leader, and is not.
+            // The node redirects to itself, so it wrongly believes that it is the leader.
             session.nodes.suspect(node);
         }
         if self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoRedirectForPlainWrites) {
@@ -114,18 +114,17 @@ impl RetriedRequest {
         Ok(node)
     }
 
-    /// Whether a server may have put a secret that the request carries, or a part of it, into the address that it sends us
-    /// to. Any part of a body may be one.
-    fn may_repeat_secret(&self, address: &str) -> bool {
+    /// Returns `true` if the redirect address might echo a secret from the request. Any part of a body could be secret.
+    fn may_echo_secret(&self, address: &str) -> bool {
         match &self.proof {
-            Some(Proof::Token(token)) => self.spec.body.is_some() || repeats(address, token.expose_secret().as_bytes()),
+            Some(Proof::Token(token)) => self.spec.body.is_some() || contains_secret(address, token.expose_secret().as_bytes()),
             Some(Proof::Inline(..)) => true,
             None => self.spec.body.is_some(),
         }
     }
 }
 
-/// Whether the address, which is in lower case by now, has this secret in it.
-fn repeats(address: &str, secret: &[u8]) -> bool {
+/// Returns `true` if `address` contains `secret`, ignoring case because the address has been lowercased.
+fn contains_secret(address: &str, secret: &[u8]) -> bool {
     !secret.is_empty() && address.as_bytes().windows(secret.len()).any(|part| part.eq_ignore_ascii_case(secret))
 }

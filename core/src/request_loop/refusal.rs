@@ -1,7 +1,7 @@
-//! Refusals: a missing right, a mount that is not there, a token that can't be replaced.
+//! Rejections that may be due to replication lag: a missing permission or mount, or a token that can't be replaced.
 //!
-//! Another node confirms a refusal before it counts: a policy reaches a standby after 100 ms, a mount after a second, and
-//! a node that was cut off knows neither.
+//! A second node must confirm such a rejection. A policy takes 100 ms to reach a standby and a mount takes a second,
+//! and a partitioned node receives neither.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::http::Response;
 use crate::session::Session;
 
-/// A refusal, as it is passed on if no other node can be asked.
+/// An unconfirmed rejection, which is returned if no other node is available.
 #[derive(Debug)]
 pub(super) enum Refusal {
     Final(Response, Option<ErrorAnswer>),
@@ -20,13 +20,12 @@ pub(super) enum Refusal {
 }
 
 impl RetriedRequest {
-    /// Whether another node has to confirm a refusal: if there is one that is not suspect itself, and this is the first
-    /// refusal.
+    /// Returns `true` if this is the first rejection and a trusted node is available to confirm it.
     pub(super) fn awaits_confirmation(&self, session: &Session) -> bool {
-        self.shows_health() && self.refusal.is_none() && session.nodes.choose_trusted(&self.asked).is_some()
+        self.reflects_health() && self.refusal.is_none() && session.nodes.choose_trusted(&self.asked).is_some()
     }
 
-    pub(super) fn ask_another(&mut self, session: &mut Session, now: Duration, refusal: Refusal) -> Progress {
+    pub(super) fn confirm_refusal(&mut self, session: &mut Session, now: Duration, refusal: Refusal) -> Progress {
         self.refusal = Some(Box::new(refusal));
         self.next_node(session, now)
     }

@@ -1,23 +1,24 @@
-//! Sends one request until it is answered: chooses the node of each try, decides what is sent again, and when to stop.
+//! The retry loop for one request: chooses the node for each attempt, and decides what to retry and when to give up.
 //!
-//! What a single answer means is decided in [`super::verdict`], what becomes of redirects in [`super::redirect`], and of
-//! refusals in [`super::refusal`]. The rules, and the faults that they answer:
-//! - Every try goes to another node, and only when all have failed it waits: an election or a dead node costs one round
-//!   trip, and an outage is not made worse. A single node is asked twice at first, since others may be behind its address.
-//! - A change that no guard protects is not sent again once a byte of it may have left: a request without an answer can
-//!   be carried out at any later time.
-//! - A request says how much of the cluster's state the client has seen. A standby is behind the leader, and would
-//!   otherwise answer with what was there before the client's own write, call a right check-and-set parameter a mismatch,
-//!   and delete nothing with a success. An answer that is behind all the same comes from a leader that was deposed while
-//!   it slept; another node is asked.
-//! - While no node serves, one request at a time asks for all ([`crate::session::breaker`]).
+//! [`super::verdict`] classifies responses, [`super::redirect`] handles redirects, and [`super::refusal`] confirms
+//! rejections. The rules, and the failures that they address:
+//! - Each attempt goes to a different node, with backoff only after all have failed. An election or a dead node costs
+//!   one round trip, and an outage isn't made worse. A single address gets one immediate retry, because it may be a
+//!   load balancer.
+//! - A non-idempotent write without check-and-set isn't retried once any byte of it may have been sent: a request that
+//!   got no response can still be executed at any later time.
+//! - Each request carries the newest cluster index that the client has seen. Otherwise a lagging standby could return
+//!   data from before the client's own write, reject a correct check-and-set version, or report success for a delete
+//!   that did nothing. A response that is stale anyway comes from a leader that was deposed while paused, so another
+//!   node is tried.
+//! - During an outage, one request at a time probes the cluster for all others ([`crate::session::breaker`]).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::refusal::Refusal;
-use super::verdict::{self, Executed, Scope, Trouble, Verdict};
+use super::verdict::{self, Executed, Scope, AttemptError, Verdict};
 use super::{Input, Step};
 use crate::call::answer::ErrorAnswer;
 use crate::call::auth::{INLINE_NAMESPACE, Proof};
@@ -30,70 +31,70 @@ use crate::session::breaker::Admission;
 use crate::session::consistency::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
 
-/// The longest that one try may take; the deadline shortens it.
-pub(super) const TRY_LIMIT: Duration = Duration::from_secs(5);
+/// The timeout of one attempt, unless the deadline comes first.
+pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a node may take to answer, at least, while there are others; twice as long when none of them has answered
-/// either, and so on. OpenBao answers within milliseconds, and only its silence shows that a node hangs.
-const SHORT_LIMIT: Duration = Duration::from_secs(1);
+/// The minimum timeout of an attempt if there are other nodes. It doubles after each round without a response. OpenBao
+/// responds within milliseconds, and a timeout is the only way to detect a hung node.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A try that a short deadline cut off earlier than this says nothing about its node.
-const FAIR_TRY: Duration = Duration::from_secs(1);
+/// An attempt that the deadline cancels sooner than this doesn't indicate an outage.
+const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
 
-/// How far a request has come.
+/// The state of a request after a step.
 #[derive(Debug)]
 pub(super) enum Progress {
-    /// This is to be done first.
+    /// The host must run this step next.
     Next(Step),
-    /// The server does not know the token. With another, [`RetriedRequest::step`] may be started again.
+    /// The server rejected the token. [`RetriedRequest::step`] can be restarted with a new one.
     TokenDead(Error),
     Done(Result<Answer>),
 }
 
-/// A request that is sent until it is answered.
+/// A request and its retry state.
 #[derive(Debug)]
 pub(crate) struct RetriedRequest {
     pub(super) spec: Arc<RequestSpec>,
-    /// The only node that is asked, if the caller named one.
+    /// The only node to use, if the caller chose one.
     pub(super) only: Option<NodeId>,
-    /// What it shows: a token or a log-in.
+    /// The token or inline credential that authenticates the request.
     pub(super) proof: Option<Proof>,
     pub deadline: Duration,
     backoff: Backoff,
-    /// The node that was asked last.
+    /// The node of the last attempt.
     pub node: Option<NodeId>,
-    /// The nodes that were asked since the last wait.
+    /// The nodes tried since the last backoff.
     pub(super) asked: Vec<NodeId>,
-    /// How often it was sent, and when it was sent last.
+    /// The number of attempts, and when the last one was sent.
     pub tries: u32,
     pub(super) sent: Duration,
-    /// Whether the last try had less than the full time limit, and how many such tries got no answer.
-    had_short_limit: bool,
+    /// Whether the last attempt had a shortened timeout, and how many such attempts timed out.
+    had_short_timeout: bool,
     unanswered: usize,
-    /// The state of the cluster that the last try asked for.
-    asked_for: Option<Arc<ClusterIndex>>,
-    /// Whether the node that answered said that it has that state.
+    /// The cluster index that the last attempt required.
+    required_index: Option<Arc<ClusterIndex>>,
+    /// Whether the responding node confirmed that it has reached that index.
     pub is_current: bool,
-    /// Whether a try may have been carried out without our having seen its answer.
+    /// Whether an attempt may have been executed although its response was lost.
     pub in_doubt: bool,
-    /// Why the last try failed.
+    /// Why the last attempt failed.
     pub(super) cause: Option<Error>,
-    /// Set if a node throttled us since the last wait: the longest wait that was asked for.
+    /// Set if a node throttled the request since the last backoff. Contains the longest `Retry-After`, if any.
     throttled: Option<Option<Duration>>,
-    /// Whether it was the deadline that ended the request, and not what the servers said.
+    /// Whether the request failed because of the deadline rather than a server response.
     pub(super) has_expired: bool,
-    /// How many nodes one after the other failed the TLS handshake or refused a web page. If all do, waiting doesn't help.
-    distrusted: usize,
-    /// What one node refused, until another has been asked.
+    /// The number of consecutive nodes that failed with a TLS or CORS error. If all nodes do, retrying won't help.
+    handshake_failures: usize,
+    /// A rejection that another node has yet to confirm.
     pub(super) refusal: Option<Box<Refusal>>,
-    /// Whether it had to get a new token because the one before was rejected.
+    /// Whether the token was replaced after a rejection.
     pub(super) has_new_token: bool,
-    /// Whether an outage held it up: what it sends after that does not count as a retry.
+    /// Whether the request waited for an outage to end. Its next attempt then isn't charged to the retry budget.
     met_outage: bool,
-    /// Whether the last try asked for all who wait for the end of an outage.
+    /// Whether the last attempt was a circuit breaker probe.
     is_probe: bool,
-    /// A redirect that isn't followed, while its node is asked why.
-    pub(super) refused: Option<Trouble>,
+    /// A redirect that wasn't followed, kept while its node is queried for the leader.
+    pub(super) refused: Option<AttemptError>,
 }
 
 impl RetriedRequest {
@@ -108,15 +109,15 @@ impl RetriedRequest {
             asked: Vec::new(),
             tries: 0,
             sent: Duration::ZERO,
-            had_short_limit: false,
+            had_short_timeout: false,
             unanswered: 0,
-            asked_for: None,
+            required_index: None,
             is_current: false,
             in_doubt: false,
             cause: None,
             throttled: None,
             has_expired: false,
-            distrusted: 0,
+            handshake_failures: 0,
             refusal: None,
             has_new_token: false,
             met_outage: false,
@@ -125,22 +126,22 @@ impl RetriedRequest {
         }
     }
 
-    /// Another request that must be over at the same time, or before.
+    /// Creates another request, whose deadline is the earlier of this request's and `until`.
     pub fn sibling(&mut self, spec: Arc<RequestSpec>, until: Duration) -> Self {
         Self::new(spec, None, self.deadline.min(until), self.backoff.random())
     }
 
-    /// Shows this from now on.
+    /// Authenticates later attempts with `proof`.
     pub fn carry(&mut self, proof: impl Into<Proof>) {
         self.proof = Some(proof.into());
     }
 
-    /// Adds the node and the number of tries to an error.
+    /// Adds the node and the number of attempts to an error.
     pub fn with_node(&self, session: &Session, error: Error) -> Error {
         session.nodes.name_in(error, self.node, self.tries)
     }
 
-    /// An error about this request.
+    /// Creates an error about this request's path.
     pub(super) fn error(&self, code: Code, reason: &'static str) -> Error {
         Error::new(code).about(self.spec.path().to_owned()).because(reason)
     }
@@ -156,7 +157,7 @@ impl RetriedRequest {
                 self.next_node(session, now)
             }
             Input::Elapsed => {
-                // A node can't confirm its own refusal: another one is asked.
+                // Keep the list while a rejection is pending: a node can't confirm its own.
                 if self.refusal.is_none() {
                     self.asked.clear();
                 }
@@ -164,22 +165,22 @@ impl RetriedRequest {
             }
             Input::Response(response) => self.on_response(session, now, response),
             Input::Failed(failure) => {
-                let trouble = verdict::of_failure(&self.spec, failure);
-                self.on_trouble(session, now, trouble)
+                let failed = verdict::of_failure(&self.spec, failure);
+                self.on_attempt_error(session, now, failed)
             }
             Input::Loaded(_) => Progress::Done(Err(
-                Error::new(Code::Internal).because("a request was given an input that it did not wait for")
+                Error::new(Code::Internal).because("a request received an unexpected input")
             )),
         }
     }
 
-    /// Sends to the next node that was not asked yet, or waits if there is none.
+    /// Sends to the next untried node, or backs off if all have been tried.
     pub(super) fn next_node(&mut self, session: &mut Session, now: Duration) -> Progress {
         if now >= self.deadline {
             self.has_expired = true;
             return self.give_up(session);
         }
-        if !self.shows_health() {
+        if !self.reflects_health() {
             let left = match self.only {
                 Some(only) => Some(only).filter(|only| !self.asked.contains(only)),
                 None => session.nodes.choose(&self.asked),
@@ -193,29 +194,29 @@ impl RetriedRequest {
         if self.refusal.is_some() {
             return match session.nodes.choose_trusted(&self.asked) {
                 Some(node) => self.send_within_budget(session, now, node),
-                // No other is left to ask: the refusal stands.
+                // No node is left to confirm the rejection, so return it.
                 None => self.give_up(session),
             };
         }
         match session.breaker.may_send(self.spec.needs(), now) {
             Admission::Send => match session.nodes.choose(&self.asked) {
-                Some(node) if std::mem::take(&mut self.met_outage) => self.next_try(session, now, node),
+                Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
                 Some(node) => self.send_within_budget(session, now, node),
                 None => self.wait(session, now),
             },
             Admission::SendAsProbe => {
                 self.asked.clear();
-                let Some(node) = session.nodes.take_turn() else { return self.give_up(session) };
-                let progress = self.next_try(session, now, node);
+                let Some(node) = session.nodes.next_round_robin() else { return self.give_up(session) };
+                let progress = self.send_attempt(session, now, node);
                 self.is_probe = true;
                 progress
             }
             Admission::Wait(waiter, until) => {
                 self.met_outage = true;
-                // If the error comes within seconds, it tells the same.
+                // Don't report the outage if the deadline is near: the error will say the same within seconds.
                 if let Some(cause) = &self.cause
-                    && self.deadline.saturating_sub(now) >= TRY_LIMIT
-                    && std::mem::take(&mut session.nodes.are_new)
+                    && self.deadline.saturating_sub(now) >= ATTEMPT_TIMEOUT
+                    && std::mem::take(&mut session.nodes.never_responded)
                 {
                     session.first_outage = Some(self.with_node(session, cause.clone()));
                 }
@@ -224,24 +225,24 @@ impl RetriedRequest {
         }
     }
 
-    /// Whether what becomes of the request shows how healthy its node is. Not if the caller named the node, and not if a
-    /// node that can't serve answers it as well.
-    pub(super) fn shows_health(&self) -> bool {
+    /// Returns `true` if the outcome reflects the node's health. It doesn't if the caller chose the node, or if even an
+    /// unavailable node responds to this request.
+    pub(super) fn reflects_health(&self) -> bool {
         self.only.is_none() && !self.spec.about_node
     }
 
-    /// Sends the first try at once, and others as soon as the client may make one more retry.
+    /// Sends the first attempt immediately, and retries as soon as the retry budget allows.
     fn send_within_budget(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
         if self.tries > 0
             && let Err(wait) = session.retry_budget.take(now)
         {
             return self.sleep(session, now, wait);
         }
-        self.next_try(session, now, node)
+        self.send_attempt(session, now, node)
     }
 
-    /// Sends at once, also to a node that was named as the leader, or for all who wait for the end of an outage.
-    pub(super) fn next_try(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
+    /// Sends an attempt immediately. Redirects and probes call this directly, bypassing the retry budget.
+    pub(super) fn send_attempt(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
         self.is_probe = false;
         let left = self.deadline.saturating_sub(now);
         let Some(origin) = session.nodes.origin(node).filter(|_| !left.is_zero()) else {
@@ -249,7 +250,7 @@ impl RetriedRequest {
             return self.give_up(session);
         };
         let mut headers = Vec::with_capacity(6);
-        // OpenBao can be told to refuse requests without it, as a page in a browser would send them.
+        // OpenBao can be configured to require this header, to block requests forged by web pages.
         headers.push(Header::plain("x-vault-request", "true"));
         match &self.proof {
             Some(proof @ Proof::Token(_)) => {
@@ -267,16 +268,16 @@ impl RetriedRequest {
             headers.push(Header::plain("x-vault-namespace", namespace.to_string()));
         }
         if self.spec.body.is_some() {
-            // The only kind of PATCH that OpenBao knows.
+            // OpenBao only supports JSON merge patch.
             let patch = self.spec.method == Method::Patch;
             let kind = if patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", kind));
         }
-        self.asked_for = session.consistency.furthest().filter(|_| self.spec.is_of_state());
-        if let Some(index) = &self.asked_for {
+        self.required_index = session.consistency.furthest().filter(|_| self.spec.is_of_state());
+        if let Some(index) = &self.required_index {
             headers.push(Header::shared("x-vault-index", index.text.clone()));
             if index.is_openbao() {
-                // Without it a standby that is behind refuses the request, instead of passing it on.
+                // Without this header, a lagging standby rejects the request instead of forwarding it.
                 headers.push(Header::plain("x-vault-inconsistent", "forward-active-node"));
             }
         }
@@ -297,7 +298,7 @@ impl RetriedRequest {
             headers,
             body: self.spec.body.clone(),
             transfer: self.spec.transfer.clone(),
-            // Behind one address there may be several nodes: the next try gets a connection of its own.
+            // A single address may be a load balancer, so use a new connection for the next attempt.
             closes: self.spec.closes || (session.nodes.len() == 1 && (self.cause.is_some() || self.met_outage)),
         };
         self.node = Some(node);
@@ -308,47 +309,47 @@ impl RetriedRequest {
         Progress::Next(Step::Send(request, limit.min(left)))
     }
 
-    /// The last try was not sent after all.
+    /// Undoes the last attempt, which wasn't sent after all.
     pub fn take_back(&mut self) {
         self.tries = self.tries.saturating_sub(1);
         self.asked.pop();
     }
 
-    /// Sends the attempt that was taken back, to the same node. Choosing again would skip that node's turn.
+    /// Sends the attempt that was undone, to the same node. Choosing again would skip that node in the rotation.
     pub(super) fn resume(&mut self, session: &mut Session, now: Duration) -> Progress {
         let Some(node) = self.node else { return self.next_node(session, now) };
         let is_probe = self.is_probe;
-        let progress = self.next_try(session, now, node);
+        let progress = self.send_attempt(session, now, node);
         self.is_probe = is_probe;
         progress
     }
 
-    /// How long the node that is asked now may take.
+    /// Returns the timeout for the current attempt.
     fn limit(&mut self, session: &Session) -> Duration {
         let nodes = session.nodes.len();
-        self.had_short_limit = nodes > 1 && self.shows_health() && self.spec.may_time_out_early();
+        self.had_short_timeout = nodes > 1 && self.reflects_health() && self.spec.may_time_out_early();
         if self.spec.takes_long {
             return Duration::MAX;
         }
-        if !self.had_short_limit {
-            return TRY_LIMIT;
+        if !self.had_short_timeout {
+            return ATTEMPT_TIMEOUT;
         }
-        // A cluster that is slow has four times what it takes.
-        let limit = SHORT_LIMIT.max(session.nodes.answer_time() * 4);
-        TRY_LIMIT.min(limit * (1 << (self.unanswered / nodes).min(3)))
+        // Allow a slow cluster four times its recent latency.
+        let limit = SHORT_TIMEOUT.max(session.nodes.latency() * 4);
+        ATTEMPT_TIMEOUT.min(limit * (1 << (self.unanswered / nodes).min(3)))
     }
 
-    /// Waits until all nodes may be asked once more.
+    /// Backs off before the next round of attempts.
     fn wait(&mut self, session: &Session, now: Duration) -> Progress {
         let wait = match self.throttled.take() {
-            Some(wish) => self.backoff.throttled(wish),
+            Some(retry_after) => self.backoff.throttled(retry_after),
             None => self.backoff.failed(),
         };
         self.sleep(session, now, wait)
     }
 
     fn sleep(&mut self, session: &Session, now: Duration, wait: Duration) -> Progress {
-        // A wait beyond the deadline helps nobody: what is known now is the answer.
+        // Fail now instead of sleeping past the deadline.
         if now.saturating_add(wait) >= self.deadline {
             self.has_expired = true;
             return self.give_up(session);
@@ -357,9 +358,9 @@ impl RetriedRequest {
     }
 
     fn on_response(&mut self, session: &mut Session, now: Duration, response: Response) -> Progress {
-        session.nodes.are_new = false;
+        session.nodes.never_responded = false;
         match verdict::of_response(&self.spec, &response) {
-            // A log-in that goes along and is refused is what a dead token is to others.
+            // Treat a rejected inline login like a rejected token.
             Verdict::Refused(error_answer)
                 if matches!(self.proof, Some(Proof::Inline(..))) && error_answer.refuses_log_in() =>
             {
@@ -370,9 +371,9 @@ impl RetriedRequest {
             Verdict::Refused(error_answer) => self.on_answer(session, now, response, Some(error_answer)),
             Verdict::TokenDead(error) => self.on_token_dead(session, now, error.answered(response)),
             Verdict::Redirect => self.on_redirect(session, now, &response),
-            Verdict::Trouble(trouble) => {
-                let error = trouble.error.answered(response);
-                self.on_trouble(session, now, Trouble { error, ..trouble })
+            Verdict::AttemptError(failed) => {
+                let error = failed.error.answered(response);
+                self.on_attempt_error(session, now, AttemptError { error, ..failed })
             }
         }
     }
@@ -380,16 +381,16 @@ impl RetriedRequest {
     fn on_token_dead(&mut self, session: &mut Session, now: Duration, error: Error) -> Progress {
         self.served(session, Needs::AnyNode);
         let error = self.with_node(session, error);
-        // A new token is got at once, which is quicker than asking another node. If there is none to be had, or this one is
-        // new, the node may be behind. Whether a file holds another token by now, nobody knows.
+        // Logging in again is faster than trying another node. But if the client can't log in, or the token is new, the
+        // node may just be lagging. There is no way to know whether a token file has changed.
         let is_final = !session.tokens.logs_in() || self.has_new_token;
         if is_final && self.awaits_confirmation(session) {
-            return self.ask_another(session, now, Refusal::TokenDead(error));
+            return self.confirm_refusal(session, now, Refusal::TokenDead(error));
         }
         Progress::TokenDead(error)
     }
 
-    /// A node served the request, or refused it with these words.
+    /// Handles a success, or the rejection in `error_answer`.
     fn on_answer(
         &mut self,
         session: &mut Session,
@@ -397,15 +398,14 @@ impl RetriedRequest {
         response: Response,
         error_answer: Option<ErrorAnswer>,
     ) -> Progress {
-        // What came wrapped was stored by the leader. If its index is lower, so is the cluster's, which was restored from a
-        // snapshot.
+        // A wrapped response comes from the leader. If its index is lower, the cluster was restored from a snapshot.
         let is_leaders = self.spec.wrap_ttl.is_some() && error_answer.is_none();
-        let asked = self.asked_for.as_deref();
+        let asked = self.required_index.as_deref();
         let freshness =
             response.header_value("x-vault-index").map(|index| session.consistency.note(index, asked, is_leaders));
         self.is_current = matches!(freshness, Some(Freshness::Fresh));
         match freshness {
-            // A change is never sent again for that: what it did, it did.
+            // Only reads are retried for a stale index: a write has already been executed.
             Some(Freshness::Behind) if self.spec.is_read() && session.rules.is_active(Rule::IndexIsJudged) => {
                 return self.on_stale(session, now);
             }
@@ -415,14 +415,14 @@ impl RetriedRequest {
         if error_answer.is_none() {
             session.retry_budget.earn();
         }
-        // A standby refuses by what it has, and finds nothing without a leader too.
+        // A standby can reject a request from its local state, so an error doesn't prove that there is a leader.
         self.served(session, if error_answer.is_none() { self.spec.needs() } else { Needs::AnyNode });
         if error_answer.is_some_and(ErrorAnswer::may_be_late) && self.awaits_confirmation(session) {
-            return self.ask_another(session, now, Refusal::Final(response, error_answer));
+            return self.confirm_refusal(session, now, Refusal::Final(response, error_answer));
         }
-        if let Some(node) = self.node.filter(|_| self.shows_health()) {
-            session.nodes.took(now.saturating_sub(self.sent));
-            // A node that is behind answers other changes with a success, even of what it does not know.
+        if let Some(node) = self.node.filter(|_| self.reflects_health()) {
+            session.nodes.record_latency(now.saturating_sub(self.sent));
+            // Only a check-and-set write proves a node current: a stale one accepts other writes, even to unknown data.
             if error_answer.is_none() && self.spec.replay == Replay::Guarded {
                 session.nodes.acknowledged(node);
             } else {
@@ -433,90 +433,90 @@ impl RetriedRequest {
     }
 
     fn served(&self, session: &mut Session, needs: Needs) {
-        if self.shows_health() {
+        if self.reflects_health() {
             session.served(needs);
         }
     }
 
-    /// The node answered with less than the client has seen.
+    /// Handles a response that is older than the state that the client has seen.
     fn on_stale(&mut self, session: &mut Session, now: Duration) -> Progress {
-        let node = self.node.filter(|_| self.shows_health());
+        let node = self.node.filter(|_| self.reflects_health());
         if let Some(node) = node {
             session.nodes.suspect(node);
         }
         self.cause = Some(self.error(Code::StaleRead, "the node returned older data than this client has seen"));
         match session.nodes.choose(&self.asked).filter(|_| node.is_some()) {
-            Some(next) => self.next_try(session, now, next),
-            // Asking again would not help: a leader read will.
+            Some(next) => self.send_attempt(session, now, next),
+            // Retrying wouldn't help; this needs a leader read.
             None => self.give_up(session),
         }
     }
 
-    /// The node could not serve the request, or did not answer.
-    pub(super) fn on_trouble(&mut self, session: &mut Session, now: Duration, trouble: Trouble) -> Progress {
-        let Trouble { executed, scope, error } = trouble;
-        let is_distrust = match error.code() {
+    /// Handles an attempt that the node couldn't serve or didn't respond to.
+    pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
+        let AttemptError { executed, scope, error } = failed;
+        let is_handshake_failure = match error.code() {
             Code::TlsFailed => scope == Scope::Node,
-            // Once the client knows its nodes, it may only be a proxy's own error that looks so.
-            Code::CorsRefused => scope == Scope::Node && session.nodes.are_new,
+            // Once a node has responded, an apparent CORS failure may just be a proxy's error page.
+            Code::CorsRefused => scope == Scope::Node && session.nodes.never_responded,
             _ => false,
         };
-        self.distrusted = if is_distrust { self.distrusted + 1 } else { 0 };
+        self.handshake_failures = if is_handshake_failure { self.handshake_failures + 1 } else { 0 };
         self.in_doubt |= executed == Executed::Maybe;
-        let is_silent = error.code() == Code::DeadlineExceeded;
-        // Standbys before OpenBao 2.6.2 answer so: they can't pass on what only the leader can wrap.
+        let timed_out = error.code() == Code::DeadlineExceeded;
+        // Standbys before OpenBao 2.6.2 fail like this: they can't forward a read that only the leader can wrap.
         let wraps_nothing = error.code() == Code::ServerError
             && scope == Scope::Request
             && self.spec.method.is_read()
             && self.spec.wrap_ttl.is_some();
-        if is_silent && self.had_short_limit {
+        if timed_out && self.had_short_timeout {
             self.unanswered += 1;
             let nodes = session.nodes.len();
-            // In an outage each request that asks for all may be another call's first, so they are counted together.
-            let is_all_silent = self.is_probe && session.breaker.count_unanswered(self.spec.needs(), nodes);
-            if is_all_silent || self.unanswered >= nodes {
-                // It may be that they are slow and not dead: until answers show how long they take, all have time.
-                session.nodes.took(TRY_LIMIT);
+            // During an outage each probe may come from a different call, so the breaker counts their timeouts.
+            let all_timed_out = self.is_probe && session.breaker.count_unanswered(self.spec.needs(), nodes);
+            if all_timed_out || self.unanswered >= nodes {
+                // The nodes may be slow rather than dead. Allow the full timeout until responses show their latency.
+                session.nodes.record_latency(ATTEMPT_TIMEOUT);
             }
         }
-        // A node that throttles says when to come back, and is asked then.
+        // Honour the `Retry-After` of a node that throttles.
         let throttled = (scope == Scope::Throttled).then(|| error.retry_after());
         let is_unreachable =
             matches!(error.code(), Code::ServerUnreachable | Code::ConnectionLost | Code::DeadlineExceeded);
-        // A try that the deadline cut short says less than the one before it, and a dead node less than one that misses its
-        // leader.
-        let was_cut_short = now >= self.deadline && is_silent;
-        let says_less = |cause: &Error| was_cut_short || (is_unreachable && cause.code() == Code::NoLeader);
-        self.cause = Some(match self.cause.take().filter(says_less) {
+        // Keep the more informative error: the previous one if the deadline cancelled this attempt, and "no leader"
+        // rather than "unreachable".
+        let was_cut_short = now >= self.deadline && timed_out;
+        let is_more_informative = |cause: &Error| was_cut_short || (is_unreachable && cause.code() == Code::NoLeader);
+        self.cause = Some(match self.cause.take().filter(is_more_informative) {
             Some(cause) => cause.unanswered(),
             None => error,
         });
-        if let Some(node) = self.node.filter(|_| self.shows_health()) {
+        if let Some(node) = self.node.filter(|_| self.reflects_health()) {
             session.nodes.failed(node);
-            if scope == Scope::Node || (is_silent && now.saturating_sub(self.sent) >= FAIR_TRY) {
+            if scope == Scope::Node || (timed_out && now.saturating_sub(self.sent) >= MIN_CONCLUSIVE_WAIT) {
                 let why = (self.cause.as_ref().map_or(Code::NoLeader, Error::code), Some(node));
-                // This opens the circuit: each other node, or a single one, is asked once more at once, then one every 500 ms.
+                // Opens the circuit: each other node (or the only one) is tried immediately, then one every 500 ms.
                 session.breaker.failed(self.spec.needs(), now, session.nodes.len(), why);
             }
         }
         let nodes = if self.only.is_some() { 1 } else { session.nodes.len() };
-        let is_distrusted = self.distrusted > 0 && self.distrusted >= nodes;
+        let all_handshakes_failed = self.handshake_failures > 0 && self.handshake_failures >= nodes;
         let is_sent_once =
             self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
         let nobody_wraps = wraps_nothing && session.nodes.choose(&self.asked).is_none();
         // A proxy gave up on an expensive request, which the server is probably still executing.
         let is_still_running =
-            self.spec.takes_long && self.spec.is_read() && self.in_doubt && now.saturating_sub(self.sent) >= TRY_LIMIT;
-        if scope == Scope::AllNodes || is_distrusted || is_sent_once || is_still_running || nobody_wraps {
+            self.spec.takes_long && self.spec.is_read() && self.in_doubt && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
+        if scope == Scope::AllNodes || all_handshakes_failed || is_sent_once || is_still_running || nobody_wraps {
             return self.give_up(session);
         }
-        if let Some(wish) = throttled {
-            self.throttled = Some(self.throttled.flatten().max(wish));
+        if let Some(retry_after) = throttled {
+            self.throttled = Some(self.throttled.flatten().max(retry_after));
         }
         self.next_node(session, now)
     }
 
-    /// No try is left: what is known is the answer.
+    /// Stops retrying, and returns the pending rejection or the last error.
     fn give_up(&mut self, session: &Session) -> Progress {
         if let Some(refusal) = self.refusal.take() {
             return self.refuse(session, *refusal);
@@ -525,7 +525,7 @@ impl RetriedRequest {
         Progress::Done(Err(self.with_node(session, cause)))
     }
 
-    /// The error of a request that was never sent. In an outage others were, and were told why.
+    /// Returns the error for a request that was never sent. During an outage, it uses the last failure's code.
     fn never_sent(&self, session: &Session) -> Error {
         let Some((code, node)) = session.breaker.reason(self.spec.needs()).filter(|_| self.met_outage) else {
             return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");

@@ -1,9 +1,9 @@
-//! The circuit breaker: while no node serves, one request at a time asks for all operations of the client.
+//! The circuit breaker: during an outage, one request at a time probes the cluster for all operations of the client.
 //!
-//! Without it, every operation would ask every node again and again, and make the outage worse. The first failure opens
-//! the circuit. Each other node is asked once at once, and a single node once more, since others may be behind its address.
-//! Then operations wait, and every half second one of them sends its own request, to another node each time. The first
-//! that is served closes the circuit for all, so the end of an election is noticed at once.
+//! Without it, every operation would keep retrying every node and make the outage worse. The first failure opens the
+//! circuit. Each other node is then tried once immediately; a single address is tried once more, because it may be a
+//! load balancer. After that, operations wait, and every 500 ms one of them sends its request as a probe, rotating
+//! through the nodes. The first success closes the circuit for all, so the end of an election is noticed immediately.
 
 use std::time::Duration;
 
@@ -12,28 +12,28 @@ use crate::call::Needs;
 use crate::error::Code;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
-/// How often a node is asked while none serves, by all kinds of requests together.
-const PACE: Duration = Duration::from_millis(500);
+/// The interval between probes, shared by both kinds of request.
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether a request may be sent.
 #[derive(Debug)]
 pub(crate) enum Admission {
     Send,
-    /// It asks for all who wait.
+    /// Send the request as a probe on behalf of all waiters.
     SendAsProbe,
-    /// It waits for the end of the outage, but no longer than until this moment.
+    /// Wait for the outage to end, at most until the given time.
     Wait(Waiter, Duration),
 }
 
 #[derive(Debug)]
 struct Outage {
-    /// Those who wait for its end.
+    /// Wakes the waiters when the outage ends.
     end: SharedRequest,
-    /// How many nodes may still be asked at once, since they were not yet in this outage.
+    /// The number of probes that may still be sent immediately, one per untried node.
     untried: usize,
-    /// How many requests that asked for all got no answer in the short time that they had.
+    /// The number of probes that hit their shortened timeout.
     unanswered: usize,
-    /// The last failure and its node, for those who never come to ask themselves.
+    /// The last failure and its node, reported to operations that never get to send.
     last: (Code, Option<NodeId>),
 }
 
@@ -42,9 +42,9 @@ struct Outage {
 pub(crate) struct CircuitBreaker {
     any_node: Option<Outage>,
     leader: Option<Outage>,
-    /// When the next request asks for all.
+    /// When the next probe is due.
     next_probe: Duration,
-    /// What the last one needed.
+    /// The kind of the last probe.
     last_probe: Option<Needs>,
 }
 
@@ -56,11 +56,11 @@ impl CircuitBreaker {
         }
     }
 
-    /// Whether a request may be sent now.
+    /// Decides whether a request may be sent now.
     pub fn may_send(&mut self, needs: Needs, now: Duration) -> Admission {
         let both_fail = self.any_node.is_some() && self.leader.is_some();
-        // The two kinds take turns, or one of them would never be asked for.
-        let pause = if both_fail && self.last_probe == Some(needs) { PACE } else { Duration::ZERO };
+        // Alternate between the two kinds, so that neither starves.
+        let pause = if both_fail && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
         let Some(outage) = self.outage(needs) else { return Admission::Send };
         if let Some(left) = outage.untried.checked_sub(1) {
@@ -70,54 +70,53 @@ impl CircuitBreaker {
         if now < next_probe {
             return Admission::Wait(outage.end.waiter(), next_probe);
         }
-        self.next_probe = now.saturating_add(PACE);
+        self.next_probe = now.saturating_add(PROBE_INTERVAL);
         self.last_probe = Some(needs);
         Admission::SendAsProbe
     }
 
-    /// One of so many nodes did not serve a request, for this reason.
+    /// Records the failure `last` and opens the circuit. `nodes` is the number of configured nodes.
     pub fn failed(&mut self, needs: Needs, now: Duration, nodes: usize, last: (Code, Option<NodeId>)) {
         let is_first = self.any_node.is_none() && self.leader.is_none();
         match self.outage(needs) {
             Some(outage) => outage.last = last,
             outage => {
-                // Behind one address there may be other nodes: it is asked once more at once.
+                // A single address may be a load balancer, so it gets one immediate retry.
                 let untried = nodes.saturating_sub(1).max(1);
                 *outage = Some(Outage { end: SharedRequest::default(), untried, unanswered: 0, last });
                 if is_first {
-                    // Otherwise reads that fail now and then would put off the search for the leader each time.
-                    self.next_probe = now.saturating_add(PACE);
+                    // Otherwise intermittent read failures would keep postponing the probe for the leader.
+                    self.next_probe = now.saturating_add(PROBE_INTERVAL);
                 }
             }
         }
     }
 
-    /// Counts a request that asked for all and got no answer in the short time that it had. Returns whether there were as
-    /// many as there are nodes; then the count begins anew.
+    /// Counts a probe that hit its shortened timeout. When the count reaches `nodes`, resets it and returns `true`.
     pub fn count_unanswered(&mut self, needs: Needs, nodes: usize) -> bool {
         let Some(outage) = self.outage(needs) else { return false };
         outage.unanswered += 1;
-        let is_silent = outage.unanswered >= nodes;
-        if is_silent {
+        let all_timed_out = outage.unanswered >= nodes;
+        if all_timed_out {
             outage.unanswered = 0;
         }
-        is_silent
+        all_timed_out
     }
 
-    /// The request that asked for all was redirected, which takes a second one: the next comes later.
+    /// Delays the next probe, because a redirect costs an extra request.
     pub fn redirected(&mut self) {
         if self.any_node.is_some() || self.leader.is_some() {
-            self.next_probe = self.next_probe.saturating_add(PACE);
+            self.next_probe = self.next_probe.saturating_add(PROBE_INTERVAL);
         }
     }
 
-    /// Why nobody may ask at the moment, and which node said so.
+    /// Returns the failure that keeps the circuit open, and its node.
     pub fn reason(&self, needs: Needs) -> Option<(Code, Option<NodeId>)> {
         let outage = if needs == Needs::Leader { &self.leader } else { &self.any_node };
         outage.as_ref().map(|outage| outage.last)
     }
 
-    /// A node served a request. One that needed the leader shows that other requests are served as well.
+    /// Closes the circuit after a success. A request that needed the leader closes both circuits.
     pub fn served(&mut self, needs: Needs, finished: &mut Vec<Requester>) {
         if self.any_node.is_none() && self.leader.is_none() {
             return;
@@ -125,7 +124,7 @@ impl CircuitBreaker {
         let leader = if needs == Needs::Leader { self.leader.take() } else { None };
         let any_node = self.any_node.take();
         if any_node.is_some() {
-            // Nodes answer again, so whoever needs the leader looks for it at once.
+            // Nodes are responding again, so probe for the leader immediately.
             self.next_probe = Duration::ZERO;
         }
         let ended = any_node.into_iter().chain(leader);
@@ -140,12 +139,12 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
     const SEALED: (Code, Option<NodeId>) = (Code::ServerSealed, None);
 
-    /// How many requests of each kind ask for all, in 1000 looks over 50 s.
+    /// Counts the probes of each kind over 1000 calls in 50 s.
     fn probes(breaker: &mut CircuitBreaker, start: Duration, kinds: &[Needs]) -> Vec<usize> {
         let mut count = vec![0; kinds.len()];
         for tick in 0..1000 {
             for (count, needs) in count.iter_mut().zip(kinds) {
-                let admission = breaker.may_send(*needs, start + PACE * tick / 10);
+                let admission = breaker.may_send(*needs, start + PROBE_INTERVAL * tick / 10);
                 *count += usize::from(matches!(admission, Admission::SendAsProbe));
             }
         }
@@ -153,17 +152,17 @@ mod tests {
     }
 
     #[test]
-    fn where_neither_reads_nor_writes_are_served_both_together_ask_as_often_as_one_alone() {
+    fn read_and_write_probes_share_one_rate_limit() {
         let mut breaker = CircuitBreaker::default();
         breaker.failed(Needs::AnyNode, SECOND, 1, SEALED);
         breaker.failed(Needs::Leader, SECOND, 1, SEALED);
-        assert_eq!(probes(&mut breaker, SECOND, &[Needs::AnyNode, Needs::Leader]), [51, 50], "one at once");
+        assert_eq!(probes(&mut breaker, SECOND, &[Needs::AnyNode, Needs::Leader]), [51, 50], "one is immediate");
         breaker.served(Needs::AnyNode, &mut Vec::new());
-        assert_eq!(probes(&mut breaker, 60 * SECOND, &[Needs::Leader]), [100], "alone, it asks twice as often");
+        assert_eq!(probes(&mut breaker, 60 * SECOND, &[Needs::Leader]), [100], "one kind gets the full rate");
     }
 
     #[test]
-    fn the_leader_is_looked_for_as_soon_as_nodes_answer_again() {
+    fn leader_is_probed_as_soon_as_nodes_respond() {
         let mut breaker = CircuitBreaker::default();
         breaker.failed(Needs::Leader, SECOND, 1, SEALED);
         breaker.failed(Needs::AnyNode, SECOND, 1, SEALED);
@@ -176,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_fail_now_and_then_do_not_put_off_the_search_for_the_leader() {
+    fn intermittent_read_failures_do_not_delay_leader_probe() {
         let mut breaker = CircuitBreaker::default();
         breaker.failed(Needs::Leader, SECOND, 1, SEALED);
         assert!(matches!(breaker.may_send(Needs::Leader, SECOND), Admission::SendAsProbe));
@@ -184,6 +183,6 @@ mod tests {
             breaker.failed(Needs::AnyNode, SECOND + step * Duration::from_millis(10), 3, SEALED);
             breaker.served(Needs::AnyNode, &mut Vec::new());
         }
-        assert!(matches!(breaker.may_send(Needs::Leader, SECOND + PACE), Admission::SendAsProbe));
+        assert!(matches!(breaker.may_send(Needs::Leader, SECOND + PROBE_INTERVAL), Admission::SendAsProbe));
     }
 }

@@ -1,12 +1,11 @@
-//! What was read, kept for a while, and the reads under way on behalf of several callers: plain data under the session's
-//! lock.
+//! The read cache, and the in-flight reads that callers share. Plain data under the session's lock.
 //!
-//! An entry goes through three times. At first it is served as it is. From `refresh_from` on one reader asks again, while
-//! the others are served. Beyond its time somebody has to ask before anybody is served; only if the cluster can't be
-//! reached it is served for a bounded time more.
+//! An entry has three phases. While fresh, it is simply served. After `refresh_from`, one reader refreshes it while the
+//! others still get the cached value. After its TTL, it must be fetched again, and is only served for a bounded extra
+//! time if the cluster is unavailable.
 //!
-//! What this client learns of a secret in any other way (a newer version, a deletion, a refusal) ends the entries that
-//! don't know it yet, and the reads that began before.
+//! Anything else that the client learns about a secret (a newer version, a deletion, a denial) invalidates older
+//! entries and the reads that started earlier.
 
 mod cached_secret;
 mod metrics;
@@ -28,13 +27,13 @@ pub use metrics::{CacheMetrics, HIT_AGE_BOUNDS};
 pub use partition::Partition;
 use store::{Entry, Key, Record, Store};
 
-/// How long an entry is left alone after a read that failed.
-const PAUSE: Duration = Duration::from_secs(1);
+/// How long to wait before refreshing an entry again after a failed read.
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// The shared read that an operation makes, if it reads for others too.
+/// Identifies the shared read that an operation performs, if any.
 pub(crate) type ReadId = Option<Waiter<Arc<CachedSecret>>>;
 
-/// What a reader wants.
+/// The parameters of a cache lookup.
 #[derive(Clone, Copy)]
 pub(crate) struct Query<'a> {
     pub path: &'a str,
@@ -49,24 +48,24 @@ pub(crate) struct Query<'a> {
 impl Query<'_> {
     fn accepts(&self, entry: &Entry, now: Now) -> bool {
         let age = now.monotonic.saturating_sub(entry.fetched);
-        let is_there = entry.secret.is_there(now.wall);
-        !self.strong && is_there && entry.secret.version() >= self.min_version && age <= self.max_age
+        let is_live = entry.secret.is_live(now.wall);
+        !self.strong && is_live && entry.secret.version() >= self.min_version && age <= self.max_age
     }
 }
 
-/// What a reader has to do.
+/// The result of a cache lookup.
 #[derive(Debug)]
 pub(crate) enum Lookup {
-    /// Take this.
+    /// Use the cached secret.
     Hit(Arc<CachedSecret>),
-    /// Wait for this read, but no longer than so long. With true, its error holds for this reader as well: it would take
-    /// the same versions.
+    /// Wait for an in-flight read, at most for the given duration. The flag is `true` if that read has the same
+    /// `min_version`, so that its error applies to this reader too.
     Wait(Waiter<Arc<CachedSecret>>, Duration, bool),
-    /// Read for all who want the same.
+    /// Fetch the secret on behalf of all readers of this key.
     Read(SharedRead),
 }
 
-/// A read for all who want the same, whose answer goes into this record.
+/// A read on behalf of all readers of a key. Its result is stored in `record`.
 #[derive(Debug)]
 pub(crate) struct SharedRead {
     record: u32,
@@ -75,7 +74,7 @@ pub(crate) struct SharedRead {
     pub has_fallback: bool,
 }
 
-/// What left the cache during a change. Dropped when the lock is released, it is wiped, and those who waited are woken.
+/// Items removed from the cache. Drop this after releasing the lock, to zeroize the secrets and wake the waiters.
 #[derive(Debug, Default)]
 pub(crate) struct Removed {
     entries: Vec<Entry>,
@@ -93,8 +92,7 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
-    /// Turns the cache on, unless another reader has done so. The seed is secret: it keeps outsiders from choosing keys
-    /// with the same hash.
+    /// Enables the cache, unless it is already enabled. `seed` must be secret, to prevent hash flooding.
     pub fn turn_on(&mut self, config: CacheConfig, seed: [u8; 16]) {
         if self.config.is_none() {
             *self = Self { config: Some(config), store: Store::new(seed), ..Self::default() };
@@ -105,7 +103,7 @@ impl Cache {
         CacheMetrics { entries: self.store.entries, bytes: self.store.bytes, ..self.metrics.clone() }
     }
 
-    /// What there is for a reader; none before the cache is turned on.
+    /// Looks up a secret. Returns `None` if the cache isn't enabled yet.
     pub fn look_up(&mut self, query: &Query<'_>, at: Now) -> Option<Lookup> {
         let now = at.monotonic;
         let CacheConfig { ttl, stale_if_error: stale, .. } = self.config?;
@@ -126,7 +124,7 @@ impl Cache {
                 return Some(Lookup::Hit(entry.secret.clone()));
             }
         }
-        // Who waits is served what was asked for before, but nothing older than an entry would be.
+        // A waiter gets the result of an earlier request, which must not be older than the TTL.
         let lease = LEASE.min(ttl);
         if let Some((waiter, left)) = record.read.under_way(now)
             && !query.strong
@@ -137,15 +135,15 @@ impl Cache {
             return Some(Lookup::Wait(waiter, left, query.min_version == record.min_version));
         }
         *if is_refresh { &mut self.metrics.refreshes } else { &mut self.metrics.misses } += 1;
-        // Those who wait for the read that this one replaces look again.
+        // Wake the waiters of the read that this one replaces, so that they repeat their lookup.
         self.removed.reads.extend(record.read.stop());
         (record.min_version, record.is_overtaken) = (query.min_version, false);
         Some(Lookup::Read(SharedRead { record: number, requester: record.read.begin(now, lease), has_fallback }))
     }
 
-    /// A read brought this secret, which was asked for at `fetched`. It is kept unless its version has deleted itself by
-    /// now, or nobody can say when it will. It is asked for again after four fifths of its time or somewhat later, by this
-    /// `jitter`, so that many clients don't do so at once.
+    /// Stores the result of a read that started at `fetched`, unless the version has expired or its expiry is unknown.
+    /// The entry is refreshed after 80 to 95% of its TTL, depending on `jitter`, so that clients don't all refresh at
+    /// the same time.
     pub fn put(
         &mut self,
         read: &SharedRead,
@@ -162,8 +160,8 @@ impl Cache {
         if !record.read.finish(&read.requester, Some(Ok(secret.clone()))) {
             return;
         }
-        // What is too large would drive all others out, and leave itself.
-        if secret.weight() > config.max_bytes || !secret.is_there(at.wall) {
+        // An oversized secret would evict all other entries, and then itself.
+        if secret.weight() > config.max_bytes || !secret.is_live(at.wall) {
             return self.drop_entry(number);
         }
         let thousandths = 800 + u32::try_from(jitter % 150).unwrap_or_default();
@@ -173,10 +171,10 @@ impl Cache {
         self.make_room(config, number, now);
     }
 
-    /// Removes entries while there are too many, and now and then one that nobody may be served any more.
+    /// Evicts entries until the cache is within its limits, and incrementally sweeps out expired ones.
     fn make_room(&mut self, config: CacheConfig, number: u32, now: Duration) {
         while self.store.entries > config.max_entries || self.store.bytes > config.max_bytes {
-            // If it is alone, it is too large itself.
+            // If no other entry is left, the new one is too large by itself.
             let victim = self.store.victim(number).unwrap_or(number);
             self.metrics.evictions += 1;
             self.remove(victim);
@@ -184,15 +182,15 @@ impl Cache {
         for _ in 0..2 {
             let next = self.store.next();
             let longest = config.ttl.saturating_add(config.stale_if_error);
-            let is_over = |entry: &Entry| now.saturating_sub(entry.fetched) >= longest;
-            if self.store.get(next).is_some_and(|record| record.entry.as_ref().is_some_and(is_over)) {
+            let is_expired = |entry: &Entry| now.saturating_sub(entry.fetched) >= longest;
+            if self.store.get(next).is_some_and(|record| record.entry.as_ref().is_some_and(is_expired)) {
                 self.remove(next);
             }
         }
     }
 
-    /// A read failed. Returns what is served all the same; if there is nothing, those who waited, with deadlines up to
-    /// `until`, get the same error.
+    /// Records a failed read, and returns a cached fallback if there is one. Otherwise, waiters with deadlines up to
+    /// `until` get the same error.
     pub fn fail(
         &mut self,
         read: &SharedRead,
@@ -205,11 +203,11 @@ impl Cache {
         let config = self.config?;
         let record = self.store.get_mut(read.record).filter(|record| record.read.is_made_by(&read.requester))?;
         let mut served = None;
-        // A cluster that answers is no reason to serve what is too old.
-        let longest = if is_no_cluster(error) { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
+        // Serve stale entries only if the cluster is unavailable.
+        let longest = if is_unavailable(error) { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
         if let Some(entry) = record.entry.as_mut().filter(|_| error.is_retryable()) {
-            // The others are served what there is, and one asks again later.
-            entry.refresh_from = now.saturating_add(PAUSE).min(entry.fetched.saturating_add(longest));
+            // Keep serving the entry, and let one reader retry later.
+            entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(longest));
             let age = now.saturating_sub(entry.fetched);
             if query.accepts(entry, at) && age < longest {
                 self.metrics.hit(age, config.ttl);
@@ -218,72 +216,71 @@ impl Cache {
         }
         record.read.finish(&read.requester, served.is_none().then(|| Err((error.clone(), until))));
         if error.is_retryable() {
-            self.store.tidy(read.record);
+            self.store.free_if_empty(read.record);
         } else {
-            // A refusal is not overruled by what was read before.
+            // A cached value must not override a denial.
             self.drop_entry(read.record);
         }
         served
     }
 
-    /// The reader is done, or gives up for reasons of its own.
+    /// Ends a shared read without a result, because the reader has finished or was cancelled.
     pub fn give_up(&mut self, read: &SharedRead) {
         if self.store.get_mut(read.record).is_some_and(|record| record.read.finish(&read.requester, None)) {
-            self.store.tidy(read.record);
+            self.store.free_if_empty(read.record);
         }
     }
 
-    /// What the entries of a path show of it.
+    /// Returns the cached versions of `path`.
     pub fn observations(&self, path: &str) -> Vec<Observation> {
         let records = self.store.of_path(path).into_iter().filter_map(|number| self.store.get(number));
         records.filter_map(|record| record.entry.as_ref()).map(|entry| entry.secret.observation()).collect()
     }
 
-    /// Something newer was seen of a path, by an answer to `by`: what is older leaves, and nobody joins a read that began
-    /// before.
+    /// Handles newer state of `path` that the read `by` has seen: drops older entries, and stops readers from joining
+    /// other reads that are already in flight.
     pub fn overtake(&mut self, path: &str, last_seen: Option<&LastSeen>, by: &ReadId) {
         if self.config.is_none() {
             return;
         }
         for number in self.store.of_path(path) {
             let Some(record) = self.store.get_mut(number) else { continue };
-            record.is_overtaken |= !is_of(by, record);
+            record.is_overtaken |= !is_read_by(by, record);
             if record.entry.as_ref().is_some_and(|entry| !is_admitted(last_seen, record, &entry.secret)) {
                 self.drop_entry(number);
             }
         }
     }
 
-    /// A path was changed, is not what it was, or may not be read by the token with which all was read: nothing that is
-    /// known of it counts.
+    /// Invalidates everything cached for `path`, because it has changed or the client's token may no longer read it.
     pub fn purge(&mut self, path: &str, by: &ReadId) {
-        self.end_where(path, by, |_| true);
+        self.invalidate_where(path, by, |_| true);
     }
 
-    /// There is no such secret, or no such version.
+    /// Invalidates a secret, or the version `pin`, that no longer exists.
     pub fn gone(&mut self, path: &str, pin: Option<u64>, by: &ReadId) {
-        self.end_where(path, by, |record| pin.is_none_or(|pin| record.pin == pin));
+        self.invalidate_where(path, by, |record| pin.is_none_or(|pin| record.pin == pin));
     }
 
-    /// The metadata of a path shows these versions; none if there is no such secret. A version that is deleted, or will
-    /// be, is read anew.
+    /// Invalidates the versions that the metadata reports as deleted or scheduled for deletion. `versions` is `None` if
+    /// the secret doesn't exist.
     pub fn shown(&mut self, path: &str, versions: Option<&Versions>, by: &ReadId) {
         let Some(versions) = versions else { return self.gone(path, None, by) };
         let is_gone = |version: &&Version| version.is_destroyed() || version.deletion_time().is_some();
         for version in versions.versions().iter().filter(is_gone).map(Version::version) {
             let is_newest = version == versions.current_version();
-            self.end_where(path, by, |record| record.pin == version || record.pin == 0 && is_newest);
+            self.invalidate_where(path, by, |record| record.pin == version || record.pin == 0 && is_newest);
         }
     }
 
-    /// Ends the entries of a path that are concerned, and their reads but for `by`.
-    fn end_where(&mut self, path: &str, by: &ReadId, is_concerned: impl Fn(&Record) -> bool) {
+    /// Drops the matching entries of `path`, and cancels their reads except `by`.
+    fn invalidate_where(&mut self, path: &str, by: &ReadId, matches: impl Fn(&Record) -> bool) {
         if self.config.is_none() {
             return;
         }
         for number in self.store.of_path(path) {
-            let Some(record) = self.store.get_mut(number).filter(|record| is_concerned(record)) else { continue };
-            if !is_of(by, record) {
+            let Some(record) = self.store.get_mut(number).filter(|record| matches(record)) else { continue };
+            if !is_read_by(by, record) {
                 self.removed.reads.extend(record.read.stop());
             }
             self.drop_entry(number);
@@ -294,16 +291,16 @@ impl Cache {
         self.metrics.purges += u64::from(self.remove(number));
     }
 
-    /// Removes the entry of a record; false if there was none.
+    /// Removes a record's entry. Returns `false` if it had none.
     fn remove(&mut self, number: u32) -> bool {
         let entry = self.store.take(number);
-        let is_there = entry.is_some();
+        let was_present = entry.is_some();
         self.removed.entries.extend(entry);
-        self.store.tidy(number);
-        is_there
+        self.store.free_if_empty(number);
+        was_present
     }
 
-    /// Everything leaves: the client is closed, or the cluster is another one.
+    /// Empties the cache, when the client is closed or the cluster has been replaced.
     pub fn clear(&mut self) {
         let mut store = Box::new(std::mem::take(&mut self.store));
         self.store = store.successor();
@@ -311,24 +308,24 @@ impl Cache {
         self.removed.store = Some(store);
     }
 
-    /// What left during this change.
+    /// Returns the items removed since the last call.
     pub fn take_removed(&mut self) -> Removed {
         std::mem::take(&mut self.removed)
     }
 }
 
-/// Whether the cluster can't be reached: no node answers, or none that serves.
-fn is_no_cluster(error: &Error) -> bool {
+/// Returns `true` if the error means that the cluster is unreachable, sealed or without a leader.
+fn is_unavailable(error: &Error) -> bool {
     let code = error.code();
     code.family() == Family::Transport || matches!(code, Code::ServerSealed | Code::NoLeader)
 }
 
-/// Whether a secret is no older than what was seen last.
+/// Returns `true` if `secret` is at least as new as `last_seen`.
 fn is_admitted(last_seen: Option<&LastSeen>, record: &Record, secret: &CachedSecret) -> bool {
     let pin = Some(record.pin).filter(|pin| *pin > 0);
     last_seen.is_some_and(|last_seen| last_seen.admits(&secret.observation(), pin))
 }
 
-fn is_of(by: &ReadId, record: &Record) -> bool {
+fn is_read_by(by: &ReadId, record: &Record) -> bool {
     by.as_ref().is_some_and(|by| record.read.is_joined_by(by))
 }

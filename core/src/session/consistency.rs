@@ -1,8 +1,8 @@
-//! How much of the cluster's state the client has seen: reads ask a node to have at least that.
+//! Tracks the newest cluster index that the client has seen, so that reads can require at least that state.
 //!
-//! A standby is some 80 ms behind the leader. Since 2.7 OpenBao names with every answer the state that it comes from, and
-//! lets a read ask for one: a standby that is behind passes it on. Vault Enterprise has an index too; its standbys refuse
-//! such a read with a 412 until they have caught up.
+//! A standby lags about 80 ms behind the leader. Since 2.7, OpenBao returns its index with every response and lets a
+//! read require one; a lagging standby then forwards the read. Vault Enterprise has an index too, but its standbys
+//! reject such a read with 412 until they have caught up.
 
 use std::sync::Arc;
 
@@ -11,37 +11,37 @@ use base64ct::{Base64, Encoding};
 use crate::call::object::Object;
 use crate::secret::from_json;
 
-/// Longer ones are not OpenBao's; its own have some 90 bytes.
+/// Longer values are ignored. OpenBao's indexes are about 90 bytes long.
 const MAX_INDEX_BYTES: usize = 256;
 
-/// The newest state that an answer came from.
+/// The newest index seen in any response.
 #[derive(Debug, Default)]
 pub(crate) struct Consistency {
     furthest: Option<Arc<ClusterIndex>>,
 }
 
-/// A state of the cluster, as a server named it.
+/// A cluster index as reported by a server.
 #[derive(Debug)]
 pub(crate) struct ClusterIndex {
-    /// As it goes back into a header.
+    /// The raw header value.
     pub text: Arc<str>,
-    /// None if it can't be decoded: then it is passed on, and compared with nothing.
+    /// `None` if the value can't be decoded. It is then sent back, but never compared.
     index: Option<Index>,
 }
 
-/// How an answer's state compares with the one that was asked for.
+/// How a response's index compares with the one that the request required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Freshness {
-    /// It is the same or a newer one.
+    /// The index is the same or newer.
     Fresh,
     Behind,
-    /// They can't be compared, which proves nothing.
+    /// The indexes can't be compared.
     Unknown,
-    /// It is of another cluster than all before.
+    /// The index belongs to a different cluster than earlier responses.
     OtherCluster,
 }
 
-/// What the base64 of OpenBao's index holds, as JSON.
+/// OpenBao's index, decoded from base64-encoded JSON.
 #[derive(Debug)]
 struct Index {
     cluster: String,
@@ -55,9 +55,9 @@ impl Index {
         let index = document.and_then(Object::of)?;
         let value: &str = index.get("value")?;
         let value = match value.split_once('/') {
-            // On Raft a decimal number.
+            // Raft uses a decimal number.
             None => value.parse().ok()?,
-            // On PostgreSQL a position in its log: two halves of 32 bits.
+            // PostgreSQL uses a log sequence number: two 32-bit halves in hex.
             Some((high, low)) => {
                 let half = |text| u32::from_str_radix(text, 16).ok().map(u64::from);
                 half(high)? << 32 | half(low)?
@@ -66,7 +66,7 @@ impl Index {
         Some(Self { cluster: index.get("cluster")?, value })
     }
 
-    /// Whether it is as new as another of the same cluster.
+    /// Compares two indexes. The result is `Unknown` if they belong to different clusters.
     fn compared_with(&self, other: &Self) -> Freshness {
         match self.cluster == other.cluster {
             false => Freshness::Unknown,
@@ -77,20 +77,20 @@ impl Index {
 }
 
 impl ClusterIndex {
-    /// Whether it is OpenBao's own: its standbys pass on requests that they are behind for, if they are told to. Vault
-    /// refuses a request that says so, unless its configuration allows it.
+    /// Returns `true` if the index is in OpenBao's format. Only then may a request tell lagging standbys to forward it:
+    /// Vault rejects such requests unless it is configured to allow them.
     pub fn is_openbao(&self) -> bool {
         self.index.is_some()
     }
 }
 
 impl Consistency {
-    /// Notes the state that an answer came from, and compares it with the one that the request asked for. It takes the
-    /// place of the one before if it is newer, is another cluster's, or can't be compared.
+    /// Records a response's index, and compares it with `asked`, the index that the request required. It replaces the
+    /// stored index if it is newer, belongs to another cluster, or can't be compared.
     ///
-    /// An answer that only the leader can have given counts in any case.
+    /// If `is_leaders` is set, the response must have come from the leader, and even a lower index is accepted.
     pub fn note(&mut self, text: &str, asked: Option<&ClusterIndex>, is_leaders: bool) -> Freshness {
-        // It goes into a header as it is.
+        // The value is sent back verbatim in a header.
         if text.is_empty() || text.len() > MAX_INDEX_BYTES || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Freshness::Unknown;
         }
@@ -99,15 +99,15 @@ impl Consistency {
                 (Some(new), Some(old)) => new.compared_with(old),
                 _ => Freshness::Unknown,
             };
-        // The leader itself can't be behind: its state is the one that there is.
+        // The leader is authoritative, so it can't be behind.
         let is_lowered = |new: Option<&Index>| is_leaders && compare(new, asked) == Freshness::Behind;
-        let judge = |new: Option<&Index>| if is_lowered(new) { Freshness::Fresh } else { compare(new, asked) };
+        let classify = |new: Option<&Index>| if is_lowered(new) { Freshness::Fresh } else { compare(new, asked) };
         if let Some(known) = self.furthest.as_deref().filter(|known| *known.text == *text) {
-            // The everyday case: it is decoded already.
-            return judge(known.index.as_ref());
+            // Fast path: this index is already decoded.
+            return classify(known.index.as_ref());
         }
         let index = Index::decode(text);
-        let freshness = judge(index.as_ref());
+        let freshness = classify(index.as_ref());
         if compare(index.as_ref(), self.furthest.as_deref()) == Freshness::Behind && !is_lowered(index.as_ref()) {
             return freshness;
         }
@@ -117,7 +117,7 @@ impl Consistency {
         if is_of_other { Freshness::OtherCluster } else { freshness }
     }
 
-    /// The state that a read asks for; none before the first answer, and none from servers that don't name it.
+    /// Returns the index that reads must require. `None` before the first response, or if the server reports none.
     pub fn furthest(&self) -> Option<Arc<ClusterIndex>> {
         self.furthest.clone()
     }
@@ -140,14 +140,14 @@ mod tests {
     }
 
     #[test]
-    fn the_furthest_index_of_a_cluster_is_kept() {
+    fn highest_index_is_kept() {
         let (nine, ten) = (index("a", "9"), index("a", "10"));
         assert_eq!(after(&[&nine, &ten]).as_deref(), Some(&*ten), "compared as numbers, not as text");
         assert_eq!(after(&[&ten, &nine]).as_deref(), Some(&*ten));
     }
 
     #[test]
-    fn positions_in_the_log_of_postgresql_are_compared_by_both_halves() {
+    fn postgresql_positions_compare_both_halves() {
         let [low, high, higher] = ["0/16B3748", "1/0", "1/A"].map(|position| index("a", position));
         assert_eq!(after(&[&high, &low]).as_deref(), Some(&*high));
         assert_eq!(after(&[&low, &high, &higher]).as_deref(), Some(&*higher));
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_compared_with_what_was_asked_for_and_not_with_what_came_since() {
+    fn response_is_compared_with_required_index_not_latest() {
         let mut seen = Consistency::default();
         seen.note(&index("a", "5"), None, false);
         let asked = seen.furthest();
@@ -170,12 +170,12 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_s_own_index_counts_also_where_it_is_lower() {
+    fn lower_index_from_leader_is_accepted() {
         let mut seen = Consistency::default();
         seen.note(&index("a", "9"), None, false);
         let asked = seen.furthest();
         for _ in 0..2 {
-            // The second was asked as early, and hears the same.
+            // The second iteration is a concurrent request with the same result.
             assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), true), Freshness::Fresh);
         }
         assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), false), Freshness::Behind);
@@ -183,20 +183,20 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_s_index_takes_the_place_of_the_old_one() {
+    fn index_of_other_cluster_replaces_stored_index() {
         let (old, new) = (index("a", "1000"), index("b", "1"));
         assert_eq!(after(&[&old, &new]).as_deref(), Some(&*new));
     }
 
     #[test]
-    fn an_index_that_can_not_be_decoded_is_passed_on_and_not_compared() {
+    fn opaque_index_is_stored_without_comparison() {
         let known = index("a", "5");
         assert_eq!(after(&[&known, "opaque"]).as_deref(), Some("opaque"));
         assert_eq!(after(&["opaque", &known]).as_deref(), Some(&*known));
     }
 
     #[test]
-    fn an_index_proves_something_only_where_it_and_what_was_asked_for_can_be_compared() {
+    fn freshness_is_unknown_unless_indexes_are_comparable() {
         let (five, opaque) = (index("a", "5"), "opaque");
         for (known, answer, noted) in [
             (five.as_str(), five.as_str(), Freshness::Fresh),
@@ -207,11 +207,11 @@ mod tests {
             (&five, "a b", Freshness::Unknown),
         ] {
             let mut seen = Consistency::default();
-            assert_eq!(seen.note(known, None, false), Freshness::Unknown, "nothing was asked for");
+            assert_eq!(seen.note(known, None, false), Freshness::Unknown, "no index was required");
             let asked = seen.furthest();
             assert_eq!(seen.note(answer, asked.as_deref(), false), noted, "{known} {answer}");
         }
-        // What was asked for is another cluster's than what is known by now.
+        // The cluster has changed since the request was sent.
         let mut seen = Consistency::default();
         seen.note(&five, None, false);
         let asked = seen.furthest();
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_no_header_may_hold_is_dropped() {
+    fn invalid_header_value_is_ignored() {
         for illegal in ["", "a b", "a\r\nx: y", "ä", &"x".repeat(MAX_INDEX_BYTES + 1)] {
             assert_eq!(after(&[illegal]), None, "{illegal:?}");
         }

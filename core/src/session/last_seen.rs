@@ -1,46 +1,46 @@
-//! What the client has seen of each secret, so that no later read shows less.
+//! Tracks the last seen state of each secret, to make reads monotonic.
 //!
-//! A standby is behind the leader, and a leader that slept through an election stays behind for minutes. Where the server
-//! says how far it is ([`super::consistency`]), that finds most old answers. The last seen versions find the rest on every
-//! server: an older version, a version that was deleted and is back, a secret that is gone.
+//! A standby lags behind the leader, and a leader that was paused during an election stays stale for minutes. The
+//! cluster index ([`super::consistency`]) detects most stale responses, if the server reports one. This module detects
+//! the rest on any server: an older version, a deleted version that reappears, or a secret that has vanished.
 //!
-//! An older answer is no proof: a secret can be deleted and made anew, a snapshot restored. So a leader read confirms what
-//! is there, and that counts from then on.
+//! An older response isn't necessarily stale: the secret may have been recreated, or a snapshot restored. So a leader
+//! read confirms the current state, which becomes the new baseline.
 
 use crate::call::Observation;
 use crate::hash::{EMPTY, hash_on};
 
-/// How many secrets are remembered: so many rows of so many.
+/// The table holds `ROWS` rows of `ROW` secrets each.
 const ROWS: usize = 1024;
 const ROW: usize = 8;
 
-/// Of how many versions of one secret it is remembered whether they were deleted.
+/// The number of versions per secret whose deletion state is tracked.
 const STATES: usize = 8;
 
-/// What was seen of one secret. Revisions count the changes of the whole table.
+/// The last seen state of one secret. Revisions count changes to the whole table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LastSeen {
     /// The newest version that was read or written; 0 if none was.
     pub version: u64,
-    /// The time at which that was written. The same version with another time is of a secret that was made anew.
+    /// That version's creation time. The same version with a different time means that the secret was recreated.
     pub created: Option<u64>,
-    /// The newest version of the secret that was there before this one was made anew, and the revision of that.
+    /// The newest version before the secret was recreated, and the revision at which that was noticed.
     former: u64,
     former_until: u64,
-    /// Versions that were seen to be gone, or to be there again; the last observation comes last.
+    /// Versions seen as deleted (`true`) or restored (`false`), oldest observation first.
     states: Vec<(u64, bool)>,
     /// `version` at the time this client deleted the whole secret; 0 if it didn't.
     deleted_at: u64,
-    /// The revision at which anything of this changed last.
+    /// The revision of the last change to this entry.
     revision: u64,
 }
 
 impl LastSeen {
-    /// Whether an answer is no older than what was seen: one about the newest version, or about a pinned one.
-    pub fn admits(&self, shown: &Observation, pin: Option<u64>) -> bool {
-        let Observation { version, created, gone } = *shown;
+    /// Returns `true` if a response for the newest version, or for the version `pin`, is no older than this state.
+    pub fn admits(&self, observed: &Observation, pin: Option<u64>) -> bool {
+        let Observation { version, created, gone } = *observed;
         if version == 0 {
-            // Nothing is there: a contradiction if that version must have been there.
+            // "Not found" is stale if the version is known to have existed.
             return pin.unwrap_or(1) > self.version;
         }
         let known = self.state(version);
@@ -50,13 +50,13 @@ impl LastSeen {
         (pin.is_some() || version >= self.version) && same_state && same_secret && !of_former
     }
 
-    fn add(&mut self, shown: &Observation) {
-        let Observation { version, created, gone } = *shown;
+    fn add(&mut self, observed: &Observation) {
+        let Observation { version, created, gone } = *observed;
         if version >= self.version {
             self.version = version;
             self.created = created;
         }
-        // Of most secrets no version is ever gone, and nothing is kept.
+        // Most secrets never have a deleted version, so avoid storing a state for them.
         if let Some(gone) = gone
             && (gone || self.state(version).is_some())
         {
@@ -64,7 +64,7 @@ impl LastSeen {
         }
     }
 
-    /// Whether this version was seen to be gone.
+    /// Returns `true` if `version` was seen as deleted or destroyed.
     pub fn is_gone(&self, version: u64) -> bool {
         self.state(version) == Some(true)
     }
@@ -81,17 +81,16 @@ impl LastSeen {
         self.states.push((version, gone));
     }
 
-    /// Whether all of this was seen before.
-    fn knows(&self, shown: &Observation) -> bool {
-        let same_state = shown.gone.is_none_or(|gone| gone == self.state(shown.version).unwrap_or_default());
-        self.version > shown.version || (self.version == shown.version && self.created == shown.created && same_state)
+    /// Returns `true` if the observation contains nothing new.
+    fn knows(&self, observed: &Observation) -> bool {
+        let same_state = observed.gone.is_none_or(|gone| gone == self.state(observed.version).unwrap_or_default());
+        self.version > observed.version || (self.version == observed.version && self.created == observed.created && same_state)
     }
 }
 
-/// The last seen versions of one client. Its settings name one cluster and one namespace, so that mount and path name a
-/// secret.
+/// The last seen versions of one client. A client has one cluster and namespace, so mount and path identify a secret.
 ///
-/// The table has a fixed size: a secret's hash names its row, and the secrets used last stay there.
+/// The table has a fixed size. A secret's hash selects its row, and each row evicts its least recently used entry.
 #[derive(Debug, Default)]
 pub(crate) struct SeenVersions {
     rows: Vec<Vec<(Box<str>, LastSeen)>>,
@@ -99,38 +98,38 @@ pub(crate) struct SeenVersions {
 }
 
 impl SeenVersions {
-    /// The time at which this version was written, if it is the newest that was seen.
+    /// Returns the creation time of `version`, if it is the newest version seen.
     pub fn created(&self, key: &str, version: u64) -> Option<u64> {
         self.get(key).filter(|last| last.version == version)?.created
     }
 
-    /// How often anything has changed. A read notes it when it begins.
+    /// Returns the change counter. A read records it when it starts.
     pub fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Notes what a read showed that began at this revision.
+    /// Records the result of a read that started at `revision`.
     ///
-    /// What was seen while the read was under way is newer than its answer, which can only add to it. If the secret was
-    /// made anew meanwhile, the answer may be about the one before, and adds nothing.
-    pub fn note(&mut self, key: &str, shown: &Observation, revision: u64) {
+    /// Anything seen while the read was in flight takes precedence, so the result can only add to it. If the secret was
+    /// recreated in the meantime, the result may describe the old secret and is ignored.
+    pub fn note(&mut self, key: &str, observed: &Observation, revision: u64) {
         let adds_nothing = |last: &LastSeen| {
-            // The everyday case: it is known already.
-            last.knows(shown)
-                || (last.revision > revision && shown.version <= last.version)
-                || (last.former_until > revision && shown.version <= last.former)
+            // Common case: nothing new.
+            last.knows(observed)
+                || (last.revision > revision && observed.version <= last.version)
+                || (last.former_until > revision && observed.version <= last.former)
         };
         if self.get(key).is_some_and(adds_nothing) {
-            // Used again, it is not the next that is forgotten.
+            // Mark the entry as recently used.
             self.used(key);
-        } else if shown.version > 0
+        } else if observed.version > 0
             && let Some(last) = self.change(key)
         {
-            last.add(shown);
+            last.add(observed);
         }
     }
 
-    /// Notes that these versions were deleted or destroyed, or were undeleted.
+    /// Records that `versions` were deleted or destroyed (`gone`), or undeleted.
     pub fn changed(&mut self, key: &str, versions: &[u64], gone: bool) {
         if let Some(last) = self.change(key) {
             versions.iter().for_each(|version| last.put_state(*version, gone));
@@ -149,41 +148,41 @@ impl SeenVersions {
         self.get(key).is_some_and(|last| last.deleted_at == last.version)
     }
 
-    /// Notes what a leader read showed that began at this revision, also if it is less than what was seen. Returns the
-    /// newest version of the secret that was there before, if it was made anew.
+    /// Records the result of a leader read that started at `revision`, even if it is older than the stored state. If
+    /// the secret was recreated, returns its previous newest version.
     ///
-    /// What was seen meanwhile is newer than the answer, which can only add to it then. If a pinned version is not there,
-    /// that says nothing of the newest: old versions are pruned.
-    pub fn confirm(&mut self, key: &str, shown: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
+    /// Anything seen while the read was in flight takes precedence, so the result can then only add to it. A missing
+    /// pinned version implies nothing about the newest one, because old versions are pruned.
+    pub fn confirm(&mut self, key: &str, observed: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
         let last = self.get(key).cloned().unwrap_or_default();
         if last.revision > revision {
-            self.note(key, shown, revision);
+            self.note(key, observed, revision);
             return None;
         }
-        let Observation { version, created, gone } = *shown;
+        let Observation { version, created, gone } = *observed;
         let is_less = pin.is_none() && version < last.version;
         let is_another = version > 0 && version == last.version && last.created.is_some() && created != last.created;
-        let is_anew = is_less || is_another;
+        let is_recreated = is_less || is_another;
         let before = last.version;
-        let mut new = if is_anew { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
-        new.add(shown);
-        if let Some(gone) = gone.filter(|_| is_anew) {
-            // Otherwise the same version of the secret before, seen to be gone, would be taken for this one.
+        let mut new = if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
+        new.add(observed);
+        if let Some(gone) = gone.filter(|_| is_recreated) {
+            // Otherwise a deleted version of the old secret with the same number would be mistaken for this one.
             new.put_state(version, gone);
         }
         if let Some(last) = self.change(key) {
             let revision = last.revision;
-            *last = LastSeen { revision, former_until: if is_anew { revision } else { new.former_until }, ..new };
+            *last = LastSeen { revision, former_until: if is_recreated { revision } else { new.former_until }, ..new };
         }
-        is_anew.then_some(before)
+        is_recreated.then_some(before)
     }
 
-    /// The address leads to another cluster: nothing that was seen counts any more.
+    /// Forgets all secrets, because the address now points to a different cluster.
     pub fn clear(&mut self) {
         self.rows.clear();
     }
 
-    /// What was seen of this secret, to be changed now.
+    /// Returns the entry for `key` for modification, and bumps the revision.
     fn change(&mut self, key: &str) -> Option<&mut LastSeen> {
         self.revision += 1;
         let revision = self.revision;
@@ -192,20 +191,20 @@ impl SeenVersions {
         Some(last)
     }
 
-    /// What was seen of this secret, if the table knows it. A reader asks [`super::Session::last_seen`], which knows more.
+    /// Returns the entry for `key`, if any. Readers should use [`super::Session::last_seen`], which has more sources.
     pub fn get(&self, key: &str) -> Option<&LastSeen> {
         let row = self.rows.get(row_of(key))?;
         row.iter().find(|(known, _)| **known == *key).map(|(_, last)| last)
     }
 
-    /// The same, which is the last one used in its row from now on.
+    /// Returns the entry for `key`, inserting it if needed, and marks it as most recently used.
     fn used(&mut self, key: &str) -> Option<&mut LastSeen> {
         if self.rows.is_empty() {
             self.rows.resize_with(ROWS, Vec::new);
         }
         let row = self.rows.get_mut(row_of(key))?;
         let entry = match row.iter().position(|(known, _)| **known == *key) {
-            Some(place) => row.remove(place),
+            Some(index) => row.remove(index),
             None => {
                 row.truncate(ROW - 1);
                 (key.into(), LastSeen::default())
@@ -216,7 +215,7 @@ impl SeenVersions {
     }
 }
 
-/// The row of a secret, by the hash of its name. Names that are chosen to share a row make it forget, no more.
+/// Returns the row for `key`. Deliberate hash collisions can only cause evictions.
 fn row_of(key: &str) -> usize {
     hash_on(EMPTY, key.as_bytes()) as usize % ROWS
 }
@@ -233,58 +232,58 @@ mod tests {
         of(version, "old", false)
     }
 
-    /// The table, and what it does with a secret.
+    /// A `SeenVersions` with helpers for a single secret.
     #[derive(Default)]
     struct Table(SeenVersions);
 
     impl Table {
-        /// A table that has seen these, one after the other.
-        fn of(shown: &[Observation]) -> Self {
+        /// Creates a table with these observations, recorded in order.
+        fn of(observed: &[Observation]) -> Self {
             let mut table = Self::default();
-            shown.iter().for_each(|shown| table.0.note("s", shown, table.0.revision()));
+            observed.iter().for_each(|observed| table.0.note("s", observed, table.0.revision()));
             table
         }
 
-        fn confirm(&mut self, shown: Observation) -> Option<u64> {
-            self.0.confirm("s", &shown, None, self.0.revision())
+        fn confirm(&mut self, observed: Observation) -> Option<u64> {
+            self.0.confirm("s", &observed, None, self.0.revision())
         }
 
         fn last(&self) -> LastSeen {
             self.0.get("s").cloned().unwrap_or_default()
         }
 
-        fn admits(&self, shown: Observation, pin: Option<u64>) -> bool {
-            self.last().admits(&shown, pin)
+        fn admits(&self, observed: Observation, pin: Option<u64>) -> bool {
+            self.last().admits(&observed, pin)
         }
     }
 
     #[test]
-    fn nothing_older_than_what_was_seen_is_admitted() {
+    fn stale_observations_are_rejected() {
         let nothing = Observation::default();
         let table = Table::of(&[data(5)]);
-        for (shown, pin, expected, why) in [
+        for (observed, pin, expected, why) in [
             (data(4), None, false, "an older version"),
-            (data(5), None, true, "the same"),
-            (data(6), None, true, "a newer one"),
-            (of(5, "anew", false), None, false, "the same number of another time"),
-            (of(5, "old", true), None, true, "it was deleted"),
-            (nothing, None, false, "a secret that is gone"),
-            (data(4), Some(4), true, "an old version may be asked for"),
-            (nothing, Some(5), false, "one that was there is not"),
-            (nothing, Some(6), true, "it was never seen"),
+            (data(5), None, true, "the same version"),
+            (data(6), None, true, "a newer version"),
+            (of(5, "anew", false), None, false, "the same version with another creation time"),
+            (of(5, "old", true), None, true, "a deletion"),
+            (nothing, None, false, "a missing secret"),
+            (data(4), Some(4), true, "an old pinned version"),
+            (nothing, Some(5), false, "a known version is missing"),
+            (nothing, Some(6), true, "an unseen version is missing"),
         ] {
-            assert_eq!(table.admits(shown, pin), expected, "{why}");
+            assert_eq!(table.admits(observed, pin), expected, "{why}");
         }
         assert!(LastSeen::default().admits(&nothing, None) && LastSeen::default().admits(&data(1), None));
     }
 
     #[test]
-    fn a_version_that_is_gone_does_not_come_back_until_a_leader_read_confirms_it() {
+    fn deleted_version_is_rejected_until_leader_confirms_it() {
         let mut table = Table::of(&[data(5), of(5, "old", true)]);
         assert!(!table.admits(data(5), None));
         assert_eq!(table.confirm(data(5)), None);
         assert!(table.admits(data(5), None), "it was undeleted");
-        assert!(!table.admits(of(5, "old", true), None), "and its deletion is an old story");
+        assert!(!table.admits(of(5, "old", true), None), "the deletion is now stale");
         table.0.changed("s", &[3, 4], true);
         assert!(!table.admits(data(3), Some(3)) && table.admits(of(4, "old", true), Some(4)));
         table.0.changed("s", &(7..20).collect::<Vec<_>>(), true);
@@ -292,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_comes_late_can_only_add_to_what_was_seen_meanwhile() {
+    fn late_response_does_not_override_newer_state() {
         let mut table = Table::of(&[data(5)]);
         let begun = table.0.revision();
         table.0.note("s", &of(5, "old", true), begun);
@@ -301,54 +300,54 @@ mod tests {
         table.0.note("s", &data(6), begun);
         assert_eq!(table.last().version, 6);
         table.0.confirm("s", &data(8), None, begun);
-        assert_eq!(table.last().version, 8, "a leader read may add too");
+        assert_eq!(table.last().version, 8, "a late leader read can advance the version");
         assert_eq!(table.0.confirm("s", &data(2), None, begun), None);
-        assert_eq!(table.last().version, 8, "and may not take back what was seen since it began");
+        assert_eq!(table.last().version, 8, "a late leader read can't lower the version");
     }
 
     #[test]
-    fn a_secret_that_was_made_anew_is_not_taken_for_the_one_before() {
+    fn recreated_secret_is_distinguished_from_old_one() {
         let mut table = Table::of(&[data(5), of(5, "old", true)]);
         let begun = table.0.revision();
         assert_eq!(table.confirm(of(2, "anew", false)), Some(5));
         assert!(table.admits(of(2, "anew", false), None) && table.admits(of(6, "anew", false), None));
-        assert!(!table.admits(data(5), None) && !table.admits(of(2, "old", true), Some(2)), "they may be of before");
+        assert!(!table.admits(data(5), None) && !table.admits(of(2, "old", true), Some(2)), "from the old secret");
         table.0.note("s", &data(5), begun);
         table.0.confirm("s", &data(4), None, begun);
-        assert_eq!(table.last().version, 2, "nor does an answer count that comes late");
+        assert_eq!(table.last().version, 2, "late responses are ignored");
         let begun = table.0.revision();
         table.0.changed("s", &[1], true);
         table.0.confirm("s", &of(3, "newer", false), None, begun);
-        assert_eq!(table.last().version, 3, "a write counts although another version was deleted meanwhile");
-        assert_eq!(table.confirm(of(3, "another", false)), Some(3), "the same version of another time");
+        assert_eq!(table.last().version, 3, "a write is recorded despite a concurrent deletion");
+        assert_eq!(table.confirm(of(3, "another", false)), Some(3), "the same version with another creation time");
         assert_eq!(table.confirm(of(3, "another", false)), None);
         assert_eq!(table.confirm(Observation::default()), Some(3));
         assert!(table.admits(Observation::default(), None));
     }
 
     #[test]
-    fn a_pinned_read_says_nothing_of_the_newest_version() {
+    fn pinned_read_does_not_change_newest_version() {
         let mut table = Table::of(&[data(5)]);
-        for (shown, pin) in [(Observation::default(), 3), (data(3), 3), (Observation::default(), 5)] {
-            assert_eq!(table.0.confirm("s", &shown, Some(pin), table.0.revision()), None);
+        for (observed, pin) in [(Observation::default(), 3), (data(3), 3), (Observation::default(), 5)] {
+            assert_eq!(table.0.confirm("s", &observed, Some(pin), table.0.revision()), None);
         }
         assert_eq!(table.last().version, 5);
     }
 
     #[test]
-    fn what_is_known_changes_nothing_and_reads_of_one_secret_do_not_disturb_another() {
+    fn known_observations_and_other_secrets_do_not_bump_entry_revision() {
         let mut table = Table::of(&[data(5)]);
         let before = table.0.revision();
-        for shown in [data(5), data(4), Observation::default()] {
-            table.0.note("s", &shown, before);
+        for observed in [data(5), data(4), Observation::default()] {
+            table.0.note("s", &observed, before);
         }
         assert_eq!(table.0.revision(), before);
         table.0.note("other", &data(1), before);
-        assert_eq!(table.0.confirm("s", &data(2), None, before), Some(5), "the other's change does not count here");
+        assert_eq!(table.0.confirm("s", &data(2), None, before), Some(5), "the other secret's change has no effect");
     }
 
     #[test]
-    fn the_secrets_used_last_are_remembered_and_no_more_than_the_table_holds() {
+    fn full_table_keeps_recently_used_secrets() {
         let mut table = Table::of(&[data(5)]);
         for i in 0..2 * ROWS * ROW {
             table.0.confirm(&i.to_string(), &data(1), None, table.0.revision());
@@ -356,6 +355,6 @@ mod tests {
             table.0.note("s", &data(5), 0);
         }
         assert!(table.0.rows.iter().all(|row| row.len() <= ROW));
-        assert!(table.0.get(&(2 * ROWS * ROW - 1).to_string()).is_some(), "the last is there");
+        assert!(table.0.get(&(2 * ROWS * ROW - 1).to_string()).is_some(), "the newest entry is kept");
     }
 }

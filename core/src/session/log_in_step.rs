@@ -1,5 +1,5 @@
-//! The steps from a credential to a token. Most credentials take one request, the log-in. Others are read from a file or a
-//! function first, or a secret id has to be unwrapped.
+//! The steps from a credential to a token. Most credentials need only the login request. Others must first be loaded
+//! from a file or callback, or unwrapped.
 
 use std::sync::Arc;
 
@@ -12,50 +12,50 @@ use crate::config::{Credential, JwtSource, Source, check_secret, check_token};
 use crate::error::{Code, Error, Result};
 use crate::uri::path::{ApiPath, Mount};
 
-/// The next step on the way to a token.
+/// The next step towards a token.
 #[derive(Debug)]
 pub(crate) enum LogInStep {
-    /// The credential is read from there.
+    /// Load the credential from this source.
     Load(Source),
-    /// A server answers this.
-    Ask(Call<LogInAnswer>),
-    /// Nothing is left to do.
-    Have(LeasedProof),
+    /// Send this request.
+    Send(Call<LogInAnswer>),
+    /// The token is ready.
+    Done(LeasedProof),
 }
 
-/// The first step for a credential, or the one after it was read.
+/// Returns the first step for `credential`, or the next one if it has been `loaded`.
 pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretString>) -> Result<LogInStep> {
-    let Some(credential) = credential else { return Err(nothing("the client has given up its credential")) };
+    let Some(credential) = credential else { return Err(auth_error("the client has given up its credential")) };
     let reason = match (credential, credential.source(), loaded) {
         (_, Some(source), None) => return Ok(LogInStep::Load(source)),
         (Credential::TokenFile(..) | Credential::TokenFrom(_) | Credential::HostToken, Some(source), Some(token)) => {
             check_token(source.name(), token)?;
-            return Ok(LogInStep::Have(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
+            return Ok(LogInStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
         }
         (Credential::WrappedAppRole { wrapping_token, role: Some(_), .. }, ..) => {
-            return lookup_place(wrapping_token).map(LogInStep::Ask);
+            return lookup_place(wrapping_token).map(LogInStep::Send);
         }
         (Credential::WrappedAppRole { wrapping_token, .. }, ..) => {
-            return unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Ask);
+            return unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Send);
         }
         (Credential::Inline(inner, _), ..) => match log_in(inner, loaded)? {
-            Some(log_in) => return Ok(LogInStep::Have(LeasedProof::lasting(log_in.headers()?))),
+            Some(log_in) => return Ok(LogInStep::Done(LeasedProof::lasting(log_in.headers()?))),
             None => "this credential can't be sent with every request",
         },
         (Credential::None, ..) => "the client has no credential",
         _ => match log_in(credential, loaded)? {
-            Some(log_in) => return log_in.call().map(LogInStep::Ask),
+            Some(log_in) => return log_in.call().map(LogInStep::Send),
             None => "the token is no longer valid, and the client has no credential to log in again",
         },
     };
-    Err(nothing(reason))
+    Err(auth_error(reason))
 }
 
-fn nothing(reason: &'static str) -> Error {
+fn auth_error(reason: &'static str) -> Error {
     Error::new(Code::AuthenticationFailed).because(reason)
 }
 
-/// The log-in request, or none if this credential has none or its file was not read yet.
+/// Builds the login request. Returns `None` if the credential can't log in or its file hasn't been read yet.
 fn log_in<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> Result<Option<LogIn<'a>>> {
     Ok(Some(match credential {
         Credential::AppRole { mount, role_id, secret_id } => LogIn::app_role(mount, role_id, secret_id),
@@ -77,18 +77,18 @@ fn log_in<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> R
     }))
 }
 
-/// Checks that a wrapping token was made where the role's secret ids are made. If not, somebody may have put another
-/// token in its place. Names of roles are ASCII without case, and OpenBao 2.7 writes them in lower case there.
-pub(super) fn check_place(mount: &ApiPath, role: Option<&Mount>, path: &str) -> Result<()> {
+/// Checks that a wrapping token's creation path is the role's `secret-id` endpoint. If not, the token may have been
+/// swapped. Role names are case-insensitive ASCII, and OpenBao 2.7 lowercases them in this path.
+pub(super) fn check_creation_path(mount: &ApiPath, role: Option<&Mount>, path: &str) -> Result<()> {
     let Some(role) = role else { return Ok(()) };
-    let right = format!("auth/{}/role/{}/secret-id", mount.decoded(), role.decoded());
+    let expected = format!("auth/{}/role/{}/secret-id", mount.decoded(), role.decoded());
     let name = path.strip_prefix(&format!("auth/{}/role/", mount.decoded()));
     let name = name.and_then(|name| name.strip_suffix("/secret-id"));
     if name.is_some_and(|name| name.eq_ignore_ascii_case(&role.decoded())) {
         return Ok(());
     }
     let reason = "the wrapping token is for something else: someone may have replaced it";
-    Err(Error::new(Code::AuthenticationFailed).about(right).because(reason))
+    Err(Error::new(Code::AuthenticationFailed).about(expected).because(reason))
 }
 
 /// Removes what editors add to a file: a byte-order mark and the final line break.

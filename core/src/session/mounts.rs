@@ -1,19 +1,19 @@
-//! The mounts that were asked about, so that each costs one request of a client.
+//! Caches the engine type of each mount, so that a client looks it up only once.
 
-/// How many are remembered; most clients use one or two.
-const MOST: usize = 64;
+/// The capacity of the cache. Most clients use one or two mounts.
+const MAX_MOUNTS: usize = 64;
 
-/// Whether each of them is known to be KVv2. If OpenBao did not say, the answers to changes show it.
+/// Whether each mount is known to be KVv2. If the lookup was inconclusive, responses to writes reveal it.
 #[derive(Debug, Default)]
 pub(crate) struct Mounts(Vec<(Box<str>, bool)>);
 
 impl Mounts {
-    /// None where nobody has asked.
+    /// Returns `None` if the mount hasn't been looked up.
     pub fn is_kv2(&self, mount: &str) -> Option<bool> {
         self.0.iter().find(|(known, _)| **known == *mount).map(|(_, is_kv2)| *is_kv2)
     }
 
-    /// It answered as KVv2 does.
+    /// Records that the mount responded like KVv2.
     pub fn saw_kv2(&mut self, mount: &str) {
         if self.is_kv2(mount) != Some(true) {
             self.note(mount, true);
@@ -22,16 +22,16 @@ impl Mounts {
 
     pub fn note(&mut self, mount: &str, is_kv2: bool) {
         self.forget(mount);
-        self.0.truncate(MOST - 1);
+        self.0.truncate(MAX_MOUNTS - 1);
         self.0.insert(0, (mount.into(), is_kv2));
     }
 
-    /// It answered as another engine does, or is gone.
+    /// Forgets a mount that responded like another engine or no longer exists.
     pub fn forget(&mut self, mount: &str) {
         self.0.retain(|(known, _)| **known != *mount);
     }
 
-    /// Mounts were changed.
+    /// Forgets all mounts, after the mount table has changed.
     pub fn clear(&mut self) {
         self.0.clear();
     }

@@ -1,39 +1,39 @@
-//! The nodes of the cluster, and which of them to ask first.
+//! The cluster's nodes, and the order in which they are tried.
 
 use std::time::Duration;
 
 use crate::config::Origin;
 use crate::error::Error;
 
-/// One node: its index in the list of URLs.
+/// A node's index in the list of URLs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NodeId(usize);
 
 /// The rank of a node that failed and is suspect.
 const MAX_RANK: u8 = 3;
 
-/// The configured nodes. A client stays with the node that answered last, since its connection is open. A node that failed
-/// is asked last, until the others have failed as well.
+/// The configured nodes. The client sticks to the node that responded last, because its connection is open. A failed
+/// node is tried last, until the others fail too.
 ///
-/// A node whose answer contradicts the leader is suspect: a leader that slept through an election goes on answering for
-/// minutes, and a removed node without end. It is asked after all others that did not fail, until it acknowledges a write
-/// with check-and-set, which takes a leader, or a leader read shows that it was right.
+/// A node that contradicts the leader is suspect: a leader that was paused during an election keeps responding for
+/// minutes, and a removed node does so indefinitely. A suspect node is tried after all healthy ones, until it
+/// acknowledges a check-and-set write, which requires a leader, or a leader read confirms its response.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     list: Vec<Node>,
-    /// In the order in which they are to be asked.
+    /// The nodes in order of preference.
     order: Vec<NodeId>,
-    /// How long answers take: as long as the slowest of the last ones, less an eighth for each that was faster.
-    answer_time: Duration,
-    /// Whether none has answered this client yet, and its host was not told of that.
-    pub are_new: bool,
+    /// The recent peak latency. It decays by an eighth with each faster response.
+    latency: Duration,
+    /// `true` until a node responds or the host is notified that none does.
+    pub never_responded: bool,
 }
 
 #[derive(Debug)]
 struct Node {
     origin: Origin,
     suspect: bool,
-    /// It failed when it was asked last. That is worse than being suspect, since an old answer is noticed.
+    /// Whether its last attempt failed. This ranks below suspect, because stale responses can be detected.
     failed: bool,
 }
 
@@ -41,44 +41,44 @@ impl Nodes {
     pub fn new(origins: impl Iterator<Item = Origin>) -> Self {
         let list: Vec<_> = origins.map(|origin| Node { origin, suspect: false, failed: false }).collect();
         let order = (0..list.len()).map(NodeId).collect();
-        Self { list, order, answer_time: Duration::ZERO, are_new: true }
+        Self { list, order, latency: Duration::ZERO, never_responded: true }
     }
 
-    /// The first node that is not among those already asked.
+    /// Returns the best node that isn't in `asked`.
     pub fn choose(&self, asked: &[NodeId]) -> Option<NodeId> {
         let left = self.order.iter().copied().filter(|id| !asked.contains(id));
         left.min_by_key(|id| self.rank(*id))
     }
 
-    /// The first of those not yet asked that is not suspect.
+    /// Returns the best node that is neither in `asked` nor suspect.
     pub fn choose_trusted(&self, asked: &[NodeId]) -> Option<NodeId> {
         let left = self.order.iter().copied().filter(|id| !asked.contains(id) && !self.is_suspect(*id));
         left.min_by_key(|id| self.rank(*id))
     }
 
-    /// The next node to ask while none serves: all take turns, suspect or not. Otherwise a client that trusts only a node
-    /// which is down would never ask the others, and they may have another leader by now.
-    pub fn take_turn(&mut self) -> Option<NodeId> {
+    /// Returns the next node to probe during an outage, round-robin and including suspect nodes. Otherwise a client
+    /// whose only trusted node is down would never try the others, which may have elected a new leader.
+    pub fn next_round_robin(&mut self) -> Option<NodeId> {
         let id = self.order.first().copied()?;
         self.put_last(id);
         Some(id)
     }
 
-    /// Notes how long an answer took.
-    pub fn took(&mut self, time: Duration) {
-        self.answer_time = time.max(self.answer_time * 7 / 8);
+    /// Records the latency of a response.
+    pub fn record_latency(&mut self, time: Duration) {
+        self.latency = time.max(self.latency * 7 / 8);
     }
 
-    /// How long answers take at the moment.
-    pub fn answer_time(&self) -> Duration {
-        self.answer_time
+    /// Returns the recent peak latency.
+    pub fn latency(&self) -> Duration {
+        self.latency
     }
 
     pub fn origin(&self, id: NodeId) -> Option<&Origin> {
         self.list.get(id.0).map(|node| &node.origin)
     }
 
-    /// Adds the node that was asked, and the number of tries, to an error.
+    /// Adds the node's address and the number of attempts to an error.
     pub fn name_in(&self, error: Error, node: Option<NodeId>, tries: u32) -> Error {
         match node.and_then(|node| self.origin(node)) {
             Some(origin) => error.at(origin.as_str(), tries),
@@ -90,14 +90,13 @@ impl Nodes {
         self.list.iter().position(|known| known.origin == *origin).map(NodeId)
     }
 
-    /// The node that a redirect to this address leads to, for this target. Of several below one host it is one that was
-    /// not asked yet.
+    /// Returns the node that a redirect for `target` points to. If several share the host, prefers one not in `asked`.
     pub fn redirected(&self, origin: &Origin, path: &str, target: &str, asked: &[NodeId]) -> Option<NodeId> {
-        let meant = self.list.iter().enumerate().filter(|(_, node)| node.origin.is_meant_by(origin, path, target));
+        let meant = self.list.iter().enumerate().filter(|(_, node)| node.origin.matches_redirect(origin, path, target));
         meant.map(|(index, _)| NodeId(index)).min_by_key(|id| asked.contains(id))
     }
 
-    /// All of them, in the order in which they are to be asked.
+    /// Returns all nodes in the order in which they would be tried.
     pub fn in_order(&self) -> Vec<NodeId> {
         let ranked = |rank| self.order.iter().copied().filter(move |id| self.rank(*id) == rank);
         (0..=MAX_RANK).flat_map(ranked).collect()
@@ -107,7 +106,7 @@ impl Nodes {
         self.list.get(id.0).is_some_and(|node| node.suspect)
     }
 
-    /// Lower ones are asked first.
+    /// Nodes with a lower rank are tried first.
     fn rank(&self, id: NodeId) -> u8 {
         self.list.get(id.0).map_or(MAX_RANK, |node| 2 * u8::from(node.failed) + u8::from(node.suspect))
     }
@@ -116,26 +115,26 @@ impl Nodes {
         self.list.len()
     }
 
-    /// The node's answer contradicts the leader. True if it was not suspect before. If there is only one address, there may
-    /// be many nodes behind it, and none is suspected.
+    /// Marks a node as suspect, and returns `true` if it wasn't already. A single address is never marked, because it
+    /// may be a load balancer.
     pub fn suspect(&mut self, id: NodeId) -> bool {
         self.list.len() > 1 && self.list.get_mut(id.0).is_some_and(|node| !std::mem::replace(&mut node.suspect, true))
     }
 
-    /// The node's answer turned out to be right.
+    /// Clears the suspect mark, after the node's response was confirmed.
     pub fn trust(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.suspect = false;
         }
     }
 
-    /// The node acknowledged a write, so it is, or has, a leader.
+    /// Records that the node acknowledged a write, which proves that it is the leader or can reach it.
     pub fn acknowledged(&mut self, id: NodeId) {
         self.trust(id);
         self.answered(id);
     }
 
-    /// The node answered as a node should: it is asked first from now on.
+    /// Records a valid response, and moves the node to the front.
     pub fn answered(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.failed = false;
@@ -146,7 +145,7 @@ impl Nodes {
         }
     }
 
-    /// The node failed: it is asked last from now on.
+    /// Records a failure, and moves the node to the back.
     pub fn failed(&mut self, id: NodeId) {
         if let Some(node) = self.list.get_mut(id.0) {
             node.failed = true;
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suspect_node_is_asked_before_one_that_failed() {
+    fn suspect_node_is_preferred_to_failed_node() {
         let mut nodes = nodes(3);
         nodes.suspect(NodeId(0));
         nodes.suspect(NodeId(1));

@@ -1,50 +1,50 @@
-//! The retry budget of one client. What fails for one operation in ten thousand is sent again at once. What fails for all
-//! must not double the load of a cluster that has too much of it already.
+//! A client's retry budget. Occasional failures are retried immediately, but widespread ones must not double the load
+//! on a cluster that is already overloaded.
 
 use std::time::Duration;
 
-/// How many retries may come in a burst.
+/// The maximum burst of retries.
 const BURST: u32 = 100;
 
-/// How long it takes until one more may be made: 20 in a second.
+/// The time to regain one retry: 20 per second.
 const REFILL: Duration = Duration::from_millis(50);
 
-/// How many retries may be made at the moment.
+/// A token bucket of retries.
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
     left: u32,
-    /// Until when it was refilled.
-    counted: Duration,
+    /// The time of the last refill.
+    refilled_at: Duration,
 }
 
 impl Default for RetryBudget {
     fn default() -> Self {
-        Self { left: BURST, counted: Duration::ZERO }
+        Self { left: BURST, refilled_at: Duration::ZERO }
     }
 }
 
 impl RetryBudget {
-    /// A request was served, so that one more may be made: when an outage is over, those who waited get through.
+    /// Adds one retry after a successful request, so that waiting requests drain quickly after an outage.
     pub fn earn(&mut self) {
         self.left = BURST.min(self.left + 1);
     }
 
-    /// Takes one retry, or says how long to wait for it.
+    /// Takes one retry, or returns how long to wait for the next.
     pub fn take(&mut self, now: Duration) -> Result<(), Duration> {
-        let passed = now.saturating_sub(self.counted);
+        let passed = now.saturating_sub(self.refilled_at);
         let back = u32::try_from(passed.as_nanos() / REFILL.as_nanos()).unwrap_or(u32::MAX);
         if self.left.saturating_add(back) >= BURST {
-            (self.left, self.counted) = (BURST, now);
+            (self.left, self.refilled_at) = (BURST, now);
         } else {
             self.left += back;
-            self.counted += REFILL * back;
+            self.refilled_at += REFILL * back;
         }
         match self.left.checked_sub(1) {
             Some(left) => {
                 self.left = left;
                 Ok(())
             }
-            None => Err(self.counted.saturating_add(REFILL).saturating_sub(now)),
+            None => Err(self.refilled_at.saturating_add(REFILL).saturating_sub(now)),
         }
     }
 }

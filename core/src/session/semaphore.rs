@@ -1,5 +1,4 @@
-//! Limits on what is under way at once: operations of a client, and requests of one secret. Slots are given out in the order
-//! of asking.
+//! Concurrency limits for a client's operations and for requests to one secret. Slots are granted in FIFO order.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -8,74 +7,73 @@ use std::time::Duration;
 use crate::host::{Host, Signal};
 use crate::http::Request;
 
-/// As many slots as operations may be under way.
+/// A fair semaphore with one slot per concurrent operation.
 #[derive(Debug)]
 pub(crate) struct Semaphore(Mutex<State>);
 
 #[derive(Debug)]
 struct State {
     free: usize,
-    /// Given to those who wait when their turn comes. The signal of one who gave up is gone.
+    /// The waiters' signals, in order. A cancelled waiter leaves a dead reference.
     queue: VecDeque<Weak<Signal>>,
-    /// How many of them gave up.
-    gone: usize,
+    /// The number of cancelled waiters in `queue`.
+    cancelled: usize,
 }
 
 impl State {
-    /// The first who still waits.
+    /// Removes and returns the first waiter that hasn't been cancelled.
     fn next(&mut self) -> Option<Arc<Signal>> {
         loop {
-            let turn = self.queue.pop_front()?.upgrade();
-            if turn.is_some() {
-                return turn;
+            let signal = self.queue.pop_front()?.upgrade();
+            if signal.is_some() {
+                return signal;
             }
-            self.gone -= 1;
+            self.cancelled -= 1;
         }
     }
 
-    /// One more gave up. They leave the queue together, when they are half of it: each costs the same then, however
-    /// many wait.
-    fn give_up(&mut self) {
-        self.gone += 1;
-        if self.gone > self.queue.len() / 2 {
-            self.queue.retain(|turn| turn.strong_count() > 0);
-            self.gone = 0;
+    /// Counts a cancelled waiter. They are removed in bulk once they fill half the queue, which is amortized O(1).
+    fn cancel(&mut self) {
+        self.cancelled += 1;
+        if self.cancelled > self.queue.len() / 2 {
+            self.queue.retain(|signal| signal.strong_count() > 0);
+            self.cancelled = 0;
         }
     }
 }
 
 impl Semaphore {
     pub fn new(count: usize) -> Self {
-        Self(Mutex::new(State { free: count, queue: VecDeque::new(), gone: 0 }))
+        Self(Mutex::new(State { free: count, queue: VecDeque::new(), cancelled: 0 }))
     }
 
-    /// Takes a slot if one is free, otherwise a place in the queue.
+    /// Takes a free slot, or joins the queue.
     pub fn queue(self: &Arc<Self>) -> Slot {
         let mut state = self.lock();
-        // Nobody waits while a slot is free: one that is given back goes to the first in the queue.
-        let turn = if let Some(free) = state.free.checked_sub(1) {
+        // A free slot implies an empty queue, because released slots go directly to the first waiter.
+        let signal = if let Some(free) = state.free.checked_sub(1) {
             state.free = free;
             None
         } else {
-            let turn = Arc::new(Signal::default());
-            state.queue.push_back(Arc::downgrade(&turn));
-            Some(turn)
+            let signal = Arc::new(Signal::default());
+            state.queue.push_back(Arc::downgrade(&signal));
+            Some(signal)
         };
         drop(state);
-        Slot { slots: self.clone(), turn }
+        Slot { slots: self.clone(), signal }
     }
 
-    /// Ends the queue: whoever waits, and whoever comes, has a slot. A closed client refuses them.
+    /// Lifts the limit: all current and future waiters get a slot, so that a closed client can reject them.
     pub fn open(&self) {
         let mut state = self.lock();
-        // No more operations than this can ever be under way.
+        // Effectively unlimited, with room for releases.
         state.free = usize::MAX / 2;
-        let turns: Vec<_> = std::iter::from_fn(|| state.next()).collect();
-        for turn in &turns {
-            turn.give();
+        let signals: Vec<_> = std::iter::from_fn(|| state.next()).collect();
+        for signal in &signals {
+            signal.give();
         }
         drop(state);
-        turns.iter().for_each(|turn| turn.wake(1));
+        signals.iter().for_each(|signal| signal.wake(1));
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -83,30 +81,30 @@ impl Semaphore {
     }
 }
 
-/// How many reads of one secret are under way at once.
-const MOST_READS: usize = 50;
+/// The maximum number of concurrent reads of one secret.
+const MAX_READS: usize = 50;
 
-/// Queues of requests for the same KVv2 secret: one change at a time, and so many reads. One that nobody is in is forgotten
-/// by the next request.
+/// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time. Unused queues are removed by the
+/// next request.
 ///
-/// Otherwise OpenBao's Raft storage could stop for good. It allows 64 transactions. A read begins one and waits for the
-/// secret's lock; a change has the lock and waits for a transaction.
+/// Without this limit, OpenBao's Raft storage can deadlock. It allows 64 transactions. A read opens one and waits for
+/// the secret's lock, while a write holds the lock and waits for a transaction.
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
-    /// How many requests the client sends at once, whatever they are for.
-    most: usize,
+    /// The client's overall concurrency limit.
+    max_concurrent: usize,
     list: Vec<(String, usize, Arc<Semaphore>)>,
 }
 
 impl Queues {
-    pub fn new(most: usize) -> Self {
-        Self { most, list: Vec::new() }
+    pub fn new(max_concurrent: usize) -> Self {
+        Self { max_concurrent, list: Vec::new() }
     }
 
-    /// Takes a slot for this request, or a place in the queue; none if it needs no slot.
+    /// Takes a slot for `request`, or joins the queue. Returns `None` if the request needs no slot.
     pub fn queue(&mut self, request: &Request) -> Option<Slot> {
-        let count = if request.method.is_read() { MOST_READS } else { 1 };
-        if self.most <= count {
+        let count = if request.method.is_read() { MAX_READS } else { 1 };
+        if self.max_concurrent <= count {
             return None;
         }
         let secret = secret(&request.target)?;
@@ -119,18 +117,18 @@ impl Queues {
         Some(slots.queue())
     }
 
-    /// Ends all queues, as [`Semaphore::open`].
+    /// Lifts the limits of all queues, like [`Semaphore::open`].
     pub fn open(self) {
         self.list.iter().for_each(|(.., slots)| slots.open());
     }
 }
 
-/// Mount and path of the KVv2 secret that a request is for, as far as the request shows that.
+/// Returns the mount and path of the KVv2 secret that `target` appears to address.
 fn secret(target: &str) -> Option<String> {
     let path = target.split_once('?').map_or(target, |(path, _)| path).strip_prefix("/v1/")?;
     let mut end = 0;
     for part in path.split('/') {
-        // No mount begins there.
+        // The first segment is always part of the mount.
         if end > 0 && ["data", "metadata", "subkeys", "delete", "undelete", "destroy"].contains(&part) {
             return Some([path.get(..end)?, path.get(end + part.len()..)?].concat());
         }
@@ -139,28 +137,28 @@ fn secret(target: &str) -> Option<String> {
     None
 }
 
-/// A slot, or a place in the queue for one. Dropping it gives back either.
+/// A slot, or a position in the queue for one. Released on drop.
 #[derive(Debug)]
 pub(crate) struct Slot {
     slots: Arc<Semaphore>,
-    /// None if a slot was free at once.
-    turn: Option<Arc<Signal>>,
+    /// `None` if a slot was free immediately.
+    signal: Option<Arc<Signal>>,
 }
 
 impl Slot {
-    /// Whether the turn has come.
+    /// Returns `true` if the slot has been granted.
     pub fn is_taken(&self) -> bool {
-        self.turn.as_ref().is_none_or(|turn| turn.is_given())
+        self.signal.as_ref().is_none_or(|signal| signal.is_given())
     }
 
-    /// Waits until the turn has come. False if the deadline came first.
+    /// Waits until the slot is granted. Returns `false` if the deadline passes first.
     pub async fn take<H: Host>(&self, host: &H, deadline: Duration) -> bool {
-        while let Some(turn) = self.turn.as_ref().filter(|turn| !turn.is_given()) {
+        while let Some(signal) = self.signal.as_ref().filter(|signal| !signal.is_given()) {
             let left = deadline.saturating_sub(host.now().monotonic);
             if left.is_zero() {
                 return false;
             }
-            turn.wait(host, left).await;
+            signal.wait(host, left).await;
         }
         true
     }
@@ -168,10 +166,10 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        // All of it under the lock, or its turn could come after it gave up.
+        // Hold the lock throughout, or the slot could be granted after the waiter was cancelled.
         let mut state = self.slots.lock();
-        if self.turn.take().is_some_and(|turn| !turn.is_given()) {
-            return state.give_up();
+        if self.signal.take().is_some_and(|signal| !signal.is_given()) {
+            return state.cancel();
         }
         let Some(next) = state.next() else {
             state.free += 1;
@@ -189,7 +187,7 @@ mod tests {
     use crate::http::Method;
 
     #[test]
-    fn slots_are_given_in_the_order_of_asking_and_none_is_lost() {
+    fn slots_are_granted_in_fifo_order_without_leaks() {
         let slots = Arc::new(Semaphore::new(1));
         let first = slots.queue();
         let (second, third, fourth) = (slots.queue(), slots.queue(), slots.queue());
@@ -197,8 +195,8 @@ mod tests {
         drop(third);
         drop(first);
         assert!(second.is_taken() && !fourth.is_taken());
-        assert!(!slots.queue().is_taken(), "who comes late does not overtake");
-        // Its turn came, and it was not used.
+        assert!(!slots.queue().is_taken(), "a new waiter doesn't skip the queue");
+        // Drop a slot that was granted but never used.
         drop(second);
         assert!(fourth.is_taken());
         drop(fourth);
@@ -206,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_has_a_queue_while_somebody_is_in_it() {
+    fn per_secret_queue_exists_only_while_in_use() {
         let mut queues = Queues::new(51);
         let mut queue = |method, target: &str| {
             let node = crate::config::Origin::parse("http://127.0.0.1:1").unwrap();
@@ -217,29 +215,29 @@ mod tests {
         let second = queue(Method::Delete, "/v1/team/kv/metadata/a?x=1").unwrap();
         let other = queue(Method::Post, "/v1/team/kv/data/b").unwrap();
         assert!(first.is_taken() && !second.is_taken() && other.is_taken());
-        assert!(queue(Method::Get, "/v1/team/kv/data/a").unwrap().is_taken(), "reads don't wait for changes");
+        assert!(queue(Method::Get, "/v1/team/kv/data/a").unwrap().is_taken(), "reads don't wait for writes");
         assert!(queue(Method::Post, "/v1/sys/mounts/a").is_none());
         drop((first, other));
         assert!(second.is_taken() && !queue(Method::Post, "/v1/team/kv/destroy/a").unwrap().is_taken());
         drop(second);
         assert!(queue(Method::Post, "/v1/team/kv/data/c").unwrap().is_taken());
-        assert_eq!(queues.list.len(), 1, "the others are forgotten");
+        assert_eq!(queues.list.len(), 1, "unused queues are removed");
     }
 
     #[test]
-    fn giving_up_costs_the_same_however_many_wait() {
+    fn cancellation_takes_amortized_constant_time() {
         let slots = Arc::new(Semaphore::new(1));
         let first = slots.queue();
         let mut waiting: Vec<_> = (0..10_000).map(|_| slots.queue()).collect();
         let last = waiting.pop();
         let mut steps = 0;
-        // The ones that came last give up first: each was behind all others.
+        // Cancel from the back of the queue, the worst case for a linear search.
         while let Some(slot) = waiting.pop() {
             let before = slots.lock().queue.len();
             drop(slot);
             let state = slots.lock();
             steps += if state.queue.len() < before { before } else { 1 };
-            assert_eq!(state.queue.len(), waiting.len() + 1 + state.gone);
+            assert_eq!(state.queue.len(), waiting.len() + 1 + state.cancelled);
         }
         assert!(steps <= 4 * 10_000, "{steps} steps");
         drop(first);

@@ -1,11 +1,11 @@
-//! The client's token: how long it is used, when it is renewed or replaced, and the one log-in for all who need it.
+//! The client's token: its lifetime, its renewal or replacement, and the login that concurrent calls share.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use secrecy::SecretString;
 
-use super::log_in_step::{LogInStep, check_place, first, trim_file};
+use super::log_in_step::{LogInStep, check_creation_path, first, trim_file};
 use crate::call::auth::{LeasedProof, LogInAnswer, Proof, Renewal, look_up_lease, renew_proof};
 use crate::call::wrapping::unwrap_secret_id;
 use crate::call::{Call, Replay, RequestSpec};
@@ -15,20 +15,18 @@ use crate::http::{Failure, FailureKind};
 use crate::rules::{Rule, Rules};
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
-/// A token is not sent any more so shortly before its end, since it could expire on the way: in the last tenth of its
-/// lease, but no earlier than this.
-const LONGEST_MARGIN: Duration = Duration::from_secs(30);
+/// A token isn't used in the last tenth of its lease, because it could expire in transit. This caps that margin.
+const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
-/// How long to wait, at least, after a renewal that got no answer.
-const SOONEST_AGAIN: Duration = Duration::from_secs(1);
+/// The minimum delay before retrying a renewal that got no response.
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// How long after its first use a token that was given is looked up: by one of the first [`FEW_USES`] requests, or by a
-/// later one. So a program that runs for a moment sends nothing more, and a token that may be used only a few times keeps
-/// its uses.
+/// How long after its first use a supplied token is looked up: during the first [`FEW_USES`] requests, and after them.
+/// The delay spares short-lived processes an extra request, and preserves the uses of a limited-use token.
 const LOOK_UP_AFTER: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(2));
 const FEW_USES: u32 = 5;
 
-/// Which token it is, counted from the first. A refusal concerns the token that was refused and no later one.
+/// A token's sequence number. A rejection applies only to that generation, never to a later token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Generation(u64);
 
@@ -36,49 +34,49 @@ pub(crate) struct Generation(u64);
 struct Token {
     proof: Proof,
     generation: Generation,
-    /// None if it has no end, or none that is known.
+    /// `None` if the token doesn't expire or its lease is unknown.
     lease: Option<Lease>,
     /// Uses that no request has reserved yet; `None` if unlimited or unknown.
     uses_left: Option<u64>,
 }
 
-/// How long a token is good, on the monotonic clock.
+/// A token's lifetime, on the monotonic clock.
 #[derive(Clone, Copy, Debug)]
 struct Lease {
-    /// How long it was good when it was issued.
+    /// The original lease duration.
     length: Duration,
-    /// Until when it is sent, the margin already taken off.
+    /// The expiry time, minus the safety margin.
     use_until: Duration,
-    /// From when on it is to be renewed, or replaced.
+    /// When the token is due for renewal or replacement.
     refresh_from: Duration,
     /// Whether a renewal can extend it.
     renewable: bool,
 }
 
-/// What a call has to do for a token.
+/// What a call must do to get a token.
 pub(crate) enum Need {
-    /// Use this one.
+    /// Use this token.
     Use(Proof, Generation),
-    /// Get one for all, beginning with this step. The call can use the old token after that, if there is one.
+    /// Obtain a token for all callers, starting with this step. The old token, if any, remains usable afterwards.
     Get(Requester, LogInStep, Purpose, Option<(Proof, Generation)>),
-    /// Wait for another call to get one, but no longer than so long.
+    /// Wait for another call to obtain a token, at most for the given duration.
     Wait(Waiter, Duration),
 }
 
-/// Why a call asks for a token.
+/// Why a call requests a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// There is none.
+    /// There is no usable token.
     LogIn,
-    /// The one that there is ends soon, or its lease is not known yet: it stays the same.
+    /// The token expires soon, or its lease is still unknown. The token itself doesn't change.
     Renewal,
-    /// The one that there is ends soon, and can't be renewed.
+    /// The token expires soon and can't be renewed.
     Replacement,
 }
 
-/// What a renewal brought.
+/// The outcome of a renewal.
 pub(crate) enum Renewed {
-    /// A longer lease, asked for at this moment.
+    /// The new lease, and the time at which it was requested.
     Lease(LeasedProof, Duration),
     Refused,
     NoAnswer,
@@ -87,19 +85,19 @@ pub(crate) enum Renewed {
 #[derive(Debug)]
 pub(crate) struct Tokens {
     credential: Option<Credential>,
-    /// The namespace of the log-in, if it is not the client's.
+    /// The login namespace, if it differs from the client's.
     namespace: Option<Arc<str>>,
     token: Option<Token>,
     generations: u64,
-    /// The log-in, renewal or replacement that is under way.
+    /// The in-flight login, renewal or replacement.
     log_in: SharedRequest,
-    /// How long before its end a token is renewed.
+    /// How long before expiry a token is renewed.
     threshold: Duration,
-    /// The token was given, and its lease is still to be found out.
+    /// Set while the lease of a supplied token is unknown.
     unknown: Option<UnknownLease>,
-    /// What was read and a server did not know. What is read next is compared with it once; the next operation tries it again.
+    /// The last loaded token that a server rejected. The next load is compared with it once; later operations retry it.
     dead: Option<Proof>,
-    /// How many requests for the wrapped secret id got no answer. Whoever finds it gone then need not look for a thief.
+    /// The number of unwrap requests without a response. If any, a spent wrapping token doesn't imply theft.
     pub unanswered_unwraps: u32,
     /// Whether a server has accepted any token of this client.
     pub was_accepted: bool,
@@ -113,7 +111,7 @@ impl Tokens {
         };
         let given = match &credential {
             Some(Credential::Token(text)) => Some(Arc::new(text.clone())),
-            // An empty token is none, and is not sent.
+            // An empty token is never sent.
             Some(Credential::AutoAuth) => Some(Arc::default()),
             _ => None,
         };
@@ -142,12 +140,11 @@ impl Tokens {
         self.dead = None;
     }
 
-    /// What to do for a token at this moment. A token that was given is used at once; it is looked up only after seconds of
-    /// use.
+    /// Decides how a request gets its token. A supplied token is used immediately, and only looked up seconds later.
     pub fn token_for_request(&mut self, now: Duration, rules: Rules) -> Result<Need> {
-        let is_given = self.is_given();
+        let is_supplied = self.is_supplied();
         let lease = self.token.as_ref().and_then(|token| token.lease);
-        if lease.is_none_or(|lease| now < lease.use_until || is_given)
+        if lease.is_none_or(|lease| now < lease.use_until || is_supplied)
             && let Some((proof, generation)) = self.reserve_use()
         {
             // A renewal would take a use that another request may have reserved.
@@ -161,9 +158,9 @@ impl Tokens {
                 return Ok(Need::Use(proof, generation));
             }
             let (step, purpose) = match (proof.token(), lease) {
-                (Some(token), None) => (LogInStep::Ask(look_up_lease(token.clone())), Purpose::Renewal),
+                (Some(token), None) => (LogInStep::Send(look_up_lease(token.clone())), Purpose::Renewal),
                 (Some(token), Some(lease)) if lease.renewable && may_renew => {
-                    (LogInStep::Ask(renew_proof(token.clone())), Purpose::Renewal)
+                    (LogInStep::Send(renew_proof(token.clone())), Purpose::Renewal)
                 }
                 (_, Some(_)) if self.logs_in() => (self.step(None)?, Purpose::Replacement),
                 _ => return Ok(Need::Use(proof, generation)),
@@ -204,7 +201,7 @@ impl Tokens {
         error
     }
 
-    /// A request for a token, or about it, in the namespace of the log-in: OpenBao renews no token from another one.
+    /// Moves a token request to the login namespace. OpenBao doesn't renew a token from any other.
     pub fn in_login_namespace<T>(&self, call: Call<T>) -> Call<T> {
         match &self.namespace {
             Some(namespace) => call.in_namespace(namespace),
@@ -216,7 +213,7 @@ impl Tokens {
         first(self.credential.as_ref(), loaded)
     }
 
-    /// The next step after the credential was read, or could not be.
+    /// Returns the next step after loading the credential.
     pub fn loaded(&mut self, loaded: std::result::Result<SecretString, Failure>) -> Result<LogInStep> {
         let source = self.credential.as_ref().and_then(Credential::source);
         let error = |code| Error::new(code).about(source.as_ref().map_or("", Source::name).to_owned());
@@ -230,22 +227,22 @@ impl Tokens {
         })?;
         let step = self.step(Some(&trim_file(&text)))?;
         match (&step, self.dead.take()) {
-            (LogInStep::Have(grant), Some(dead)) if grant.proof.is(&dead) => {
+            (LogInStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {
                 Err(error(Code::AuthenticationFailed).because("it still holds a token that the server rejects"))
             }
             _ => Ok(step),
         }
     }
 
-    /// The next step after an answer of a server.
-    pub fn gained(&mut self, gain: LogInAnswer) -> Result<LogInStep> {
-        match (gain, &mut self.credential) {
-            (LogInAnswer::Proof(grant), _) => Ok(LogInStep::Have(grant)),
+    /// Returns the next step after a server response.
+    pub fn on_login_response(&mut self, response: LogInAnswer) -> Result<LogInStep> {
+        match (response, &mut self.credential) {
+            (LogInAnswer::Proof(grant), _) => Ok(LogInStep::Done(grant)),
             (LogInAnswer::MadeAt(path), Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. })) => {
-                check_place(mount, role.as_ref(), &path)?;
-                // It was asked once, and need not be again.
+                check_creation_path(mount, role.as_ref(), &path)?;
+                // The check has passed and needn't be repeated.
                 *role = None;
-                unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Ask)
+                unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Send)
             }
             (LogInAnswer::SecretId(secret_id), Some(Credential::WrappedAppRole { mount, role_id, .. })) => {
                 let (mount, role_id) = (mount.clone(), role_id.clone());
@@ -256,28 +253,28 @@ impl Tokens {
         }
     }
 
-    /// The next step if another call has unwrapped the secret id meanwhile.
+    /// Returns the next step if another call has unwrapped the secret ID in the meantime.
     pub fn unwrapped(&self) -> Option<LogInStep> {
         let is_wrapped = matches!(self.credential, Some(Credential::WrappedAppRole { .. }) | None);
         self.step(None).ok().filter(|_| !is_wrapped)
     }
 
-    /// Whether this request unwraps the secret id. It is the only one on the way to a token that is not sent twice.
+    /// Returns `true` if `spec` unwraps the secret ID, the only login step that can't be retried.
     pub fn unwraps(&self, spec: &RequestSpec) -> bool {
         matches!(self.credential, Some(Credential::WrappedAppRole { .. })) && spec.replay == Replay::Unsafe
     }
 
-    /// Whether somebody else obtained the token. It is used until a server refuses it, since it may be renewed elsewhere.
-    fn is_given(&self) -> bool {
+    /// Returns `true` if the application supplied the token. It may be renewed elsewhere, so it is used until rejected.
+    fn is_supplied(&self) -> bool {
         matches!(self.credential, Some(Credential::Token(_)))
     }
 
-    /// The call that gets a token shows progress at this moment. False if it was held up, and another took over.
+    /// Extends the requester's claim on the shared login. Returns `false` if it stalled and another call took over.
     pub fn extend(&mut self, requester: &Requester, now: Duration) -> bool {
         self.log_in.extend(requester, now.saturating_add(LEASE))
     }
 
-    /// Ends a log-in or replacement with a token that was asked for at `sent`.
+    /// Completes a login or replacement with a token that was requested at `sent`.
     pub fn obtained(&mut self, requester: &Requester, grant: LeasedProof, sent: Duration) {
         // If another call took over, its token is the one in use.
         if self.log_in.finish(requester, None) {
@@ -286,25 +283,25 @@ impl Tokens {
         }
     }
 
-    /// Ends a log-in with an error, for all who wait for it with a deadline up to `until`.
+    /// Fails a login, and passes the error to all waiters with deadlines up to `until`.
     pub fn failed(&mut self, requester: &Requester, error: Error, until: Duration) {
         self.log_in.finish(requester, Some(Err((error, until))));
     }
 
-    /// Ends the renewal of the token of this generation, or an attempt to replace it that brought none. Without an answer
-    /// it is tried again later. If the renewal is refused, or gives less time than there was, the token is replaced next.
+    /// Completes a renewal, or a failed replacement, of the token `generation`. If there was no response, it is retried
+    /// later. If the renewal was rejected or returned a shorter lease, the token is replaced next.
     ///
-    /// True if the lease was not known before: it may be near its end.
+    /// Returns `true` if the lease was unknown before, in which case it may be about to expire.
     pub fn renewed(&mut self, requester: &Requester, generation: Generation, renewed: Renewed, now: Duration) -> bool {
         let before = self.token.as_ref().filter(|token| token.generation == generation).map(|token| token.lease);
         let (true, Some(before)) = (self.log_in.finish(requester, None), before) else { return false };
         let lease = match (renewed, before) {
             (Renewed::NoAnswer, None) => {
-                self.unknown.iter_mut().for_each(|unknown| unknown.put_off(now));
+                self.unknown.iter_mut().for_each(|unknown| unknown.postpone(now));
                 return true;
             }
             (Renewed::NoAnswer, Some(before)) => {
-                let pause = (before.use_until.saturating_sub(now) / 4).max(SOONEST_AGAIN);
+                let pause = (before.use_until.saturating_sub(now) / 4).max(MIN_RETRY_DELAY);
                 Some(Lease { refresh_from: now.saturating_add(pause), ..before })
             }
             (Renewed::Refused, before) => before.map(|lease| Lease { renewable: false, refresh_from: now, ..lease }),
@@ -321,7 +318,7 @@ impl Tokens {
         before.is_none()
     }
 
-    /// The token of this generation was renewed because the caller wished so, by a request that was sent at `sent`.
+    /// Updates the lease after the application renewed the token `generation` with a request sent at `sent`.
     pub fn renewed_by_caller(&mut self, generation: Generation, renewal: Renewal, sent: Duration) {
         let Some(token) = self.token.as_ref().filter(|token| token.generation == generation) else { return };
         if token.lease.is_some() || self.unknown.is_some() {
@@ -337,32 +334,32 @@ impl Tokens {
         }
     }
 
-    /// The lease of a token that was asked for at `sent`; none if it has no end.
+    /// Computes the lease of a token that was requested at `sent`. Returns `None` if it doesn't expire.
     fn lease(&self, grant: &LeasedProof, sent: Duration) -> Option<Lease> {
         let (left, length) = (Duration::from_secs(grant.lease_duration), Duration::from_secs(grant.whole_lease));
         if left.is_zero() {
             return None;
         }
         let end = sent.saturating_add(left);
-        // Of a short lease, a third is early enough. A token that can't be replaced is renewed from the middle on, so that
-        // it does not expire between two requests.
-        let before_end = if self.is_given() { length / 2 } else { self.threshold.min(length / 3) };
+        // Cap the threshold at a third of a short lease. A supplied token can't be replaced, so renew it halfway, to
+        // keep it from expiring between two requests.
+        let before_end = if self.is_supplied() { length / 2 } else { self.threshold.min(length / 3) };
         let refresh_from = end.saturating_sub(before_end);
-        let use_until = end.saturating_sub((length / 10).min(LONGEST_MARGIN));
+        let use_until = end.saturating_sub((length / 10).min(MAX_EXPIRY_MARGIN));
         Some(Lease { length, use_until, refresh_from, renewable: grant.renewable })
     }
 
-    /// Whether the log-in is sent with every request, and there is no token.
+    /// Returns `true` if the credential is sent with every request instead of a token.
     pub fn is_inline(&self) -> bool {
         matches!(self.credential, Some(Credential::Inline(..)))
     }
 
-    /// Whether a new token can be had at any time.
+    /// Returns `true` if the client can log in whenever it needs a new token.
     pub fn logs_in(&self) -> bool {
         self.credential.as_ref().is_some_and(Credential::logs_in)
     }
 
-    /// A server does not know the token of this generation. True if another can be had, or looked for.
+    /// Handles the rejection of the token `generation`. Returns `true` if a new one can be obtained or reloaded.
     pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {
         let is_read = self.credential.as_ref().is_some_and(|credential| credential.source().is_some());
         let replaceable = is_read || self.logs_in();
@@ -376,20 +373,20 @@ impl Tokens {
         replaceable
     }
 
-    /// The token in use, if there is one. There will be no other.
+    /// Drops the credential, so that no new token can be obtained, and returns the current token.
     pub fn retire(&mut self) -> Option<Arc<SecretString>> {
         self.credential = None;
         self.token.as_ref().and_then(|token| token.proof.token().cloned())
     }
 
-    /// Wipes token and credential, and ends the log-in that is under way.
+    /// Zeroizes the token and the credential, and cancels any in-flight login.
     pub fn forget(&mut self) -> Option<Requester> {
         (self.token, self.dead, self.credential) = (None, None, None);
         self.log_in.stop()
     }
 }
 
-/// A token that was given, until its lease is known.
+/// Schedules the lookup of a supplied token's lease.
 #[derive(Debug, Default)]
 struct UnknownLease {
     uses: u32,
@@ -398,7 +395,7 @@ struct UnknownLease {
 }
 
 impl UnknownLease {
-    /// Counts one more use of the token. True if it is to be looked up first.
+    /// Counts one use of the token. Returns `true` if the lookup is due.
     fn is_due(&mut self, now: Duration) -> bool {
         let first_use = *self.first_use.get_or_insert(now);
         let (long, short) = LOOK_UP_AFTER;
@@ -407,8 +404,8 @@ impl UnknownLease {
         now >= first_use.saturating_add(after).max(self.not_before)
     }
 
-    /// No server answered: the next try comes when the token is in use for twice as long.
-    fn put_off(&mut self, now: Duration) {
+    /// Postpones a lookup that got no response until the token has been in use for twice as long.
+    fn postpone(&mut self, now: Duration) {
         self.not_before = now.saturating_add(now.saturating_sub(self.first_use.unwrap_or_default()));
     }
 }

@@ -1,7 +1,7 @@
-//! Who watches which secret: its metadata is read once for all who watch it, at times that are spread.
+//! Watched secrets. Each secret's metadata is polled once for all its watchers, at staggered times.
 //!
-//! Plain data, like the rest of the session. A watcher who comes when a look is due takes it; the others wait for what it
-//! shows.
+//! Plain data, like the rest of the session. The first watcher to arrive when a poll is due performs it, and the others
+//! wait for the result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,49 +11,49 @@ use crate::call::kv2::Version;
 use crate::error::Result;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
-/// How soon to look again after a look that showed less than the client has seen.
-const SOONEST: Duration = Duration::from_secs(1);
+/// The delay before polling again after a stale result.
+const STALE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// For how many looks a secret that nobody asks about is remembered.
-const IDLE_LOOKS: u32 = 8;
+/// The number of poll intervals for which a secret without watchers is kept.
+const IDLE_POLLS: u32 = 8;
 
-/// The newest version of a secret, or none where there is no such secret.
+/// The newest version of a secret, or `None` if the secret doesn't exist.
 pub(crate) type Newest = Option<Version>;
 
 #[derive(Debug, Default)]
 struct Watched {
-    /// The number of the last look, and what it showed or why it was refused; none if the cluster could not be reached.
+    /// The sequence number and result of the last poll. `None` if the cluster was unreachable.
     outcome: Option<(u64, Result<Newest>)>,
-    /// When the last look ended, and when the next one is due.
+    /// When the last poll finished, and when the next one is due.
     last: Duration,
     next: Duration,
-    /// The look that is under way, or the next one, and its number.
-    look: SharedRequest,
+    /// The in-flight or next poll, and its sequence number.
+    poll: SharedRequest,
     number: u64,
-    /// Until when it is remembered.
+    /// When this entry may be removed.
     until: Duration,
 }
 
-/// Who watches.
+/// The state of one watcher.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Watcher {
-    /// The number of the first look that it has not heard of; none for one who has just come.
+    /// The sequence number of the first poll that this watcher hasn't seen. `None` for a new watcher.
     pub awaits: Option<u64>,
     /// The newest version that the client has seen.
     pub seen: u64,
     pub interval: Duration,
-    /// After so long the others don't wait for a look any more.
+    /// How long other watchers wait for this one's poll.
     pub limit: Duration,
 }
 
-/// What a watcher has to do.
+/// What a watcher must do next.
 #[derive(Debug)]
 pub(crate) enum Turn {
-    /// Take what the look of this number showed. The watcher awaits the next one then.
+    /// Use the result of the poll with this number, then wait for the next one.
     Hear(u64, Result<Newest>),
-    /// Look for all, with this number, and hear of it then.
+    /// Perform the poll with this number on behalf of all watchers, then use its result.
     Look(u64, Requester),
-    /// Await the look of this number, but no longer than so long: one may be due then.
+    /// Wait for the poll with this number, at most for the given duration, after which a poll may be due.
     Wait(Option<u64>, Waiter, Duration),
 }
 
@@ -61,51 +61,50 @@ pub(crate) enum Turn {
 #[derive(Debug, Default)]
 pub(crate) struct Watches {
     secrets: BTreeMap<Arc<str>, Watched>,
-    /// When there are so many of them, those that nobody asks about are forgotten.
+    /// The number of entries at which unwatched secrets are removed.
     sweep_at: usize,
-    looks: u64,
+    polls: u64,
 }
 
 impl Watches {
-    /// What a watcher does now.
+    /// Returns the watcher's next action.
     ///
-    /// What is older than the version that the client has seen is not told, and looked at anew.
+    /// A result older than the version that the client has seen isn't reported; the secret is polled again.
     pub fn turn(&mut self, key: &Arc<str>, watcher: Watcher, now: Duration) -> Turn {
         let Watcher { awaits, seen, interval, limit } = watcher;
         self.sweep(now);
         let watched = self.secrets.entry(key.clone()).or_default();
-        watched.until = watched.until.max(now.saturating_add(limit).saturating_add(interval * IDLE_LOOKS));
-        // Who watches more closely than the one that looked last does not wait as long.
+        watched.until = watched.until.max(now.saturating_add(limit).saturating_add(interval * IDLE_POLLS));
+        // A watcher with a shorter interval than the last poller's doesn't wait as long.
         let mut next = watched.next.min(watched.last.saturating_add(interval * 2));
         if let Some((number, outcome)) =
             watched.outcome.as_ref().filter(|(number, _)| awaits.is_none_or(|first| *number >= first))
         {
-            // Who has just come wants to know what is there now, and may be allowed what was refused to others before.
+            // A new watcher needs a current result, and may have permissions that an earlier poll lacked.
             let is_recent = match awaits {
                 Some(_) => now < watched.last.saturating_add(interval * 2),
                 None => outcome.is_ok() && now < next.min(watched.last.saturating_add(interval)),
             };
             next = match outcome {
-                // Not later than is due anyway: whoever waits is woken if a look was given up, and must find it due.
-                outcome if is_old(outcome, seen) => next.min(watched.last.saturating_add(SOONEST)),
+                // Never postpone the poll: a waiter that is woken by an abandoned poll must find it due.
+                outcome if is_stale(outcome, seen) => next.min(watched.last.saturating_add(STALE_RETRY_DELAY)),
                 outcome if is_recent => return Turn::Hear(*number, outcome.clone()),
                 _ => now,
             };
         }
-        if let Some((waiter, left)) = watched.look.under_way(now) {
+        if let Some((waiter, left)) = watched.poll.under_way(now) {
             return Turn::Wait(Some(watched.number), waiter, left);
         }
-        if now < next && !watched.look.is_abandoned() {
-            // Another who watches more closely may look before.
-            return Turn::Wait(awaits, watched.look.waiter(), next.saturating_sub(now));
+        if now < next && !watched.poll.is_abandoned() {
+            // A watcher with a shorter interval may poll sooner.
+            return Turn::Wait(awaits, watched.poll.waiter(), next.saturating_sub(now));
         }
-        self.looks += 1;
-        watched.number = self.looks;
-        Turn::Look(self.looks, watched.look.begin(now, limit))
+        self.polls += 1;
+        watched.number = self.polls;
+        Turn::Look(self.polls, watched.poll.begin(now, limit))
     }
 
-    /// Forgets the secrets that nobody asks about, each time that there are twice as many as were left: so each new
-    /// one costs the same, however many are watched.
+    /// Removes unwatched secrets whenever the map has doubled since the last sweep, which is amortized O(1).
     fn sweep(&mut self, now: Duration) {
         if self.secrets.len() >= self.sweep_at {
             self.secrets.retain(|_, watched| now < watched.until);
@@ -113,8 +112,8 @@ impl Watches {
         }
     }
 
-    /// A look is over, and the next one is due at `next`. All are told what it showed or why it was refused; if the cluster
-    /// could not be reached there is nothing to tell, nor is what was shown before.
+    /// Completes a poll and schedules the next one for `next`. All watchers receive `outcome`. It is `None` if the
+    /// cluster was unreachable, which also discards the previous result.
     pub fn looked(
         &mut self,
         key: &str,
@@ -123,29 +122,28 @@ impl Watches {
         now: Duration,
         next: Duration,
     ) {
-        if let Some(watched) = self.secrets.get_mut(key).filter(|watched| watched.look.is_made_by(requester)) {
-            watched.look.finish(requester, None);
+        if let Some(watched) = self.secrets.get_mut(key).filter(|watched| watched.poll.is_made_by(requester)) {
+            watched.poll.finish(requester, None);
             (watched.last, watched.next) = (now, next);
             watched.outcome = outcome.map(|outcome| (watched.number, outcome));
         }
     }
 
-    /// The secret was made anew: neither what was seen of it counts, nor what a look under way shows. The next one looks
-    /// at once.
+    /// Discards the last result and any in-flight poll, because the secret was recreated. The next poll is due now.
     pub fn restart(&mut self, key: &str) -> Option<Requester> {
         let watched = self.secrets.get_mut(key)?;
         (watched.outcome, watched.next) = (None, Duration::ZERO);
-        watched.look.stop()
+        watched.poll.stop()
     }
 
-    /// The same for all secrets.
+    /// Resets all secrets, and cancels their polls.
     pub fn clear(&mut self) -> impl Iterator<Item = Requester> + use<> {
-        std::mem::take(&mut self.secrets).into_values().filter_map(|mut watched| watched.look.stop())
+        std::mem::take(&mut self.secrets).into_values().filter_map(|mut watched| watched.poll.stop())
     }
 }
 
-/// Whether a look showed less than the client has seen.
-fn is_old(outcome: &Result<Newest>, seen: u64) -> bool {
+/// Returns `true` if a poll's result is older than the version `seen`.
+fn is_stale(outcome: &Result<Newest>, seen: u64) -> bool {
     outcome.as_ref().is_ok_and(|newest| newest.as_ref().map_or(0, Version::version) < seen)
 }
 
@@ -161,19 +159,19 @@ mod tests {
     }
 
     #[test]
-    fn who_is_to_wait_has_nothing_to_do_yet_whatever_the_last_look_showed() {
+    fn watcher_waits_for_in_flight_poll_and_takes_over_abandoned_one() {
         let mut watches = Watches::default();
-        let Turn::Look(1, requester) = turn(&mut watches, "s", (None, 0), 0) else { panic!("the first looks") };
+        let Turn::Look(1, requester) = turn(&mut watches, "s", (None, 0), 0) else { panic!("expected a poll") };
         watches.looked("s", &requester, Some(Ok(None)), SECOND, 11 * SECOND);
-        // The client has seen more since.
-        let Turn::Look(2, requester) = turn(&mut watches, "s", (Some(2), 1), 11) else { panic!("it is due") };
-        assert!(matches!(turn(&mut watches, "s", (None, 1), 11), Turn::Wait(Some(2), ..)), "who has just come waits");
+        // The client has since seen a newer version.
+        let Turn::Look(2, requester) = turn(&mut watches, "s", (Some(2), 1), 11) else { panic!("expected a poll") };
+        assert!(matches!(turn(&mut watches, "s", (None, 1), 11), Turn::Wait(Some(2), ..)), "a new watcher waits");
         drop(requester);
-        assert!(matches!(turn(&mut watches, "s", (Some(2), 1), 2), Turn::Look(..)), "whoever is woken looks");
+        assert!(matches!(turn(&mut watches, "s", (Some(2), 1), 2), Turn::Look(..)), "a woken watcher polls");
     }
 
     #[test]
-    fn a_secret_that_nobody_asks_about_is_forgotten_when_others_are_watched() {
+    fn unwatched_secret_is_swept_when_others_are_added() {
         let mut watches = Watches::default();
         for (number, key) in (0..).zip(["s", "other", "third"]) {
             assert!(matches!(turn(&mut watches, key, (None, 0), number * 1000), Turn::Look(..)));

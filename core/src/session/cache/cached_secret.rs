@@ -1,4 +1,4 @@
-//! A secret as the cache holds it: in less memory than a map, and wiped when nobody holds it any more.
+//! The cache's representation of a secret: more compact than a map, and zeroized on drop.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::call::Observation;
 use crate::secret::{Secret, SecretValue};
 
-/// A whole secret. A key of it is picked when it is read.
+/// A whole secret. Single keys are extracted on read.
 pub(crate) struct CachedSecret {
     version: u64,
     created_time: Box<str>,
@@ -18,9 +18,9 @@ pub(crate) struct CachedSecret {
 }
 
 enum Data {
-    /// The keys of an object, sorted.
+    /// The entries of an object, sorted by key.
     Keys(Box<[(Box<str>, SecretValue)]>),
-    /// What is no object: `null`.
+    /// A value that isn't an object, such as `null`.
     Other(SecretValue),
 }
 
@@ -44,12 +44,12 @@ impl CachedSecret {
         Observation::of(self.version, &self.created_time, Some(false))
     }
 
-    /// Whether the version has not deleted itself by then, on the wall clock.
-    pub fn is_there(&self, wall: Duration) -> bool {
+    /// Returns `true` if the version hasn't expired at the wall-clock time `wall`.
+    pub fn is_live(&self, wall: Duration) -> bool {
         wall < self.expires_at
     }
 
-    /// The whole secret, or one key of it; none where it has no such key.
+    /// Returns the whole secret, or only `key`. Returns `None` if the key doesn't exist.
     pub fn show(&self, key: Option<&str>) -> Option<Secret> {
         let value = match (&self.data, key) {
             (Data::Keys(keys), None) => {
@@ -71,7 +71,7 @@ impl CachedSecret {
         })
     }
 
-    /// About how many bytes it takes.
+    /// Returns the approximate size in bytes.
     pub fn weight(&self) -> usize {
         let data = match &self.data {
             Data::Keys(keys) => keys.iter().map(|(key, value)| 16 + key.len() + weight(value.expose())).sum(),

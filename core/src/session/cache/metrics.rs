@@ -1,8 +1,8 @@
-//! What the cache did, in plain numbers.
+//! Cache metrics.
 
 use std::time::Duration;
 
-/// Where the classes of [`CacheMetrics::hit_ages`] end.
+/// The upper bounds of the buckets in [`CacheMetrics::hit_ages`].
 pub const HIT_AGE_BOUNDS: [Duration; 5] = [
     Duration::from_secs(1),
     Duration::from_secs(10),
@@ -11,7 +11,7 @@ pub const HIT_AGE_BOUNDS: [Duration; 5] = [
     Duration::from_secs(3600),
 ];
 
-/// The counters of a client's cache since the client was created. Only `entries` and `bytes` can fall.
+/// The metrics of a client's cache since the client was created. Only `entries` and `bytes` can decrease.
 /// [`Client::cache_metrics`](crate::Client::cache_metrics) returns them.
 ///
 /// ```
@@ -26,33 +26,33 @@ pub const HIT_AGE_BOUNDS: [Duration; 5] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CacheMetrics {
-    /// Reads that were answered from it.
+    /// Reads served from the cache.
     pub hits: u64,
-    /// Those among them that were served beyond their time, since the cluster could not be had.
+    /// Hits served after their TTL because the cluster was unavailable.
     pub stale: u64,
-    /// Reads that went to the cluster, since there was nothing, or nothing that would do.
+    /// Reads sent to the cluster because there was no usable entry.
     pub misses: u64,
-    /// Reads that waited for one of those, instead of going there too.
+    /// Reads that waited for an in-flight read instead of sending their own.
     pub joined: u64,
-    /// Reads that went to the cluster before the time of what was there was over.
+    /// Reads sent to the cluster to refresh an entry before it expired.
     pub refreshes: u64,
-    /// Entries that had to leave for others.
+    /// Entries evicted to make room for others.
     pub evictions: u64,
-    /// Entries that left because the secret was changed, or is gone, or may not be read any more.
+    /// Entries invalidated because the secret was changed or deleted, or access to it was denied.
     pub purges: u64,
-    /// Entries at this moment.
+    /// The current number of entries.
     pub entries: usize,
-    /// About how many bytes they take.
+    /// The approximate size of all entries, in bytes.
     pub bytes: usize,
-    /// How old what was served was, all hits together.
+    /// The sum of the entries' ages over all hits.
     pub hit_age: Duration,
-    /// How many hits were younger than each of [`HIT_AGE_BOUNDS`] and no younger than the one before;
-    /// the last are the rest.
+    /// A histogram of the entries' ages at each hit, not cumulative. [`HIT_AGE_BOUNDS`] has the exclusive upper bounds;
+    /// the last bucket is unbounded.
     pub hit_ages: [u64; 6],
 }
 
 impl CacheMetrics {
-    /// An entry of this age was served, whose time is `ttl`.
+    /// Records a hit on an entry of the given `age`.
     pub(super) fn hit(&mut self, age: Duration, ttl: Duration) {
         self.hits += 1;
         self.stale += u64::from(age >= ttl);

@@ -1,16 +1,16 @@
-//! For whom a secret is kept.
+//! Cache partitions, which isolate callers from each other.
 
 use std::fmt;
 
 use sha2::{Digest, Sha256};
 
-/// The caller for whom a cached read is made. The cache never serves one caller's secrets to another.
+/// Identifies the caller of a cached read. The cache never serves one caller's entries to another.
 ///
-/// The cluster, the namespace and the tenant's mounts are those of the client, which has a cache of its
-/// own. A program that reads for several callers with the rights of one token names them here; whether
-/// they may read is for it to decide, before each read. The default is the client itself.
+/// Each client has its own cache, so the cluster, namespace and mounts are implied. An application that reads for
+/// several callers with one token gives each a partition, and must still authorize every read itself. The default
+/// partition belongs to the client.
 ///
-/// It is a hash of its parts, none of which can be shifted into another.
+/// A partition is a hash of its length-prefixed fields, so the boundaries between them are unambiguous.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -24,13 +24,13 @@ use sha2::{Digest, Sha256};
 pub struct Partition([u8; 32]);
 
 impl Partition {
-    /// The partition of a principal of a tenant, who reads for a purpose, and proves possession of a key
-    /// (by its thumbprint) where requests are bound to one.
+    /// Creates the partition for a tenant, principal and purpose. `sender_key` is the thumbprint of the caller's key,
+    /// if requests are bound to one.
     #[must_use]
     pub fn new(tenant: &str, principal: &str, purpose: &str, sender_key: Option<&str>) -> Self {
         let mut hash = Sha256::new();
         for part in [Some(tenant), Some(principal), Some(purpose), sender_key] {
-            // Its length comes first, and a key that is absent is not an empty one.
+            // The length prefix also distinguishes a missing key from an empty one.
             let length = part.map_or(u64::MAX, |part| part.len() as u64);
             hash.update(length.to_be_bytes());
             hash.update(part.unwrap_or_default());
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_part_can_be_shifted_into_another_and_an_empty_key_is_not_an_absent_one() {
+    fn shifted_fields_and_empty_key_give_distinct_partitions() {
         let all = [
             Partition::default(),
             Partition::new("", "", "", None),
@@ -62,8 +62,8 @@ mod tests {
             Partition::new("a", "b", "c", Some("d")),
             Partition::new("a", "b", "d", Some("c")),
         ];
-        for (place, one) in all.iter().enumerate() {
-            assert!(all.iter().skip(place + 1).all(|other| one != other), "{place}");
+        for (index, one) in all.iter().enumerate() {
+            assert!(all.iter().skip(index + 1).all(|other| one != other), "{index}");
         }
         assert_eq!(Partition::new("a", "b", "c", Some("d")), Partition::new("a", "b", "c", Some("d")));
     }

@@ -1,8 +1,7 @@
-//! Where the cache keeps its entries: in records, found by key, and by path when one is purged.
+//! The cache's storage: records indexed by key, and by path for invalidation.
 //!
-//! One table leads from a key to the number of its record, and a second one from a path to all its records. If there are too
-//! many entries, a hand goes round the records, as a clock's does (the CLOCK algorithm): it passes over those that were used
-//! since it came by last, and the next one leaves.
+//! One table maps a key to its record number, and another maps a path to all its records. Eviction uses the CLOCK
+//! algorithm: a hand cycles through the records, skips those used since its last pass, and evicts the next one.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,7 +14,7 @@ use super::cached_secret::CachedSecret;
 use super::partition::Partition;
 use crate::shared_request::{Requester, SharedRequest};
 
-/// What names an entry: mount and path, the version that is pinned (0 for the newest), and for whom.
+/// A cache key: mount and path, pinned version (0 for the newest) and partition.
 #[derive(Clone, Copy)]
 pub(super) struct Key<'a> {
     pub path: &'a str,
@@ -23,7 +22,7 @@ pub(super) struct Key<'a> {
     pub partition: Partition,
 }
 
-/// What there is for one key: its entry, the request that reads it, or both.
+/// The state of one key: a cached entry, an in-flight read, or both.
 #[derive(Debug)]
 pub(super) struct Record {
     hash: u64,
@@ -31,11 +30,11 @@ pub(super) struct Record {
     pub pin: u64,
     pub partition: Partition,
     pub entry: Option<Entry>,
-    /// The read on behalf of all who want it, and the oldest version that will do for the one who makes it.
+    /// The shared read for this key, and the minimum version that its requester accepts.
     pub read: SharedRequest<Arc<CachedSecret>>,
     pub min_version: u64,
-    /// Whether something newer was seen since the read began. Nobody joins it any more, and its answer counts only if it is
-    /// as new.
+    /// Whether newer state was seen after the read started. If so, no more readers can join it, and its result is
+    /// discarded unless it is at least as new.
     pub is_overtaken: bool,
     pub is_used: bool,
 }
@@ -43,9 +42,9 @@ pub(super) struct Record {
 #[derive(Debug)]
 pub(super) struct Entry {
     pub secret: Arc<CachedSecret>,
-    /// When it was asked for.
+    /// When the read was started.
     pub fetched: Duration,
-    /// From when on a reader asks again.
+    /// When the entry is due for a refresh.
     pub refresh_from: Duration,
     weight: usize,
 }
@@ -60,14 +59,14 @@ struct PathRecords {
 
 #[derive(Debug, Default)]
 pub(super) struct Store {
-    /// A hasher that has taken in what nobody outside knows, so that nobody can choose keys with the same hash.
+    /// Seeded with a secret, to prevent hash flooding.
     hasher: DefaultHasher,
     records: Vec<Option<Record>>,
     free: Vec<u32>,
     table: HashTable<u32>,
     paths: HashTable<PathRecords>,
     hand: usize,
-    broom: usize,
+    sweep_cursor: usize,
     pub entries: usize,
     pub bytes: usize,
 }
@@ -79,12 +78,12 @@ impl Store {
         store
     }
 
-    /// An empty one that hashes as this one does.
+    /// Returns an empty store with the same hash seed.
     pub fn successor(&self) -> Self {
         Self { hasher: self.hasher.clone(), ..Self::default() }
     }
 
-    /// Ends all reads that are under way.
+    /// Cancels all in-flight reads.
     pub fn stop_reads(&mut self) -> impl Iterator<Item = Requester<Arc<CachedSecret>>> {
         self.records.iter_mut().flatten().filter_map(|record| record.read.stop())
     }
@@ -118,17 +117,17 @@ impl Store {
         self.records.get_mut(number as usize)?.as_mut()
     }
 
-    /// The records of a path.
+    /// Returns the record numbers for `path`.
     pub fn of_path(&self, path: &str) -> Vec<u32> {
         let known = self.paths.find(self.hash_path(path), |known| *known.path == *path);
         known.map(|known| known.records.iter().copied().collect()).unwrap_or_default()
     }
 
-    /// An empty record for a key that has none.
+    /// Adds an empty record for a new key, and returns its number.
     pub fn add(&mut self, key: &Key<'_>) -> u32 {
         let number = self.free.pop().unwrap_or_else(|| {
             self.records.push(None);
-            // There are fewer records by far.
+            // The number of records stays far below `u32::MAX`.
             u32::try_from(self.records.len() - 1).unwrap_or(u32::MAX)
         });
         let (hash, path_hash) = (self.hash(key), self.hash_path(key.path));
@@ -166,7 +165,7 @@ impl Store {
         number
     }
 
-    /// Puts a secret into a record, in place of the one before.
+    /// Stores a secret in a record, and returns the previous entry.
     pub fn put(
         &mut self,
         number: u32,
@@ -176,7 +175,7 @@ impl Store {
     ) -> Option<Entry> {
         let before = self.take(number);
         let record = self.records.get_mut(number as usize)?.as_mut()?;
-        // The record itself, its share of the tables, and what allocations cost.
+        // Include the record, its share of the tables, and allocator overhead.
         let weight = secret.weight() + 2 * size_of::<Record>() + record.path.len();
         record.entry = Some(Entry { secret, fetched, refresh_from, weight });
         record.is_used = false;
@@ -185,7 +184,7 @@ impl Store {
         before
     }
 
-    /// Takes a secret out of its record.
+    /// Removes and returns a record's entry.
     pub fn take(&mut self, number: u32) -> Option<Entry> {
         let entry = self.get_mut(number)?.entry.take()?;
         self.entries = self.entries.saturating_sub(1);
@@ -193,8 +192,8 @@ impl Store {
         Some(entry)
     }
 
-    /// Gives a record back that holds nothing any more.
-    pub fn tidy(&mut self, number: u32) {
+    /// Frees a record if it has neither an entry nor an in-flight read.
+    pub fn free_if_empty(&mut self, number: u32) {
         if !self.get(number).is_some_and(|record| record.entry.is_none() && record.read.is_idle()) {
             return;
         }
@@ -212,8 +211,8 @@ impl Store {
         }
     }
 
-    /// The next record under the hand with a secret in it that was not used since the hand came by last, and
-    /// that nobody is reading anew; after two rounds, any secret. `spare` stays where there is another.
+    /// Picks the next entry to evict: one that wasn't used since the hand's last pass and isn't being refreshed. The
+    /// second pass also takes entries that are being refreshed. Never picks `spare`.
     pub fn victim(&mut self, spare: u32) -> Option<u32> {
         let count = self.records.len();
         for step in 0..=2 * count {
@@ -229,10 +228,10 @@ impl Store {
         None
     }
 
-    /// The record after the one that was asked for last, for whoever looks through all of them bit by bit.
+    /// Advances the cursor of the incremental sweep, and returns its record number.
     pub fn next(&mut self) -> u32 {
-        self.broom = (self.broom + 1) % self.records.len().max(1);
-        u32::try_from(self.broom).unwrap_or_default()
+        self.sweep_cursor = (self.sweep_cursor + 1) % self.records.len().max(1);
+        u32::try_from(self.sweep_cursor).unwrap_or_default()
     }
 }
 
@@ -259,18 +258,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_back_is_found_no_more_and_its_slot_is_used_again() {
+    fn freed_record_is_unindexed_and_reused() {
         let mut store = Store::new([7; 16]);
         let (first, second) = (filled(&mut store, "a", 0), filled(&mut store, "a", 3));
         assert_eq!(store.of_path("a"), [first, second]);
         assert!(store.take(first).is_some());
-        store.tidy(first);
-        store.tidy(second);
+        store.free_if_empty(first);
+        store.free_if_empty(second);
         assert_eq!((store.find(&key("a", 0)), store.find(&key("a", 3))), (None, Some(second)));
         assert_eq!(store.of_path("a"), [second]);
         assert_eq!(filled(&mut store, "b", 0), first);
         assert!(store.take(second).is_some());
-        store.tidy(second);
+        store.free_if_empty(second);
         assert!(store.of_path("a").is_empty() && store.paths.len() == 1 && store.table.len() == 1);
     }
 }

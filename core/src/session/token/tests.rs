@@ -1,4 +1,4 @@
-//! What a log-in or renewal that ends late or without an answer does to the token.
+//! Tests for renewals that finish late or get no response.
 
 use super::*;
 
@@ -9,18 +9,18 @@ fn grant(name: &str, seconds: u64) -> LeasedProof {
     LeasedProof { proof, lease_duration: seconds, whole_lease: seconds, renewable: true, num_uses: None }
 }
 
-/// Tokens of an AppRole that logged in at 0 for 300 s, with a threshold of 60 s.
+/// Returns the state after an AppRole login at time 0, with a 300 s lease and a 60 s renewal threshold.
 fn logged_in() -> Tokens {
     let credential = Credential::app_role("role", "secret").unwrap();
     let mut tokens = Tokens::new(Some(credential), 60 * SECOND);
     let Ok(Need::Get(requester, ..)) = tokens.token_for_request(Duration::ZERO, Rules::default()) else {
-        panic!("a log-in")
+        panic!("expected a login")
     };
     tokens.obtained(&requester, grant("one", 300), Duration::ZERO);
     tokens
 }
 
-/// What there is to do at this moment: the purpose of a request, or none.
+/// Returns the purpose of the token request that is due at `seconds`, if any.
 fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
     match tokens.token_for_request(SECOND * seconds, Rules::default()).unwrap() {
         Need::Get(_, _, purpose, _) => Some(purpose),
@@ -28,25 +28,25 @@ fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
     }
 }
 
-/// Begins a renewal and ends it so.
+/// Starts a renewal and completes it with `renewed`.
 fn renew(tokens: &mut Tokens, seconds: u32, renewed: Renewed) {
     let Ok(Need::Get(requester, _, Purpose::Renewal, Some((_, generation)))) =
         tokens.token_for_request(SECOND * seconds, Rules::default())
     else {
-        panic!("a renewal")
+        panic!("expected a renewal")
     };
     tokens.renewed(&requester, generation, renewed, SECOND * seconds);
 }
 
 #[test]
-fn a_renewal_counts_from_when_it_was_asked_for() {
+fn renewed_lease_starts_at_request_time() {
     let mut tokens = logged_in();
     renew(&mut tokens, 240, Renewed::Lease(grant("one", 300), 238 * SECOND));
     assert_eq!((purpose(&mut tokens, 238 + 239), purpose(&mut tokens, 238 + 240)), (None, Some(Purpose::Renewal)));
 }
 
 #[test]
-fn a_renewal_without_an_answer_is_tried_again_in_a_quarter_of_what_is_left() {
+fn unanswered_renewal_is_retried_after_quarter_of_remaining_lease() {
     for (at, next) in [(250, 255), (269, 270)] {
         let mut tokens = logged_in();
         renew(&mut tokens, at, Renewed::NoAnswer);
@@ -55,18 +55,18 @@ fn a_renewal_without_an_answer_is_tried_again_in_a_quarter_of_what_is_left() {
 }
 
 #[test]
-fn a_renewal_that_ends_late_changes_no_token_that_came_since() {
+fn late_renewal_does_not_restore_evicted_token() {
     let mut tokens = logged_in();
     let Ok(Need::Get(requester, _, _, Some((_, generation)))) =
         tokens.token_for_request(240 * SECOND, Rules::default())
     else {
-        panic!("a renewal")
+        panic!("expected a renewal")
     };
     assert!(tokens.evict(generation, Rules::default()));
     let Ok(Need::Wait(waiter, _)) = tokens.token_for_request(241 * SECOND, Rules::default()) else {
-        panic!("it is waited for")
+        panic!("expected to wait for the renewal")
     };
     tokens.renewed(&requester, generation, Renewed::Lease(grant("one", 3000), 240 * SECOND), 242 * SECOND);
     assert!(waiter.answer(SECOND).is_none());
-    assert_eq!(purpose(&mut tokens, 242), Some(Purpose::LogIn), "the one that was renewed is dead");
+    assert_eq!(purpose(&mut tokens, 242), Some(Purpose::LogIn), "the renewed token was evicted");
 }
