@@ -1,4 +1,4 @@
-//! The codes of the client and of the service. Their meanings are the documentation of their variants.
+//! The tables of client and service error codes. Descriptions come from the variants' doc comments.
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -8,7 +8,7 @@ use baokit_core::Code;
 use crate::Table;
 use crate::source::{cell, documented, read};
 
-/// The documentation of each code, by the name of its variant.
+/// Returns the doc comment of each code, keyed by variant name.
 fn meanings(file: &str) -> HashMap<String, String> {
     let text = read(file);
     let codes = documented(&text, "    ").into_iter().filter(|(_, line)| line.contains(" = \""));

@@ -1,12 +1,12 @@
-//! The operations: the public methods in `core/src/operation` that send something. Their documentation names the end points,
-//! the calls in `core/src` say what a second sending could do, and each language's public surface says what it has.
+//! The tables of operations: the public methods in `core/src/operation` that send requests. Endpoints come from their
+//! doc comments, retry behaviour from the calls in `core/src`, and language support from each binding's public API.
 
 use std::fmt::Write;
 
 use crate::Table;
 use crate::source::{cell, documented, read, rust_files, snake_case};
 
-/// The tables, and the types whose methods are in them.
+/// Each table's name, and the type whose methods it lists.
 const TABLES: [(&str, &str); 7] = [
     ("secrets", "Client"),
     ("kv2", "Kv2"),
@@ -19,12 +19,12 @@ const TABLES: [(&str, &str); 7] = [
 
 const METHODS: [&str; 7] = ["GET", "LIST", "SCAN", "POST", "PUT", "PATCH", "DELETE"];
 
-/// Where OpenBao demands `sudo` as well.
+/// Paths that also require the `sudo` capability.
 const SUDO: [&str; 6] =
     ["auth/token/accessors", "sys/audit", "sys/auth/path", "sys/rotate", "sys/seal", "sys/step-down"];
 
-/// What needs no token, or is its own right, as a wrapping token is.
-const OPEN: [&str; 8] = [
+/// Paths that need no token, or that a wrapping token authorizes by itself.
+const UNAUTHENTICATED: [&str; 8] = [
     "sys/health",
     "sys/init",
     "sys/leader",
@@ -35,11 +35,11 @@ const OPEN: [&str; 8] = [
     "sys/wrapping/unwrap",
 ];
 
-/// Where a POST needs `create` if nothing is there yet. Elsewhere it always needs `update`.
-const CREATED: [&str; 4] =
+/// Paths on which a POST needs `create` if the item doesn't exist. Other paths always need `update`.
+const NEEDS_CREATE: [&str; 4] =
     ["mount/data/path", "mount/metadata/path", "mount/data/path.baokit-stage", "auth/mount/role/name"];
 
-/// Operations that the other languages have as an argument of another one.
+/// Operations that the other languages expose as an argument of another operation.
 const AS_ARGUMENT: [(&str, &str); 8] = [
     ("read_with", "`read` with `min_version`"),
     ("read_uri", "`read`"),
@@ -51,19 +51,19 @@ const AS_ARGUMENT: [(&str, &str); 8] = [
     ("next_change", "`watch`"),
 ];
 
-/// What a language lacks, and why. A name is an operation's or a class's. All other operations are in all languages.
+/// The operations or classes that some languages lack, and why. All others must exist in every language.
 const LACKING: [(&str, &str, &str); 3] = [
     (
         "Python, JavaScript, Kotlin, Swift",
         "rotate_applied",
-        "it takes a Rust trait; they run steps of their own between `rotate_with` and the next",
+        "it takes a Rust trait; other languages run their own steps between calls to `rotate_with`",
     ),
     ("Python, JavaScript, Kotlin, Swift", "metadata_with", "a read with `min_version` waits for the same state"),
     ("Python, JavaScript, Kotlin, Swift", "delete_copied", "`move`, or `delete` with `?version=`, does the same"),
 ];
 
-/// Methods of a client that send nothing.
-const SILENT: [&str; 13] = [
+/// Client methods that send no request.
+const LOCAL_METHODS: [&str; 13] = [
     "admit_prefix",
     "app_role",
     "at",
@@ -88,7 +88,7 @@ struct Operation {
 }
 
 #[derive(Clone, PartialEq)]
-struct EndPoint {
+struct Endpoint {
     method: String,
     path: String,
 }
@@ -113,27 +113,27 @@ pub fn tables() -> Vec<Table> {
         language.require_all(&operations);
     }
     let tables = TABLES.iter().map(|(table, class)| {
-        let columns = "operation | what it does | end points, and the capability on each | a lost answer | languages";
+        let columns = "operation | description | endpoints and capabilities | lost response | languages";
         let mut text = format!("| {columns} |\n|---|---|---|---|---|\n");
         for operation in operations.iter().filter(|operation| operation.table == *table) {
-            let (name, end_points) = (operation.name(), operation.end_points(&operations));
-            let rights: Vec<_> =
-                end_points.iter().map(|it| format!("`{} {}`: {}", it.method, it.path, it.right())).collect();
-            let (rights, lost) = match *table {
-                "requests" => ("any: as OpenBao documents it".to_owned(), "a read: again; a change: once".to_owned()),
-                _ => (rights.join("<br>"), after_a_lost_answer(&end_points, &calls)),
+            let (name, endpoints) = (operation.name(), operation.endpoints(&operations));
+            let capabilities: Vec<_> =
+                endpoints.iter().map(|it| format!("`{} {}`: {}", it.method, it.path, it.capabilities())).collect();
+            let (capabilities, lost) = match *table {
+                "requests" => ("any; see OpenBao's docs".to_owned(), "reads: again; writes: once".to_owned()),
+                _ => (capabilities.join("<br>"), retry_behaviour(&endpoints, &calls)),
             };
             let languages = in_languages(&languages, class, name);
-            writeln!(text, "| `{name}` | {} | {rights} | {lost} | {languages} |", operation.summary()).unwrap();
+            writeln!(text, "| `{name}` | {} | {capabilities} | {lost} | {languages} |", operation.summary()).unwrap();
         }
         (*table, text)
     });
     tables.collect()
 }
 
-/// Writes the table of operations that a text begins with as an `impl` block. The first text has none.
-fn rows_as_methods((place, text): (usize, &str)) -> String {
-    let Some((table, rest)) = text.split_once("\n}\n").filter(|_| place > 0) else { return text.to_owned() };
+/// Rewrites the `operations!` table at the start of `text` as an `impl` block. The chunk at index 0 has no table.
+fn rows_as_methods((index, text): (usize, &str)) -> String {
+    let Some((table, rest)) = text.split_once("\n}\n").filter(|_| index > 0) else { return text.to_owned() };
     let (class, rows) = table.trim_start().split_once(' ').unwrap();
     format!("\nimpl {class} {{\n    {}\n}}\n{rest}", rows.replace("\n    ", "\n    pub fn "))
 }
@@ -142,7 +142,7 @@ fn rust_text(folder: &str) -> String {
     rust_files(folder).iter().map(|file| read(file)).collect()
 }
 
-/// All operations; reads and writes of secrets come first.
+/// Returns all operations, starting with those that read and write secrets.
 fn operations() -> Vec<Operation> {
     let mut files = rust_files("core/src/operation");
     files.sort_by_key(|file| !file.ends_with("/secrets.rs"));
@@ -177,7 +177,7 @@ fn operations() -> Vec<Operation> {
 }
 
 impl Operation {
-    /// Its name in the clients.
+    /// Returns the operation's name in the clients' public API.
     fn name(&self) -> &str {
         match self.method.as_str() {
             "next_version" => "watch",
@@ -185,60 +185,60 @@ impl Operation {
         }
     }
 
-    /// The first sentence of its documentation, or what stands before a colon or semicolon in it.
+    /// Returns the first sentence of the doc comment, up to any colon or semicolon.
     fn summary(&self) -> String {
         let text = cell(&self.docs[0]);
         let ends = [". ", ": ", "; "].iter().flat_map(|mark| text.match_indices(mark)).map(|(at, _)| at);
-        // Not within parentheses.
+        // Ignore punctuation inside parentheses.
         let end = ends.filter(|at| text.split_at(*at).0.rfind('(') <= text.split_at(*at).0.rfind(')')).min();
         text.split_at(end.unwrap_or(text.len())).0.trim_end_matches('.').to_owned()
     }
 
-    /// What its documentation names as its endpoints. Where it names another operation, that one's.
-    fn end_points(&self, all: &[Operation]) -> Vec<EndPoint> {
+    /// Returns the endpoints that the doc comment lists, following references to other operations.
+    fn endpoints(&self, all: &[Operation]) -> Vec<Endpoint> {
         if self.table == "requests" {
             return Vec::new();
         }
         let words: Vec<_> = endpoint_text(&self.docs).unwrap_or(&self.docs[0]).split('`').skip(1).step_by(2).collect();
-        let mut found: Vec<EndPoint> = Vec::new();
+        let mut found: Vec<Endpoint> = Vec::new();
         for (place, word) in words.iter().enumerate() {
             let method = word.split(' ').next().unwrap();
             if let Some(other) = word.strip_prefix("Client::") {
-                found.extend(all.iter().filter(|it| it.method == other).flat_map(|it| it.end_points(all)));
+                found.extend(all.iter().filter(|it| it.method == other).flat_map(|it| it.endpoints(all)));
             } else if METHODS.contains(&method) {
-                // A method alone has the path of the next one, or of the one before.
+                // A method without a path uses that of the next endpoint, or else of the previous one.
                 let (before, after) = words.split_at(place);
                 let path = after.iter().chain(before.iter().rev()).find_map(path_of).unwrap();
-                found.push(EndPoint { method: method.to_owned(), path: path.to_owned() });
+                found.push(Endpoint { method: method.to_owned(), path: path.to_owned() });
             }
         }
         let mut seen = Vec::new();
         found.retain(|it| !seen.contains(it) && (seen.push(it.clone()), true).1);
-        assert!(!found.is_empty(), "the documentation of {} names no end point", self.method);
+        assert!(!found.is_empty(), "the doc comment of {} lists no endpoint", self.method);
         found
     }
 }
 
 /// Returns the part of a doc comment that lists the endpoints.
 fn endpoint_text(docs: &[String]) -> Option<&str> {
-    docs.iter().find_map(|text| Some(text.split_once("Endpoint").or_else(|| text.split_once("End point"))?.1))
+    docs.iter().find_map(|text| Some(text.split_once("Endpoint")?.1))
 }
 
-/// The path in a text such as `GET mount/config`.
+/// Returns the path from a string such as `GET mount/config`.
 fn path_of<'a>(word: &&'a str) -> Option<&'a str> {
     word.split_once(' ').filter(|(method, _)| METHODS.contains(method)).map(|(_, path)| path)
 }
 
-impl EndPoint {
-    /// The capabilities that a policy has to allow on its path.
-    fn right(&self) -> String {
+impl Endpoint {
+    /// Returns the capabilities that a policy must grant on the path.
+    fn capabilities(&self) -> String {
         let path = self.path.as_str();
-        if OPEN.contains(&path) {
+        if UNAUTHENTICATED.contains(&path) {
             return "no token".to_owned();
         }
         let right = match self.method.as_str() {
             "GET" => "read",
-            "POST" if CREATED.contains(&path) => "create, update",
+            "POST" if NEEDS_CREATE.contains(&path) => "create, update",
             "POST" => "update",
             method => &method.to_ascii_lowercase(),
         };
@@ -246,8 +246,8 @@ impl EndPoint {
         format!("{right}{sudo}")
     }
 
-    /// What happens if the answer to it is lost: `calls` says it by the first `Replay` after the end point's name.
-    fn after_a_lost_answer(&self, calls: &str) -> &'static str {
+    /// Returns the retry behaviour after a lost response, from the first `Replay` after the endpoint in `calls`.
+    fn retry_behaviour(&self, calls: &str) -> &'static str {
         if self.method == "DELETE" {
             return "once";
         }
@@ -258,38 +258,38 @@ impl EndPoint {
             Some("Harmless" | "Repeatable") => "again",
             Some("Guarded") => "CAS",
             Some("Unsafe") => "once",
-            _ => panic!("core/src/call does not say what a second {name} does"),
+            _ => panic!("core/src/call has no Replay for {name}"),
         }
     }
 }
 
-/// The same of all end points of an operation.
-fn after_a_lost_answer(end_points: &[EndPoint], calls: &str) -> String {
+/// Summarizes the retry behaviour of all endpoints of an operation.
+fn retry_behaviour(endpoints: &[Endpoint], calls: &str) -> String {
     let mut outcomes: Vec<(&str, String)> = Vec::new();
-    for end_point in end_points.iter().filter(|it| !matches!(it.method.as_str(), "GET" | "LIST" | "SCAN")) {
-        let outcome = end_point.after_a_lost_answer(calls);
+    for endpoint in endpoints.iter().filter(|it| !matches!(it.method.as_str(), "GET" | "LIST" | "SCAN")) {
+        let outcome = endpoint.retry_behaviour(calls);
         if outcomes.iter().all(|(known, _)| *known != outcome) {
-            let part = end_point.path.split('/').nth(1).unwrap();
-            outcomes.push((outcome, format!("; `{} {part}` {outcome}", end_point.method)));
+            let part = endpoint.path.split('/').nth(1).unwrap();
+            outcomes.push((outcome, format!("; `{} {part}` {outcome}", endpoint.method)));
         }
     }
     match &outcomes[..] {
         [] => "again".to_owned(),
-        // Nothing was read that a check-and-set parameter could name, so the caller gives it.
-        [("CAS", _)] if end_points.len() == 1 => "CAS; without `cas` once".to_owned(),
+        // The operation doesn't read the version first, so the caller has to supply `cas`.
+        [("CAS", _)] if endpoints.len() == 1 => "CAS; without `cas` once".to_owned(),
         [(first, _), others @ ..] => others.iter().fold((*first).to_owned(), |text, (_, other)| text + other),
     }
 }
 
-/// What the clients of a language can do, as their public surface says.
+/// The public API of one language binding.
 struct Language {
     name: &'static str,
-    /// Classes with their methods, written as in Rust.
+    /// Each class and its methods, with Rust naming.
     classes: Vec<(&'static str, Vec<String>)>,
 }
 
 impl Language {
-    /// Reads classes that begin with `class`, their name and `end`, and methods that begin with `method`.
+    /// Parses `text`. A class starts with `class`, its name and `end`; a method starts with `method`.
     fn new(name: &'static str, text: &str, [class, end, method]: [&str; 3]) -> Self {
         let methods_of = |name: &str| {
             let head = format!("{class}{name}{end}");
@@ -300,7 +300,7 @@ impl Language {
             names
                 .filter(|name| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_'))
                 .map(snake_case)
-                // In Rust it is a keyword.
+                // `move` is a keyword in Rust.
                 .map(|name| if name == "move" { "move_to".to_owned() } else { name })
                 .collect()
         };
@@ -312,29 +312,29 @@ impl Language {
         self.classes.iter().any(|(name, methods)| *name == class && methods.iter().any(|it| it == method))
     }
 
-    /// Every operation is there, if no reason says otherwise.
+    /// Asserts that the language has every operation, except those listed in `LACKING`.
     fn require_all(&self, operations: &[Operation]) {
         for operation in operations {
             let (name, class) = (operation.name(), class_of(operation.table));
-            let is_there = self.has(class, name) || AS_ARGUMENT.iter().any(|(other, _)| *other == name);
+            let is_present = self.has(class, name) || AS_ARGUMENT.iter().any(|(other, _)| *other == name);
             let reason = LACKING.iter().find(|(languages, what, _)| {
                 languages.contains(self.name) && what.split(' ').any(|it| it == name || it == class)
             });
             assert!(
-                is_there || reason.is_some(),
+                is_present || reason.is_some(),
                 "{} lacks {name} of {class}: add it, or a reason to LACKING",
                 self.name
             );
-            assert!(!is_there || reason.is_none(), "{} has {name} of {class}: correct LACKING", self.name);
+            assert!(!is_present || reason.is_none(), "{} has {name} of {class}: correct LACKING", self.name);
         }
     }
 
-    /// Every method is in some row: one with a name of its own would be missing on the page.
+    /// Asserts that every method matches a core operation. Any other method would be missing from the page.
     fn require_rows(&self, operations: &[Operation]) {
         for (class, methods) in &self.classes {
             let is_known = |method: &str| {
                 method.starts_with("__")
-                    || SILENT.contains(&method)
+                    || LOCAL_METHODS.contains(&method)
                     || operations.iter().any(|it| it.name() == method && class_of(it.table) == *class)
             };
             let unknown: Vec<_> = methods.iter().filter(|method| !is_known(method)).collect();
@@ -347,12 +347,12 @@ impl Language {
     }
 }
 
-/// The class whose methods a table has.
+/// Returns the class whose methods `table` lists.
 fn class_of(table: &str) -> &'static str {
     TABLES.iter().find(|(name, _)| *name == table).unwrap().1
 }
 
-/// The languages that have an operation.
+/// Returns the table cell with the languages that have an operation.
 fn in_languages(languages: &[Language], class: &str, method: &str) -> String {
     let having: Vec<_> = languages.iter().filter(|it| it.has(class, method)).map(|it| it.name).collect();
     let argument = AS_ARGUMENT.iter().find(|(name, _)| *name == method);

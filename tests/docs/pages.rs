@@ -1,12 +1,12 @@
-//! The tables of the manual are made from the code. Each stands in a page of `docs/` between two comments; the text around
-//! them is written by hand.
+//! Generates the manual's tables from the code. Each table sits between two marker comments in a page of `docs/`; the
+//! text around them isn't generated.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers fail by panicking"
 )]
 
 mod errors;
@@ -18,10 +18,10 @@ mod uris;
 
 use std::fs;
 
-/// A table by the name that its page gives it.
+/// A table's marker name and its Markdown.
 type Table = (&'static str, String);
 
-/// Compares the tables of a page with these, or writes them into it.
+/// Checks that `page` contains `tables`, or updates it if `WRITE_TABLES` is set.
 #[track_caller]
 fn check(page: &str, tables: impl IntoIterator<Item = Table>) {
     let path = format!("docs/{page}");
@@ -34,7 +34,7 @@ fn check(page: &str, tables: impl IntoIterator<Item = Table>) {
     check_file(&path, &fresh);
 }
 
-/// Compares a file of the repository with its generated content, or writes that content.
+/// Checks that a file matches its generated content, or updates it if `WRITE_TABLES` is set.
 #[track_caller]
 fn check_file(path: &str, fresh: &str) {
     if std::env::var_os("WRITE_TABLES").is_some() {

@@ -1,5 +1,5 @@
-//! The Secrets API: its end points as its own description has them, audit events by their documentation, and metrics as the
-//! service shows them.
+//! The tables of the Secrets API: endpoints from its OpenAPI description, audit events from their doc comments, and
+//! metrics from the service's output.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use crate::source::{cell, documented, read};
 const EVENTS: &str = "core/service/src/audit/event.rs";
 
 pub fn tables() -> [Table; 4] {
-    [("end-points", end_points()), ("events", events()), ("event-fields", event_fields()), ("metrics", metrics())]
+    [("end-points", endpoints()), ("events", events()), ("event-fields", event_fields()), ("metrics", metrics())]
 }
 
-fn end_points() -> String {
+fn endpoints() -> String {
     let description = api::description();
     let mut table =
-        "| end point | what it does | request | answer | scope | purpose |\n|---|---|---|---|---|---|\n".to_owned();
+        "| endpoint | description | request | response | scope | purpose |\n|---|---|---|---|---|---|\n".to_owned();
     let mut paths: Vec<_> = api::paths().collect();
     paths.dedup();
     for path in paths {
@@ -30,28 +30,28 @@ fn end_points() -> String {
                 continue;
             }
             let (name, summary) = (method.to_uppercase(), cell(operation["summary"].as_str().unwrap()));
-            let (request, answer) = (request(&description, operation), answer(&description, operation));
+            let (request, response) = (request(&description, operation), response(&description, operation));
             let scopes = operation["security"].as_array().into_iter().flatten().filter_map(|one| one.get("bearer"));
             let purposes = operation["x-purposes"].as_array().into_iter().flatten();
             let (scopes, purposes) = (one_of(scopes), one_of(purposes));
-            writeln!(table, "| `{name} {path}` | {summary} | {request} | {answer} | {scopes} | {purposes} |").unwrap();
+            writeln!(table, "| `{name} {path}` | {summary} | {request} | {response} | {scopes} | {purposes} |").unwrap();
         }
     }
     table
 }
 
-/// Sets of names, one of which is needed.
+/// Formats alternative sets of required names.
 fn one_of<'a>(sets: impl Iterator<Item = &'a Value>) -> String {
     let names = |set: &Value| {
         let names: Vec<_> =
             set.as_array().unwrap().iter().map(|name| format!("`{}`", name.as_str().unwrap())).collect();
-        if names.is_empty() { "that of each operation".to_owned() } else { names.join(" and ") }
+        if names.is_empty() { "per operation".to_owned() } else { names.join(" and ") }
     };
     let sets: Vec<_> = sets.map(names).collect();
     if sets.is_empty() { "none".to_owned() } else { sets.join(" or ") }
 }
 
-/// The query, or the fields of the body.
+/// Formats the request's body fields or query parameters.
 fn request(description: &Value, operation: &Value) -> String {
     if let Some(body) = operation.get("requestBody") {
         return fields(description, &body["content"]["application/json"]["schema"]);
@@ -62,7 +62,7 @@ fn request(description: &Value, operation: &Value) -> String {
     if names.is_empty() { names } else { format!("`{names}`") }
 }
 
-fn answer(description: &Value, operation: &Value) -> String {
+fn response(description: &Value, operation: &Value) -> String {
     let content = &operation["responses"]["200"]["content"];
     match content.get("application/json") {
         Some(json) => fields(description, &json["schema"]),
@@ -71,7 +71,7 @@ fn answer(description: &Value, operation: &Value) -> String {
     }
 }
 
-/// The fields of an object; of many optional ones only the first.
+/// Formats the fields of an object. Optional fields are elided if there are more than two.
 fn fields(description: &Value, reference: &Value) -> String {
     let schema = description.pointer(reference["$ref"].as_str().unwrap().trim_start_matches('#')).unwrap();
     let required: Vec<_> = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
@@ -115,7 +115,7 @@ fn event_fields() -> String {
 
 fn metrics() -> String {
     let metrics = Metrics::default();
-    // What has labels is shown once it has counted something.
+    // A metric with labels only appears after its first sample.
     metrics.error("INTERNAL");
     metrics.pep_latency(true, Duration::ZERO);
     metrics.provider_latency("openbao", "read", Duration::ZERO);

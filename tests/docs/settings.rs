@@ -17,7 +17,7 @@ use crate::source::{cell, documented, read};
 
 const GROUPS: [(&str, Group); 6] = [
     ("cluster", Group::Cluster),
-    ("log-in", Group::Login),
+    ("login", Group::Login),
     ("tls", Group::Tls),
     ("load", Group::Load),
     ("tenant", Group::Tenant),
@@ -26,7 +26,7 @@ const GROUPS: [(&str, Group); 6] = [
 
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// The client's settings as text, or none if they are refused.
+/// Returns the client's settings as a string, or `None` if they are invalid.
 fn client(lookup: Lookup<'_>) -> Option<String> {
     let needed = |key: &str| match key {
         "OPENBAO_URL" => Some("https://openbao.example".to_owned()),
@@ -37,7 +37,7 @@ fn client(lookup: Lookup<'_>) -> Option<String> {
     settings.ok().map(|settings| format!("{:?}", settings.describe()))
 }
 
-/// The same of the service.
+/// Returns the service's settings as a string, or `None` if they are invalid.
 fn service(lookup: Lookup<'_>) -> Option<String> {
     let switched_on = |key: &str| match key {
         "PDP_URL" => Some("https://pdp.example".to_owned()),
@@ -48,30 +48,29 @@ fn service(lookup: Lookup<'_>) -> Option<String> {
     settings.ok().map(|settings| format!("{settings:?}"))
 }
 
-/// A group of settings, and what reads them.
+/// A function that reads settings, and the variables that it looks up.
 struct Reader {
     read: fn(Lookup<'_>) -> Option<String>,
-    /// All variables that are asked for.
-    asked: BTreeSet<String>,
+    looked_up: BTreeSet<String>,
 }
 
 impl Reader {
-    /// Finds out what is asked for if only these variables are set.
+    /// Records which variables `read` looks up when only those in `set` are set.
     fn new(read: fn(Lookup<'_>) -> Option<String>, set: [(&str, &str); 2]) -> Self {
-        let asked = RefCell::new(BTreeSet::new());
+        let looked_up = RefCell::new(BTreeSet::new());
         read(&|key| {
-            asked.borrow_mut().insert(key.to_owned());
+            looked_up.borrow_mut().insert(key.to_owned());
             set.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned())
         });
-        // A file's byte-order mark may have become a part of its first variable.
-        let asked = asked.into_inner().into_iter().filter(|key| !key.starts_with('\u{feff}')).collect();
-        Self { read, asked }
+        // Skip the second lookup of each key, which is prefixed with a byte-order mark.
+        let looked_up = looked_up.into_inner().into_iter().filter(|key| !key.starts_with('\u{feff}')).collect();
+        Self { read, looked_up }
     }
 
     /// Returns the names that are read for a variable: `*` is replaced by each prefix.
     fn names(&self, variable: &str) -> Vec<String> {
         let names = ["OPENBAO", "BAO", "VAULT"].map(|prefix| variable.replace('*', prefix));
-        let names: Vec<_> = names.into_iter().filter(|name| self.asked.contains(name)).collect();
+        let names: Vec<_> = names.into_iter().filter(|name| self.looked_up.contains(name)).collect();
         assert!(!names.is_empty(), "{variable} is never read");
         names
     }
@@ -81,7 +80,7 @@ impl Reader {
         (self.read)(&|key| (key == name).then(|| value.to_owned()))
     }
 
-    /// The least and the greatest number or time that a variable takes; empty for others.
+    /// Formats the range that a numeric or duration variable accepts. Returns an empty string for other variables.
     fn limits(&self, variable: &str) -> String {
         let takes = |value: &str| self.with(variable, value).is_some();
         if !takes("1") || takes("true") {
@@ -140,11 +139,11 @@ fn meaning(setting: &Setting) -> String {
 }
 
 fn client_tables() -> Vec<Table> {
-    // What is set but empty counts as unset, so that the aliases are asked for too.
+    // Empty variables are treated as unset, so their aliases are looked up too.
     let client = Reader::new(client, [("OPENBAO_URL", ""), ("OPENBAO_TOKEN", "")]);
     let kotlin = kotlin_parameters();
     for name in kotlin.iter().filter(|name| *name != "tokenFrom") {
-        assert!(SETTINGS.iter().any(|setting| setting.camel_case_name() == *name), "Kotlin's {name} is no setting");
+        assert!(SETTINGS.iter().any(|setting| setting.camel_case_name() == *name), "Kotlin's {name} isn't a setting");
     }
     let mut tables = vec![("without-effect", without_effect(&client))];
     for (name, group) in GROUPS {
@@ -161,11 +160,11 @@ fn client_tables() -> Vec<Table> {
 
 fn service_tables() -> Vec<Table> {
     let mut service = Reader::new(service, [("ENABLE_AUTHORIZATION", "true"), ("VAULT_ENABLE_FALLBACK", "true")]);
-    // What the host and the store read beside them.
+    // Add the variables that the host and the store read themselves.
     for file in ["bindings/native/src/service/native.rs", "core/service/src/policy/store/any.rs"] {
         let text = read(file);
         let is_name = |text: &&str| text.len() > 4 && text.chars().all(|c| c.is_ascii_uppercase() || c == '_');
-        service.asked.extend(text.split('"').skip(1).step_by(2).filter(is_name).map(str::to_owned));
+        service.looked_up.extend(text.split('"').skip(1).step_by(2).filter(is_name).map(str::to_owned));
     }
     let (mut tables, mut documented) = (Vec::new(), Vec::new());
     for (name, rows) in service::TABLES {
@@ -179,21 +178,21 @@ fn service_tables() -> Vec<Table> {
         tables.push((name, table));
     }
     documented.sort_unstable();
-    assert_eq!(documented, Vec::from_iter(&service.asked), "the rows, and what the service asks for");
+    assert_eq!(documented, Vec::from_iter(&service.looked_up), "documented variables differ from those that are read");
     tables
 }
 
 pub fn tables() -> Vec<Table> {
-    let others = vec![("cache", cache()), ("warnings", warnings()), ("secrets-api", program())];
+    let others = vec![("cache", cache()), ("warnings", warnings()), ("secrets-api", binary_settings())];
     [client_tables(), service_tables(), others].concat()
 }
 
-/// The variables that the client asks for only to say what counts instead. All others are in rows.
+/// Lists the variables that the client reads only to warn that they have no effect. All others must have a row.
 fn without_effect(client: &Reader) -> String {
     let variables = SETTINGS.iter().flat_map(|setting| setting.variables);
     let documented: BTreeSet<_> = variables.flat_map(|variable| client.names(variable)).collect();
     let mut found = BTreeSet::new();
-    for name in client.asked.difference(&documented) {
+    for name in client.looked_up.difference(&documented) {
         let (_, rest) = name.split_once('_').unwrap();
         let set = |key: &str| (key == name).then(|| "7".to_owned());
         let builder =
@@ -206,7 +205,7 @@ fn without_effect(client: &Reader) -> String {
     "| variable | instead |\n|---|---|\n".to_owned() + &found.into_iter().collect::<String>()
 }
 
-/// The settings of the cache, as their documentation has them.
+/// Lists the cache settings, from their doc comments.
 fn cache() -> String {
     let text = read("core/src/config/cache.rs");
     let mut table = "| `CacheConfig` | meaning, default and limits |\n|---|---|\n".to_owned();
@@ -229,8 +228,8 @@ fn warnings() -> String {
     table
 }
 
-/// The settings that the program `secrets-api` has besides: its help lists them.
-fn program() -> String {
+/// Lists the additional settings of the `secrets-api` binary, from its help text.
+fn binary_settings() -> String {
     let text = read("cli/secrets-api/src/main.rs");
     let help = text.split_once("const HELP: &str = \"").unwrap().1.split_once("\";").unwrap().0;
     let mut rows: Vec<(&str, String)> = Vec::new();

@@ -1,4 +1,4 @@
-//! Reads what the tables take from the text of the source: documentation, and how it is written.
+//! Reads source files and extracts their doc comments for the tables.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,12 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-/// The text of a file of the repository.
+/// Reads a file, relative to the repository root.
 pub fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-/// The Rust files below a folder, in the order of their names.
+/// Returns the Rust files under `folder`, sorted by path.
 pub fn rust_files(folder: &str) -> Vec<String> {
     let mut files = Vec::new();
     for entry in fs::read_dir(root().join(folder)).unwrap() {
@@ -30,8 +30,8 @@ pub fn rust_files(folder: &str) -> Vec<String> {
     files
 }
 
-/// Each documented item at this indentation: its documentation in paragraphs, without examples and the list of errors, and
-/// the line that it begins with.
+/// Returns each documented item at `indentation`: the paragraphs of its doc comment, without examples or headed
+/// sections, and the item's first line.
 pub fn documented<'a>(text: &'a str, indentation: &str) -> Vec<(Vec<String>, &'a str)> {
     let (mut items, mut docs, mut is_code, mut is_over) = (Vec::new(), vec![String::new()], false, false);
     for line in text.lines().filter_map(|line| line.strip_prefix(indentation)) {
@@ -58,12 +58,12 @@ pub fn documented<'a>(text: &'a str, indentation: &str) -> Vec<(Vec<String>, &'a
     items
 }
 
-/// Documentation as Markdown for a cell of a table: links to items of Rust become their names.
+/// Formats a doc comment as a Markdown table cell. Intra-doc links become plain names.
 pub fn cell(doc: &str) -> String {
     let mut text = String::new();
     let mut rest = doc;
     while let Some((before, link)) = rest.split_once("[`") {
-        let (item, after) = link.split_once("`]").unwrap_or_else(|| panic!("a link without an end: {doc}"));
+        let (item, after) = link.split_once("`]").unwrap_or_else(|| panic!("unterminated link: {doc}"));
         let name = item.rsplit("::").next().unwrap();
         let code = Code::ALL.iter().find(|code| format!("{code:?}") == name);
         text += before;
@@ -75,11 +75,11 @@ pub fn cell(doc: &str) -> String {
         rest = if after.starts_with('(') { after.split_once(')').unwrap().1 } else { after };
     }
     let text = (text + rest).replace('|', "\\|");
-    // One sentence needs no full stop.
+    // A single sentence needs no full stop.
     if text.contains(". ") { text } else { text.trim_end_matches('.').to_owned() }
 }
 
-/// A name as Rust and Python write it.
+/// Converts a name to snake case.
 pub fn snake_case(name: &str) -> String {
     name.chars()
         .flat_map(|c| [if c.is_uppercase() { "_" } else { "" }.to_owned(), c.to_lowercase().to_string()])

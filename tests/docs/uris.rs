@@ -1,4 +1,4 @@
-//! What texts come to when they are parsed.
+//! The tables of example URIs and their parse results.
 
 use std::fmt::Write;
 
@@ -82,20 +82,20 @@ pub fn tables() -> [Table; 5] {
 fn table(texts: &[&str], parse: impl Fn(&str) -> Result<String>) -> String {
     let results: Vec<_> = texts.iter().map(|text| parse(text)).collect();
     let heading = match results.iter().filter(|result| result.is_ok()).count() {
-        0 => "refused as",
+        0 => "error",
         all if all == results.len() => "canonical form",
-        _ => "canonical form, or refused as",
+        _ => "canonical form or error",
     };
-    let mut table = format!("| text | {heading} |\n|---|---|\n");
+    let mut table = format!("| input | {heading} |\n|---|---|\n");
     for (text, result) in texts.iter().zip(results) {
-        let result = result.map_or_else(|error| refusal(&error), |canonical| format!("`{canonical}`"));
+        let result = result.map_or_else(|error| error_cell(&error), |canonical| format!("`{canonical}`"));
         writeln!(table, "| `{text}` | {result} |").unwrap();
     }
     table
 }
 
-/// The code, and the reason where the error has one beside its advice.
-fn refusal(error: &baokit_core::Error) -> String {
+/// Formats an error as its code and reason, or its advice if it has no reason.
+fn error_cell(error: &baokit_core::Error) -> String {
     let (code, text) = (error.code(), error.to_string());
     let text = text.strip_prefix(&format!("{code}: ")).unwrap().strip_suffix(code.advice()).unwrap();
     let reason = error.subject().map_or(text, |subject| text.strip_prefix(subject).unwrap());

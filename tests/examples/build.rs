@@ -1,12 +1,12 @@
-//! Collects the examples in the documentation of core and of the service for lib.rs.
+//! Collects the doc examples of core and the service for lib.rs.
 
 use std::error::Error;
 use std::path::Path;
 use std::{env, fs, io};
 
-/// The crates behind `baokit`.
+/// The sources of the crates that `baokit` re-exports.
 const SOURCES: [&str; 2] = ["../../core/src", "../../core/service/src"];
-/// Examples for those who write a host, with `baokit-core` itself.
+/// Skipped: its examples are for host implementers, who use `baokit-core` directly.
 const FOR_HOSTS: &str = "host.rs";
 
 fn main() -> Result<(), Box<dyn Error>> {
@@ -24,7 +24,7 @@ fn collect(path: &Path, examples: &mut String) -> io::Result<()> {
     if path.ends_with(FOR_HOSTS) {
         return Ok(());
     }
-    // The kind of the block that a line is in, and its code.
+    // The info string and the code of the current fenced block.
     let mut block: Option<(String, String)> = None;
     for (number, line) in (1..).zip(fs::read_to_string(path)?.lines()) {
         let line = line.trim_start();
@@ -38,17 +38,17 @@ fn collect(path: &Path, examples: &mut String) -> io::Result<()> {
                 }
                 block = None;
             }
-            (None, Some((_, code))) => *code += &as_in_a_program(line),
+            (None, Some((_, code))) => *code += &as_user_code(line),
             (None, None) => {}
         }
     }
     Ok(())
 }
 
-/// A line as it is in a program of a user. Hidden ones may name the crates behind `baokit`, and what their examples run on.
-fn as_in_a_program(line: &str) -> String {
+/// Rewrites a line as user code. Hidden lines may refer to the internal crates and to test fixtures.
+fn as_user_code(line: &str) -> String {
     let line = match line.strip_prefix("# ") {
-        // It stands in for `baokit`.
+        // These lines only emulate the `baokit` crate.
         Some(hidden) if hidden == "use baokit_core as baokit;" || hidden.starts_with("mod baokit {") => String::new(),
         Some(hidden) => hidden
             .replace("baokit_core_testing", "crate::testing")
@@ -60,7 +60,7 @@ fn as_in_a_program(line: &str) -> String {
     line + "\n"
 }
 
-/// An example in a function, unless it has its own, as rustdoc does it.
+/// Wraps an example in `main` unless it defines one, as rustdoc does.
 fn as_function(code: &str) -> String {
     let begin = match code {
         _ if code.contains("fn main()") => "",

@@ -1,6 +1,6 @@
-//! What parses the texts of strangers is given the seeds of `tests/fuzz`, and seeds with a few changes at random.
+//! Feeds the parsers of untrusted input with the seeds of `tests/fuzz` and random mutations of them.
 //!
-//! `tests/fuzz/run` has the same targets. It looks at which code an input reaches, and goes on for as long as it is told.
+//! `tests/fuzz/run` runs the same targets with coverage guidance, for a configurable time.
 
 #![allow(clippy::unwrap_used)]
 
@@ -13,34 +13,34 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, TestRunner};
 
-/// Changed inputs of each target.
+/// The number of mutated inputs per target.
 const INPUTS: u32 = 2000;
 
-/// One change, at any place.
+/// An edit at a random position.
 #[derive(Clone, Debug)]
-enum Change {
+enum Mutation {
     Replace(Index, u8),
     Insert(Index, u8),
     Remove(Index, usize),
     Repeat(Index, usize),
 }
 
-impl Change {
+impl Mutation {
     fn any() -> impl Strategy<Value = Self> {
-        // Letters and signs that mean something to a parser, and all others.
+        // Bias towards bytes that are significant to parsers.
         let byte = || prop_oneof![select(b"\"'\\/%.{}[]:,;=&?#+- \r\n\t0".as_slice()), any::<u8>()];
         prop_oneof![
-            (any::<Index>(), byte()).prop_map(|(place, byte)| Self::Replace(place, byte)),
-            (any::<Index>(), byte()).prop_map(|(place, byte)| Self::Insert(place, byte)),
-            (any::<Index>(), 1..20_usize).prop_map(|(place, length)| Self::Remove(place, length)),
-            (any::<Index>(), 1..20_usize).prop_map(|(place, length)| Self::Repeat(place, length)),
+            (any::<Index>(), byte()).prop_map(|(position, byte)| Self::Replace(position, byte)),
+            (any::<Index>(), byte()).prop_map(|(position, byte)| Self::Insert(position, byte)),
+            (any::<Index>(), 1..20_usize).prop_map(|(position, length)| Self::Remove(position, length)),
+            (any::<Index>(), 1..20_usize).prop_map(|(position, length)| Self::Repeat(position, length)),
         ]
     }
 
     fn apply(self, input: &mut Vec<u8>) {
-        // One more than there are bytes: the end is a place too.
-        let (Self::Replace(place, _) | Self::Insert(place, _) | Self::Remove(place, _) | Self::Repeat(place, _)) = self;
-        let begin = place.index(input.len() + 1);
+        // Add 1 so that the end of the input is a valid position.
+        let (Self::Replace(position, _) | Self::Insert(position, _) | Self::Remove(position, _) | Self::Repeat(position, _)) = self;
+        let begin = position.index(input.len() + 1);
         let until = |length: usize| input.len().min(begin + length);
         match self {
             Self::Replace(_, byte) => drop(input.splice(begin..until(1), [byte])),
@@ -51,15 +51,15 @@ impl Change {
     }
 }
 
-/// The target panics at none of its inputs, and some of them reach it.
-fn withstands(name: &str) {
+/// Checks that the target never panics, and that at least one seed exercises it.
+fn fuzz(name: &str) {
     let target = target(name).unwrap();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/seeds").join(name);
     let seeds: Vec<_> = fs::read_dir(folder).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap()).collect();
     assert!(seeds.iter().filter(|seed| target(seed) == Judged::Worth).count() > 0, "no seed of {name} reaches it");
 
     let config = Config { cases: INPUTS, failure_persistence: None, ..Config::default() };
-    let inputs = (select(seeds), vec(Change::any(), 1..6)).prop_map(|(mut input, changes)| {
+    let inputs = (select(seeds), vec(Mutation::any(), 1..6)).prop_map(|(mut input, changes)| {
         changes.into_iter().for_each(|change| change.apply(&mut input));
         input
     });
@@ -71,36 +71,36 @@ fn withstands(name: &str) {
 }
 
 #[test]
-fn uris() {
-    withstands("uri");
+fn uri_parser_never_panics() {
+    fuzz("uri");
 }
 
 #[test]
-fn access_tokens() {
-    withstands("jwt");
+fn access_token_parser_never_panics() {
+    fuzz("jwt");
 }
 
 #[test]
-fn proofs_of_possession() {
-    withstands("dpop");
+fn dpop_proof_parser_never_panics() {
+    fuzz("dpop");
 }
 
 #[test]
-fn key_sets() {
-    withstands("jwks");
+fn jwks_parser_never_panics() {
+    fuzz("jwks");
 }
 
 #[test]
-fn queries_of_the_secrets_api() {
-    withstands("query");
+fn query_parser_never_panics() {
+    fuzz("query");
 }
 
 #[test]
-fn bodies_of_the_secrets_api() {
-    withstands("body");
+fn request_body_parser_never_panics() {
+    fuzz("body");
 }
 
 #[test]
-fn answers_of_a_pdp() {
-    withstands("pdp");
+fn pdp_response_parser_never_panics() {
+    fuzz("pdp");
 }

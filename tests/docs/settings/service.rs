@@ -1,8 +1,8 @@
-//! The meanings of the service's variables. The parent module checks names, defaults and limits against the code.
+//! Descriptions of the service's variables. The parent module checks names, defaults and limits against the code.
 
 use baokit_core::config::table::DefaultValue::{self, Literal, Words};
 
-/// The variables, of which the first that is set is used; the default; the meaning.
+/// The variables (the first that is set wins), the default and the description.
 pub type Row = (&'static str, DefaultValue, &'static str);
 
 pub const TABLES: [(&str, &[Row]); 5] =
@@ -12,23 +12,23 @@ const ENFORCED: &[Row] = &[
     (
         "SECRETS_API_REQUIRE_AUTH",
         Literal("false"),
-        "**Authentication**: callers need an access token. Needs `OIDC_ISSUER` or `AUTH_JWKS_URL`",
+        "**Authentication**: callers need an access token. Requires `OIDC_ISSUER` or `AUTH_JWKS_URL`",
     ),
     (
         "SECRETS_ENFORCE_SCOPES",
         Literal("false"),
-        "**Scopes**: the token needs the scope of the operation. Requests without a token are refused",
+        "**Scopes**: the token needs the operation's scope. Requests without a token are rejected",
     ),
-    ("ENABLE_AUTHORIZATION", Literal("false"), "**PDP**: a policy decision point is asked. Needs `PDP_URL`"),
+    ("ENABLE_AUTHORIZATION", Literal("false"), "**PDP**: queries a policy decision point. Requires `PDP_URL`"),
     (
         "SECRETS_POLICY",
         Words("none"),
-        "**Rules**: a YAML file that says who may do what, or its rules in JSON. Whoever isn't in it may do nothing",
+        "**Rules**: a YAML file of access rules, or the rules as JSON. Unlisted callers are denied",
     ),
     (
         "ENVIRONMENT",
         Words("`dev`"),
-        "Any value but `dev` and `test` demands `TENANT_SALT` and one of the three before, and refuses `yaml://`",
+        "Any value except `dev` and `test` requires `TENANT_SALT` and one of the three settings above, and disables `yaml://`",
     ),
 ];
 
@@ -36,134 +36,134 @@ const TOKENS: &[Row] = &[
     (
         "OIDC_ISSUER",
         Words("none"),
-        "The issuer of the access tokens, exactly as in their claim `iss`; or several, separated by commas",
+        "The issuers of access tokens, comma-separated, exactly as in the `iss` claim",
     ),
     (
         "AUTH_JWKS_URL",
         Words("found by discovery"),
-        "The address of the issuer's keys. Without `OIDC_ISSUER`, `iss` isn't checked",
+        "The URL of the issuer's keys. Without `OIDC_ISSUER`, `iss` isn't checked",
     ),
     (
         "AUTH_JWKS_TTL_S",
         Literal("1h"),
-        "How long the last known keys of an issuer stay valid while it can't be reached, 60 s at least",
+        "How long cached keys stay valid while the issuer is unreachable, at least 60 s",
     ),
     (
         "AUTH_ALLOW_HTTP",
-        Words("`true` where `ENVIRONMENT` is set to `dev` or `test`"),
-        "Whether issuers and PDP may be on other machines without TLS",
+        Words("`true` if `ENVIRONMENT` is set to `dev` or `test`"),
+        "Allows remote issuers and PDPs without TLS",
     ),
     (
         "SECRETS_AUDIENCE",
         Literal("crud.secrets"),
-        "The audience of access tokens; or several, separated by commas. Tokens without `aud` are accepted, except those of the type `at+jwt`",
+        "The accepted audiences, comma-separated. Tokens without `aud` are accepted unless their type is `at+jwt`",
     ),
     (
         "SECRETS_SCOPE_CLAIMS",
         Literal("scope,scp"),
-        "The claims whose values count as scopes: `roles`, `realm_access.roles`",
+        "The claims that contain scopes: `roles`, `realm_access.roles`",
     ),
-    ("SECRETS_SCOPE_MAP", Words("none"), "Other names of scopes, separated by commas: `vault-reader=secrets.read`"),
+    ("SECRETS_SCOPE_MAP", Words("none"), "Scope aliases, comma-separated: `vault-reader=secrets.read`"),
     (
         "INBOUND_AUTH_MODE",
         Literal("bearer"),
-        "What a token must be bound to: nothing (`bearer`), a DPoP key (`dpop`), a client certificate (`mtls`), or one of the two (`bound`). All but `bearer` need `SECRETS_API_REQUIRE_AUTH`. If a token is bound, the binding is always checked",
+        "The required token binding: none (`bearer`), a DPoP key (`dpop`), a client certificate (`mtls`), or either (`bound`). All but `bearer` require `SECRETS_API_REQUIRE_AUTH`. A bound token's binding is always checked",
     ),
     (
         "SECRETS_PUBLIC_URL",
-        Words("none: proofs are refused"),
-        "The addresses at which callers find the service, separated by commas; a DPoP proof names one of them. `INBOUND_AUTH_MODE=dpop` needs it",
+        Words("none: proofs are rejected"),
+        "The service's public URLs, comma-separated; a DPoP proof must match one. Required for `INBOUND_AUTH_MODE=dpop`",
     ),
     (
         "SECRETS_ALLOWED_ORIGINS",
         Words("none"),
-        "The web pages that may call the API from a browser (CORS), separated by commas: `https://app.example`",
+        "The allowed CORS origins, comma-separated: `https://app.example`",
     ),
     (
         "FORWARDED_CLIENT_CERT_HEADER",
         Words("none"),
-        "The header in which a proxy forwards the client's certificate. Needs `TRUSTED_PROXY_CIDRS`",
+        "The header in which a proxy forwards the client certificate. Requires `TRUSTED_PROXY_CIDRS`",
     ),
     (
         "TRUSTED_PROXY_CIDRS",
         Words("none"),
-        "The proxies from which that header is accepted, and `X-Workflow-Run-Id`, `X-Node-Id` and `X-System-Id`. They must set or remove all of these, and only they may reach the service",
+        "The proxies trusted to send that header, `X-Workflow-Run-Id`, `X-Node-Id` and `X-System-Id`. They must set or strip all four, and be the only route to the service",
     ),
     (
         "ANTI_REPLAY_TTL_S",
         Literal("0"),
-        "Above 0, an access token can be used only once in this time. Outside development it needs `SECRETS_STORE`",
+        "If above 0, an access token can be used only once in this period. Requires `SECRETS_STORE` outside development",
     ),
     (
         "REQUESTS_CA_BUNDLE SSL_CERT_FILE",
-        Words("the system's authorities"),
-        "A file with the CA of the issuer and the PDP",
+        Words("the system's CAs"),
+        "The CA file for the issuer and the PDP",
     ),
 ];
 
 const PDP: &[Row] = &[
-    ("PDP_URL", Words("none"), "The base URL of the PDP"),
+    ("PDP_URL", Words("none"), "The PDP's base URL"),
     (
         "PDP_TOKEN",
         Words("none"),
-        "The bearer token for the PDP, or the whole header `Authorization`: `Basic …`. Or set the next three, and the service gets a token by client credentials (OAuth 2.0)",
+        "The PDP's bearer token, or a full `Authorization` value: `Basic …`. For OAuth 2.0 client credentials, set the next three instead",
     ),
-    ("PDP_CLIENT_ID", Words("none"), "The client's id"),
-    ("PDP_CLIENT_SECRET", Words("none"), "The client's secret"),
-    ("PDP_TOKEN_URL", Words("none"), "The issuer's token end point"),
-    ("PDP_TOKEN_SCOPE", Words("none"), "The scopes to ask for there, separated by spaces"),
-    ("PDP_TOKEN_AUDIENCE", Words("none"), "The audience to ask for there"),
+    ("PDP_CLIENT_ID", Words("none"), "The client ID"),
+    ("PDP_CLIENT_SECRET", Words("none"), "The client secret"),
+    ("PDP_TOKEN_URL", Words("none"), "The issuer's token endpoint"),
+    ("PDP_TOKEN_SCOPE", Words("none"), "The scopes to request, space-separated"),
+    ("PDP_TOKEN_AUDIENCE", Words("none"), "The audience to request"),
     (
         "PDP_SUBJECT_CLAIMS",
         Words("none"),
-        "The claims of the caller's token that the PDP gets as `subject.properties`, separated by commas, such as `groups`",
+        "The caller's claims to send as `subject.properties`, comma-separated: `groups`",
     ),
     (
         "PDP_RESOURCE_ID",
         Literal("uri"),
-        "What the PDP gets as the id of a secret: its URI (`uri`), or the hash of that in hexadecimal (`sha256`)",
+        "How a secret is identified to the PDP: by its URI (`uri`) or the URI's hex hash (`sha256`)",
     ),
     ("GRANT_TTL_DEFAULT", Literal("300s"), "How long a permit lasts if the PDP sends no `ttl_seconds`"),
     (
         "GRANT_MAX_USES_DEFAULT",
         Literal("1"),
-        "How many requests a permit allows if the PDP sends no `max_uses`. With 1, the PDP is asked for every request",
+        "How many requests a permit allows if the PDP sends no `max_uses`. With 1, every request queries the PDP",
     ),
-    ("NEGATIVE_CACHE_TTL_S", Literal("0"), "How long a denial is stored"),
+    ("NEGATIVE_CACHE_TTL_S", Literal("0"), "How long a denial is cached"),
     (
         "SECRETS_STORE",
         Words("in memory"),
-        "`openbao+kv2://mount/prefix`: there, several processes share permits and used proofs. Callers must not be allowed to use this mount",
+        "Where processes share permits and used proofs: `openbao+kv2://mount/prefix`. Callers must not have access to this mount",
     ),
 ];
 
 const AUDIT: &[Row] = &[
     (
         "TENANT_SALT SECRET_TENANT_SALT",
-        Words("random for each process"),
-        "The key of the references in the audit, 16 bytes at least",
+        Words("random per process"),
+        "The key for hashing references in the audit log, at least 16 bytes",
     ),
     (
         "AUDIT_REQUIRED",
         Literal("false"),
-        "Whether requests are refused (503 `AUDIT_FAILED`) while the audit can't be written. Otherwise they go on",
+        "Rejects requests (503 `AUDIT_FAILED`) while the audit log can't be written",
     ),
-    ("AUDIT_SAMPLE_CACHE_HIT_N", Literal("1"), "Only every Nth request that a stored permit allows is recorded"),
-    ("TENANT_ID", Literal("dev"), "The tenant in the audit"),
+    ("AUDIT_SAMPLE_CACHE_HIT_N", Literal("1"), "Logs only every Nth request that a cached permit allows"),
+    ("TENANT_ID", Literal("dev"), "The tenant ID in the audit log"),
 ];
 
 const PROVIDERS: &[Row] = &[
-    ("FILE_MOUNT_PATH", Literal("/run/secrets"), "The folder of `file:` pointers"),
-    ("FILE_ALLOWED_NAMES", Words("none"), "The files that may be served, separated by commas: `name`, or `store:name`"),
-    ("YAML_VAULT_PATH", Words("none"), "The file with the secrets of `yaml://`, in development only"),
+    ("FILE_MOUNT_PATH", Literal("/run/secrets"), "The directory for `file:` pointers"),
+    ("FILE_ALLOWED_NAMES", Words("none"), "The files that may be served, comma-separated: `name` or `store:name`"),
+    ("YAML_VAULT_PATH", Words("none"), "The secrets file for `yaml://`, in development only"),
     (
         "VAULT_ENABLE_FALLBACK",
         Literal("false"),
-        "Whether other providers are tried if a read reaches no node or gets no answer in time",
+        "Tries other providers if a read reaches no node or times out",
     ),
     (
         "VAULT_FALLBACK_ORDER",
         Words("none"),
-        "These providers, separated by commas and named as in URIs: `hashicorp`, `yaml`",
+        "The fallback providers, comma-separated and named as in URIs: `hashicorp`, `yaml`",
     ),
 ];
