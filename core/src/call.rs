@@ -1,8 +1,8 @@
-//! Calls: HTTP requests as data. Each says what is asked, what a second sending could do, and how its answer is read.
+//! HTTP requests as data. A call describes a request, whether it is safe to retry, and how to parse its response.
 //!
-//! An operation of its own makes its call where it is used, by [`Call::get`], [`Call::post`], [`Call::list`] or
-//! [`Call::delete`]. Here are the calls that several operations need, or the client itself: log-ins, KVv2, wrapping.
-//! Retries and time are left to [`crate::request_loop`], and so is the node unless the operation names one.
+//! A call with a single user is built in place with [`Call::get`], [`Call::post`], [`Call::list`] or [`Call::delete`].
+//! This module has the shared and internal ones: login, KVv2 and response wrapping. [`crate::request_loop`] handles
+//! retries, timeouts and, unless the operation pins a node, node selection.
 
 pub(crate) mod answer;
 pub(crate) mod api;
@@ -33,36 +33,36 @@ pub(crate) use observation::Observation;
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).
 const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;
 
-/// What sending a request a second time can do.
+/// Whether a request is safe to send again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replay {
-    /// Nothing: it only reads, or what it leaves behind does not matter.
+    /// Safe: it is read-only, or its side effects don't matter.
     Harmless,
-    /// Nothing: to make this change twice is the same as to make it once.
+    /// Safe: the change is idempotent.
     Repeatable,
-    /// Nothing, since a check-and-set parameter lets only one of them through.
+    /// Safe: a check-and-set parameter lets only one attempt succeed.
     Guarded,
-    /// A second change. Never sent again once a byte of it may have left.
+    /// It could be applied twice, so it is never retried once any of it may have been sent.
     Unsafe,
 }
 
-/// What a request needs of the cluster. During an election the standbys still serve reads.
+/// The kind of node that a request needs. Standbys still serve reads during an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Needs {
     /// Any node that is up and unsealed.
     AnyNode,
-    /// The leader, perhaps behind a standby.
+    /// The leader, directly or through a standby.
     Leader,
 }
 
-/// Whose token a request shows.
+/// The token that a request is sent with.
 #[derive(Clone, Debug)]
 pub(crate) enum Bearer {
-    /// The client's, which it logs in for.
+    /// The client's token, obtained by a login if necessary.
     Client,
     /// No token.
     None,
-    /// This one, which can't be replaced.
+    /// A fixed token, which isn't replaced if it is rejected.
     Token(Arc<SecretString>),
 }
 
@@ -70,23 +70,23 @@ pub(crate) enum Bearer {
 #[derive(Debug)]
 pub(crate) struct RequestSpec {
     pub method: Method,
-    /// Path and query, from `/v1/` on.
+    /// Path and query, starting with `/v1/`.
     pub target: Arc<str>,
-    /// The caller's own headers. Each replaces the one that baokit would send.
+    /// Custom headers, which override baokit's headers of the same name.
     pub headers: Vec<Header>,
     pub body: Option<Body>,
     pub transfer: Option<Transfer>,
     pub replay: Replay,
     pub bearer: Bearer,
-    /// Whether it goes to the client's namespace. Nodes and the cluster belong to none.
+    /// Whether the client's namespace applies. Node and cluster endpoints have no namespace.
     pub namespaced: bool,
-    /// Whether it asks for the state of a node at this moment. Each node is asked once then, and nobody waits.
+    /// Whether it queries a node's current status. Each node is then tried once, without waiting.
     pub about_node: bool,
-    /// Whether one try may take until the deadline, since the server works on it for long.
+    /// Whether the request is slow to serve, so that one attempt may run until the deadline.
     pub takes_long: bool,
-    /// The time to live of the wrapped answer, in seconds; none if it shall not be wrapped.
+    /// The response wrapping TTL in seconds, or `None` for no wrapping.
     pub wrap_ttl: Option<u64>,
-    /// Whether the connection is closed after the answer.
+    /// Whether to close the connection after the response.
     pub closes: bool,
 }
 
@@ -108,8 +108,8 @@ impl RequestSpec {
         }
     }
 
-    /// Sets the body, if it is not too large for OpenBao.
-    fn carry(&mut self, body: Body) -> Result<()> {
+    /// Sets the body, or fails if it exceeds OpenBao's request size limit.
+    fn set_body(&mut self, body: Body) -> Result<()> {
         let size = body.as_ref().len();
         if size > MAX_BODY_BYTES {
             let reason = format!("the request has {size} bytes; OpenBao's limit is {MAX_BODY_BYTES}");
@@ -119,10 +119,10 @@ impl RequestSpec {
         Ok(())
     }
 
-    /// Whether the answer depends on what the cluster stores, so that the node must know all that the client has seen.
+    /// Returns `true` if the response depends on stored data, so that the node must be up to date with the client.
     ///
-    /// This is false for the state of a node, whose answer the index header would change, and for transfers, which can't
-    /// be started again with newer data.
+    /// Returns `false` for node status requests, whose response the index header would change, and for transfers, which
+    /// can't be restarted with newer data.
     pub fn is_of_state(&self) -> bool {
         !self.about_node && self.transfer.is_none()
     }
@@ -132,8 +132,8 @@ impl RequestSpec {
         self.method == Method::Get && self.replay == Replay::Harmless && self.is_of_state()
     }
 
-    /// Whether a slow try may be given up early for one at another node: a read does no harm twice, and of two guarded
-    /// changes only one is carried out.
+    /// Returns `true` if a slow attempt may be abandoned to try another node. Reads are harmless to repeat, and only
+    /// one attempt at a check-and-set write can succeed.
     pub fn may_time_out_early(&self) -> bool {
         self.is_read() || self.replay == Replay::Guarded
     }
@@ -143,13 +143,13 @@ impl RequestSpec {
         self.replay == Replay::Unsafe || self.path().starts_with("auth/token/")
     }
 
-    /// Which node it needs. To wrap an answer, OpenBao stores it, which only the leader can.
+    /// Returns the kind of node needed. Wrapping a response stores it, which only the leader can do.
     pub fn needs(&self) -> Needs {
         let only_reads = self.method.is_read() && self.replay == Replay::Harmless && self.wrap_ttl.is_none();
         if only_reads { Needs::AnyNode } else { Needs::Leader }
     }
 
-    /// The same request, whose answer is wrapped for so many seconds.
+    /// Returns a copy of the request with a response wrapping TTL of `seconds`.
     pub fn wrapped(&self, seconds: u64) -> Self {
         Self {
             method: self.method,
@@ -163,40 +163,40 @@ impl RequestSpec {
         }
     }
 
-    /// The path as OpenBao's policies name it, for error texts.
+    /// The path as it appears in OpenBao's policies, for error messages.
     pub fn path(&self) -> &str {
         let path = self.target.strip_prefix("/v1/").unwrap_or(&self.target);
         path.split_once('?').map_or(path, |(path, _)| path)
     }
 }
 
-/// How the answer to a request becomes a `T`.
+/// Converts a response into a `T`.
 pub(crate) type Parser<T> = fn(&RequestSpec, Answer) -> Result<T>;
 
-/// A request, and how its answer is read.
+/// A request and its response parser.
 #[derive(Debug)]
 pub(crate) struct Call<T> {
     pub spec: Arc<RequestSpec>,
     parser: Parser<T>,
 }
 
-/// The request target of an API path, such as `sys/mounts/team`. Names that callers gave are validated and escaped here.
+/// Builds the request target for an API path such as `sys/mounts/team`, validating and escaping its segments.
 fn target(path: &str) -> Result<String> {
     Ok(["/v1/", ApiPath::parse(path)?.wire()].concat())
 }
 
 impl<T> Call<T> {
-    /// `GET` this path.
+    /// Creates a `GET` call.
     pub fn get(path: &str, parser: Parser<T>) -> Result<Self> {
         Ok(Self::new(Method::Get, target(path)?, Replay::Harmless, parser))
     }
 
-    /// `LIST` this path.
+    /// Creates a `LIST` call.
     pub fn list(path: &str, parser: Parser<T>) -> Result<Self> {
         Ok(Self::new(Method::Get, target(path)? + "?list=true", Replay::Harmless, parser))
     }
 
-    /// `POST` this document, or nothing where it is null.
+    /// Creates a `POST` call. A null `body` is omitted.
     pub fn post(path: &str, replay: Replay, body: impl Into<SecretValue>, parser: Parser<T>) -> Result<Self> {
         let (target, body) = (target(path)?, body.into());
         if body.expose().is_null() {
@@ -205,9 +205,9 @@ impl<T> Call<T> {
         Self::with_body(Method::Post, target, replay, &body, parser)
     }
 
-    /// Refuses a time of so many seconds if it is longer than OpenBao can count.
+    /// Fails if `seconds`, the value of the parameter `name`, exceeds OpenBao's maximum duration.
     pub fn with_time(self, name: &str, seconds: u64) -> Result<Self> {
-        if seconds > MOST_SECONDS {
+        if seconds > MAX_SECONDS {
             let error = Error::new(Code::RequestRejected).about(self.spec.path().to_owned());
             return Err(error.because(format!("{name} is longer than 292 years")));
         }
@@ -226,35 +226,35 @@ impl<T> Call<T> {
         parser: Parser<T>,
     ) -> Result<Self> {
         let mut spec = RequestSpec::new(method, target, replay);
-        spec.carry(to_body(body)?)?;
+        spec.set_body(to_body(body)?)?;
         Ok(Self { spec: Arc::new(spec), parser })
     }
 
-    /// The call with its request changed.
+    /// Modifies the call's request.
     pub(crate) fn with(mut self, change: impl FnOnce(&mut RequestSpec)) -> Self {
-        // Calls are changed only while they are made. Nobody shares them yet.
+        // Calls are modified only during construction, before the `Arc` is shared.
         if let Some(spec) = Arc::get_mut(&mut self.spec) {
             change(spec);
         }
         self
     }
 
-    /// The call without a token.
+    /// Sends the call without a token.
     pub fn unauthenticated(self) -> Self {
         self.with(|spec| spec.bearer = Bearer::None)
     }
 
-    /// The call for an answer that is wrapped, and can be unwrapped for so long.
+    /// Requests a wrapped response that can be unwrapped within `ttl`.
     pub fn wrapped(self, ttl: Duration) -> Self {
         self.with(|spec| spec.wrap_ttl = Some(whole_seconds(ttl)))
     }
 
-    /// The call without a namespace, since it concerns a node or the whole cluster.
+    /// Omits the namespace, for calls about a node or the whole cluster.
     pub fn of_cluster(self) -> Self {
         self.with(|spec| spec.namespaced = false)
     }
 
-    /// The call as a question about the state of a node at this moment, which needs no token.
+    /// Marks the call as a node status query, which needs no token.
     pub fn of_node(self) -> Self {
         self.of_cluster().unauthenticated().with(|spec| spec.about_node = true)
     }
@@ -264,15 +264,15 @@ impl<T> Call<T> {
         self.with(|spec| spec.takes_long = true)
     }
 
-    /// The call with this token, which can't be replaced.
+    /// Sends the call with `token`, which isn't replaced if it is rejected.
     pub fn with_token(self, token: Arc<SecretString>) -> Self {
         self.with(|spec| spec.bearer = Bearer::Token(token))
     }
 
-    /// Parses the answer.
+    /// Parses the response.
     ///
-    /// The error of a change says nothing while an earlier try of it is in doubt: that try may have caused the mismatch,
-    /// or may have been carried out before this one was refused.
+    /// If an earlier attempt at a change is in doubt, an error becomes `Indeterminate`: that attempt may have caused
+    /// the mismatch, or may have been applied before this one was rejected.
     pub fn parse(&self, answer: Answer) -> Result<T> {
         let (in_doubt, is_success) = (answer.in_doubt, answer.is_success());
         (self.parser)(&self.spec, answer).map_err(|error| {
@@ -283,13 +283,13 @@ impl<T> Call<T> {
 }
 
 impl Call<()> {
-    /// `DELETE` this path. It is never repeated: a late one would remove what was put there since.
+    /// Creates a `DELETE` call. It is never retried: a delayed duplicate could remove newer data.
     pub fn delete(path: &str) -> Result<Self> {
         Ok(Self::new(Method::Delete, target(path)?, Replay::Unsafe, Answer::nothing))
     }
 }
 
-/// `GET sys/health`, told to answer 200 whatever the state of the node is: the document says it.
+/// `GET sys/health`, with parameters that make every node return 200. The body reports the node's state.
 pub(crate) fn health<T>(parser: Parser<T>) -> Call<T> {
     let target = "/v1/sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200";
     Call::new(Method::Get, target.to_owned(), Replay::Harmless, parser).of_node()
@@ -304,10 +304,10 @@ impl<T: Serialize> Serialize for Fields<'_, T> {
     }
 }
 
-/// 292 years. OpenBao counts nanoseconds in 63 bits, and misreads longer times.
-pub(crate) const MOST_SECONDS: u64 = i64::MAX as u64 / 1_000_000_000;
+/// 292 years. OpenBao stores durations as signed 64-bit nanoseconds, so longer ones overflow.
+pub(crate) const MAX_SECONDS: u64 = i64::MAX as u64 / 1_000_000_000;
 
-/// Whole seconds, as OpenBao counts them. They are rounded up, since 0 often means "without an end".
+/// Converts `time` to whole seconds. Rounds up, because OpenBao often treats 0 as "never expires".
 pub(crate) fn whole_seconds(time: Duration) -> u64 {
     time.as_secs().saturating_add(u64::from(time.subsec_nanos() > 0))
 }

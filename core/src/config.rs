@@ -1,7 +1,7 @@
 //! The settings of a client, from the environment or from code.
 //!
-//! This module doesn't read the environment itself. It takes a function from variable to value, which may read the
-//! process's environment, a Worker's bindings or a map in a test:
+//! This module doesn't read the environment itself. It takes a lookup function, which may read the process
+//! environment, a Worker's bindings or a map in a test:
 //!
 //! ```
 //! # use baokit_core as baokit;
@@ -78,7 +78,7 @@ const MAX_POOL_SIZE: usize = 10_000;
 ///     .credential(Credential::token("hvs.example"))
 ///     .build()?;
 /// assert_eq!((settings.deadline().as_secs(), settings.pool_size(), settings.max_concurrent()), (30, 50, 50));
-/// assert_eq!(settings.describe()["credential"], "token"); // the kind alone
+/// assert_eq!(settings.describe()["credential"], "token"); // only the kind, never the value
 /// # Ok(())
 /// # }
 /// ```
@@ -92,7 +92,7 @@ pub struct Settings {
     warnings: Vec<Warning>,
 }
 
-/// The settings that have a default and need no other setting to be complete.
+/// The settings that have a default and don't depend on other settings.
 #[derive(Clone, Debug)]
 struct Values {
     provider: Provider,
@@ -136,7 +136,7 @@ impl Values {
 }
 
 impl Settings {
-    /// Reads settings through a function from key to value.
+    /// Reads the settings with `lookup`, which returns the value of a variable.
     ///
     /// # Errors
     /// [`Code::MissingSetting`](crate::Code::MissingSetting) and
@@ -146,7 +146,7 @@ impl Settings {
         SettingsBuilder::from_lookup(provider, lookup).build()
     }
 
-    /// Creates a builder with the defaults, without nodes and credential.
+    /// Creates a builder with default values and no nodes or credential.
     pub fn builder(provider: Provider) -> SettingsBuilder {
         SettingsBuilder::new(provider)
     }
@@ -157,14 +157,14 @@ impl Settings {
         self.values.provider
     }
 
-    /// The nodes, each once, in the order given; never empty.
+    /// The nodes in the order given, without duplicates. Never empty.
     #[must_use]
     pub fn nodes(&self) -> &[Origin] {
         &self.nodes
     }
 
-    /// What a client logs in with. None in the settings of a client, which has taken it out so that it can wipe the
-    /// only copy.
+    /// The credential used to log in. It is `None` in a client's settings, because the client takes the only copy so
+    /// that it can wipe it.
     #[must_use]
     pub fn credential(&self) -> Option<&Credential> {
         self.credential.as_ref()
@@ -174,31 +174,31 @@ impl Settings {
         self.credential.take()
     }
 
-    /// The namespace, without slashes around it; `None` for the root namespace.
+    /// The namespace, without leading or trailing slashes; `None` for the root namespace.
     #[must_use]
     pub fn namespace(&self) -> Option<&str> {
         self.values.namespace.as_deref()
     }
 
-    /// How connections are secured.
+    /// The TLS settings.
     #[must_use]
     pub fn tls(&self) -> &Tls {
         &self.values.tls
     }
 
-    /// The HTTP proxy on the way to the nodes, if one is set. A host uses no other.
+    /// The HTTP proxy for connections to the nodes, if set. Hosts use no other proxy.
     #[must_use]
     pub fn proxy(&self) -> Option<&Proxy> {
         self.values.proxy.as_ref()
     }
 
-    /// The deadline of a whole operation, with its retries and log-ins.
+    /// The timeout of a whole operation, including retries and logins.
     #[must_use]
     pub fn deadline(&self) -> Duration {
         self.values.deadline
     }
 
-    /// How long before its end a token is renewed; a third of its lease at most.
+    /// How long before its expiry a token is renewed. At most a third of its lease is used.
     #[must_use]
     pub fn renewal_threshold(&self) -> Duration {
         self.values.renewal_threshold
@@ -210,7 +210,7 @@ impl Settings {
         self.values.pool_size.unwrap_or(self.max_concurrent().min(MAX_POOL_SIZE))
     }
 
-    /// How many operations may be in flight at once.
+    /// The maximum number of concurrent operations.
     #[must_use]
     pub fn max_concurrent(&self) -> usize {
         self.values.max_concurrent
@@ -222,34 +222,35 @@ impl Settings {
         &self.tenant
     }
 
-    /// Whether URIs are read leniently.
+    /// Whether URIs are parsed leniently.
     #[must_use]
     pub fn accept_legacy(&self) -> bool {
         self.values.accept_legacy
     }
 
-    /// Whether the client asks a Secrets API instead of OpenBao.
+    /// Whether the client calls a Secrets API instead of OpenBao.
     #[must_use]
     pub fn is_via_secrets_api(&self) -> bool {
         self.values.is_via_secrets_api
     }
 
-    /// The key that the access tokens are bound to, if there is one. The host signs with it.
+    /// The DPoP key that access tokens are bound to, if any. The host signs with it.
     #[must_use]
     pub fn dpop_key(&self) -> Option<&DpopKey> {
         self.values.dpop_key.as_ref()
     }
 
-    /// The settings of the cache, if it is on.
+    /// The cache settings, if the cache is enabled.
     #[must_use]
     pub fn cache(&self) -> Option<&CacheConfig> {
         self.values.cache.as_ref()
     }
 
-    /// Parses a prefix by these settings, and checks with the tenant guard that its mount is allowed.
+    /// Parses a prefix using these settings, and checks that the tenant guard allows its mount.
     ///
     /// # Errors
-    /// Those of [`ParseOptions::parse_prefix`], and [`Code::TenantMountMismatch`](crate::Code::TenantMountMismatch).
+    /// The errors of [`ParseOptions::parse_prefix`], and
+    /// [`Code::TenantMountMismatch`](crate::Code::TenantMountMismatch).
     pub fn admit_prefix(&self, text: &str) -> Result<TenantPrefix> {
         let prefix = ParseOptions::new().accept_legacy(self.values.accept_legacy).parse_prefix(text)?;
         self.tenant.admit_prefix(prefix)
@@ -261,9 +262,8 @@ impl Settings {
         &self.warnings
     }
 
-    /// The settings as a JSON object for people and programs to look at, without the credential:
-    /// of that only the kind. The fields are those of `tests/vectors/config.json`; durations are
-    /// seconds.
+    /// Returns the settings as a JSON object, for diagnostics. Only the kind of the credential is included. The fields
+    /// match `tests/vectors/config.json`, and durations are in seconds.
     #[must_use]
     pub fn describe(&self) -> Value {
         let file = |pem: &Pem| match pem {
@@ -271,7 +271,7 @@ impl Settings {
             Pem::Text(_) => Value::from("[text]"),
         };
         let client = self.tls().client().map(|client| vec![file(&client.certificate), file(&client.key)]);
-        // These summarize several rows of the table, or none.
+        // These fields don't correspond to a single row of the settings table.
         let derived = [
             ("nodes", self.nodes.iter().map(Origin::as_str).collect()),
             ("credential", self.credential_kind.into()),
@@ -288,7 +288,7 @@ fn seconds_json(duration: Duration) -> Value {
     (duration.as_nanos() as f64 / 1e9).into()
 }
 
-/// How connections to the nodes are secured. A host that can't control this, such as a browser, must refuse the
+/// The TLS settings for connections to the nodes. A host that can't control TLS, such as a browser, must reject the
 /// settings that it would ignore.
 ///
 /// ```
@@ -317,14 +317,14 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// The private CA that signs the nodes' certificates, if any. A [`Pem::File`] may also be a folder here: all
-    /// authorities in its files are trusted then.
+    /// The private CA that signs the nodes' certificates, if any. A [`Pem::File`] may also be a directory, in which
+    /// case all CAs in its files are trusted.
     #[must_use]
     pub fn ca(&self) -> Option<&Pem> {
         self.ca.as_ref()
     }
 
-    /// The certificate that the client shows, if any.
+    /// The client certificate, if any.
     #[must_use]
     pub fn client(&self) -> Option<&ClientCertificate> {
         self.client.as_ref()
@@ -336,20 +336,19 @@ impl Tls {
         self.verify
     }
 
-    /// The name that the nodes' certificates must have, and that the handshake asks for (SNI), where it is not the
-    /// host of the address.
+    /// The server name for SNI and certificate verification, if it differs from the host in the URL.
     #[must_use]
     pub fn server_name(&self) -> Option<&str> {
         self.server_name.as_deref()
     }
 
-    /// The setting that [`Tls::ca`] came from, such as `SSL_CERT_FILE` or `ca_pem`: what an error about it names.
+    /// The setting that [`Tls::ca`] came from, such as `SSL_CERT_FILE` or `ca_pem`, for error messages.
     #[must_use]
     pub fn ca_setting(&self) -> &str {
         &self.ca_setting
     }
 
-    /// The settings that certificate and key of [`Tls::client`] came from. They are equal if one setting has both.
+    /// The settings that the certificate and key of [`Tls::client`] came from. They are equal if one setting has both.
     #[must_use]
     pub fn client_settings(&self) -> (&str, &str) {
         (&self.client_settings.0, &self.client_settings.1)
@@ -365,7 +364,7 @@ pub struct ClientCertificate {
     pub key: Pem,
 }
 
-/// Where PEM text comes from.
+/// A source of PEM data.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -377,9 +376,9 @@ pub struct ClientCertificate {
 /// ```
 #[derive(Clone)]
 pub enum Pem {
-    /// A file, which the host reads; for a CA also a folder.
+    /// The path of a file, which the host reads. For a CA, it may also be a directory.
     File(String),
-    /// The text itself.
+    /// Inline PEM data.
     Text(SecretString),
 }
 

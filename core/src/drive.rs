@@ -1,4 +1,4 @@
-//! Runs the request loop on a host. Everything about the protocol is decided in [`crate::request_loop`].
+//! Runs the request loop on a host. All protocol logic is in [`crate::request_loop`].
 
 mod dpop;
 
@@ -13,7 +13,7 @@ use crate::http::{Failure, FailureKind};
 use crate::request_loop::{CallRun, Input, Step};
 use crate::session::Session;
 
-/// The session under its lock.
+/// The session, protected by a mutex.
 #[derive(Debug)]
 pub(crate) struct SharedSession {
     session: Mutex<Session>,
@@ -26,19 +26,19 @@ impl SharedSession {
         Self { session: Mutex::new(session), closed: Signal::default(), hides_names: AtomicBool::new(false) }
     }
 
-    /// Leaves the names of secrets out of notices from now on.
+    /// Omits secret names from future notices.
     pub fn hide_names(&self) {
         self.hides_names.store(true, Ordering::Relaxed);
     }
 
-    /// What a notice calls this secret.
+    /// Returns the name to show for `secret` in a notice.
     pub fn name<'a>(&self, secret: &'a str) -> &'a str {
         if self.hides_names.load(Ordering::Relaxed) { "a secret" } else { secret }
     }
 
     /// Runs `change` under the lock.
     pub fn with<T>(&self, change: impl FnOnce(&mut Session) -> T) -> T {
-        // A step that panicked left data that is still valid: each change is one assignment.
+        // Poisoning is harmless: each update is a single assignment, so the data is still valid after a panic.
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut session);
         let (finished, removed) = (std::mem::take(&mut session.finished), session.cache.take_removed());
@@ -48,37 +48,37 @@ impl SharedSession {
         result
     }
 
-    /// Closes the session, and ends all waiting.
+    /// Closes the session and wakes all waiting tasks.
     pub fn close(&self) {
         self.with(Session::close);
-        self.closed.give();
+        self.closed.set();
         self.closed.wake(usize::MAX);
     }
 }
 
-/// Carries out a call: does what it asks for and tells it what happened, until it is done.
+/// Drives a call to completion, executing each step on the host and feeding back the result.
 pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallRun) -> Result<Answer> {
     let mut input = Input::Start;
-    // Among the requests of the same secret.
-    let mut turn = None;
+    // This request's slot in the per-secret queue.
+    let mut slot = None;
     loop {
         let now = host.now();
         let step = shared.with(|session| {
             let step = run.step(session, now, input);
-            // A task of a Worker may be cut off, and would never hand the turn on.
-            if let (Step::Send(request, _), None, true) = (&step, &turn, host.wakes_across_tasks()) {
-                turn = session.queues.queue(request);
+            // Don't queue on Workers, where a task may be cut off and never release its slot.
+            if let (Step::Send(request, _), None, true) = (&step, &slot, host.wakes_across_tasks()) {
+                slot = session.queues.queue(request);
             }
             step
         });
         if !matches!(step, Step::Send(..)) {
-            turn = None;
+            slot = None;
         }
         input = match step {
             Step::Done(result) => return result,
             Step::Sleep(duration) => {
                 if host.wakes_across_tasks() {
-                    within(host, duration, shared.closed.given()).await;
+                    within(host, duration, shared.closed.wait_until_set()).await;
                 } else {
                     host.sleep(duration).await;
                 }
@@ -97,14 +97,14 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                     Source::Function(function) => within(host, limit, function.call()).await,
                     source => within(host, limit, host.load(source.name())).await,
                 };
-                let late = || Err(Failure::new(FailureKind::Timeout, "it took too long"));
+                let late = || Err(Failure::new(FailureKind::Timeout, "timed out"));
                 Input::Loaded(loaded.unwrap_or_else(late))
             }
-            Step::Send(..) if turn.as_ref().is_some_and(|turn| !turn.is_taken()) => {
-                if let Some(turn) = &turn {
-                    turn.take(host, run.request.deadline).await;
+            Step::Send(..) if slot.as_ref().is_some_and(|slot| !slot.is_taken()) => {
+                if let Some(slot) = &slot {
+                    slot.take(host, run.request.deadline).await;
                 }
-                // It is asked once more what to do: much may have happened.
+                // Re-plan the request: the state may have changed while it was queued.
                 run.request.take_back();
                 Input::Elapsed
             }
@@ -113,7 +113,7 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 Some(Err(failure)) => Input::Failed(failure),
                 None => Input::Failed(Failure::new(
                     FailureKind::Timeout,
-                    format!("no answer within {} ms", limit.as_millis()),
+                    format!("no response within {} ms", limit.as_millis()),
                 )),
             },
         };

@@ -1,10 +1,10 @@
-//! FNV-1a: a fast hash of a text, the same in every process and on every machine. Texts with the same hash are easy to find
-//! on purpose, so nothing may depend on there being none.
+//! FNV-1a: a fast hash that is stable across processes and machines. Collisions are easy to construct, so nothing may
+//! rely on collision resistance.
 
-/// What an empty text hashes to.
+/// The hash of the empty string (the FNV offset basis).
 pub(crate) const EMPTY: u64 = 0xcbf2_9ce4_8422_2325;
 
-/// Goes on from the hash of what came before.
+/// Extends `hash` with `bytes`.
 pub(crate) fn hash_on(hash: u64, bytes: &[u8]) -> u64 {
     bytes.iter().fold(hash, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
@@ -14,8 +14,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_the_published_function() {
-        // Of the authors' table: a record that one version wrote must be read by the next.
+    fn matches_reference_vector() {
+        // From the published test vectors. Hashes are stored in records, so they must not change between releases.
         assert_eq!(hash_on(EMPTY, b"foobar"), 0x8594_4171_f739_67e8);
         assert_eq!(hash_on(hash_on(EMPTY, b"foo"), b"bar"), hash_on(EMPTY, b"foobar"));
     }

@@ -1,4 +1,4 @@
-//! The interface between core and its host, which moves bytes and tells the time.
+//! The interface between the core and its host, which provides I/O and time.
 
 mod signal;
 
@@ -14,9 +14,9 @@ use crate::error::{Code, Error, Result};
 use crate::http::{Failure, FailureKind, Request, Response};
 pub(crate) use signal::Signal;
 
-/// The input and output that core needs: clocks, randomness, and sending requests.
+/// The I/O that the core needs: clocks, randomness and an HTTP transport.
 ///
-/// There are no `Send` bounds: the futures of a host whose parts are `Send` are so by inference.
+/// The trait has no `Send` bounds. If a host's futures are `Send`, the client's futures are too.
 ///
 /// ```
 /// use std::time::Duration;
@@ -30,7 +30,7 @@ pub(crate) use signal::Signal;
 ///         Now { monotonic: Duration::ZERO, wall: Duration::from_secs(1_767_225_600) }
 ///     }
 ///     fn random(&self, buffer: &mut [u8]) {
-///         buffer.fill(4); // in an example only
+///         buffer.fill(4); // not random: for this example only
 ///     }
 ///     async fn send(&self, request: Request) -> Result<Response, Failure> {
 ///         assert_eq!((request.method().as_str(), request.target()), ("GET", "/v1/auth/token/lookup-self"));
@@ -51,52 +51,51 @@ pub(crate) use signal::Signal;
 /// # });
 /// ```
 pub trait Host {
-    /// Both clocks at this moment.
+    /// Returns the current time on both clocks.
     fn now(&self) -> Now;
 
     /// Fills the buffer from a cryptographically secure source.
     fn random(&self, buffer: &mut [u8]);
 
-    /// The same, for what nobody may guess: generated values, ids of rotations, seeds of hashes.
+    /// Fallible version of [`Host::random`], used for generated values, rotation IDs and hash seeds.
     ///
-    /// Implement it where the system's source can fail: the operation fails then, with this failure's reason. The
-    /// default calls [`Host::random`].
+    /// Implement it if the system's source can fail; the operation then fails with the failure's reason. The default
+    /// calls [`Host::random`].
     fn try_random(&self, buffer: &mut [u8]) -> Result<(), Failure> {
         self.random(buffer);
         Ok(())
     }
 
-    /// Sends the request once: without following redirects, without retrying, without adding
-    /// credentials, and with the target byte for byte as it is.
+    /// Sends the request once. It must not follow redirects, retry, add credentials or modify the target.
     ///
-    /// Dropping the future must stop the request.
+    /// Dropping the future must cancel the request.
     fn send(&self, request: Request) -> impl Future<Output = Result<Response, Failure>>;
 
-    /// Reads a file that holds a credential, such as the token of a service account: the whole text, of which
-    /// [`MAX_CREDENTIAL`](crate::config::MAX_CREDENTIAL) bytes and a line break may count at most.
+    /// Returns the contents of a credential file, such as a service account token. The limit is
+    /// [`MAX_CREDENTIAL`](crate::config::MAX_CREDENTIAL) bytes plus a line break.
     ///
-    /// The failure's reason is shown to people: pass what the operating system said, never the content. A host
-    /// without files leaves it as it is.
+    /// The failure's reason is shown to users: pass the OS error, never the file's contents. A host without a file
+    /// system can keep the default.
     ///
-    /// With [`Credential::HostToken`](crate::config::Credential::HostToken) there is no file: it returns the token.
+    /// With [`Credential::HostToken`](crate::config::Credential::HostToken), it returns the token instead of a file.
     fn load(&self, path: &str) -> impl Future<Output = Result<SecretString, Failure>> {
         let _ = path;
-        async { Err(Failure::new(FailureKind::Caller, "this host reads no files")) }
+        async { Err(Failure::new(FailureKind::Caller, "this host can't read files")) }
     }
 
-    /// The public key, as a JWK of P-256, that access tokens for a Secrets API are bound to (DPoP, RFC 9449); none if they are
-    /// bearer tokens.
+    /// Returns the P-256 public key, as a JWK, that Secrets API access tokens are bound to (DPoP, RFC 9449), or `None`
+    /// for bearer tokens.
     fn dpop_key(&self) -> impl Future<Output = Result<Option<String>, Failure>> {
         async { Ok(None) }
     }
 
-    /// Signs with the private half of that key. Returns the signature as a JWS has it: r and s, 32 bytes each, in base64url.
+    /// Signs `text` with the DPoP private key. Returns a JWS signature: r and s, 32 bytes each, in base64url.
     fn sign(&self, text: &str) -> impl Future<Output = Result<String, Failure>> {
         let _ = text;
         async { Err(Failure::new(FailureKind::NotSigned, "this host has no key")) }
     }
 
-    /// Hears of something that an operator should know, and no caller is told. It is to be logged.
+    /// Receives an event that operators should know about but that isn't returned to any caller. Hosts should log it.
     fn notice(&self, notice: &Notice<'_>) {
         let _ = notice;
     }
@@ -107,58 +106,57 @@ pub trait Host {
         text.to_lowercase()
     }
 
-    /// Lets so much time pass.
+    /// Sleeps for `duration`.
     fn sleep(&self, duration: Duration) -> impl Future<Output = ()>;
 
-    /// Whether it closes connections where it is told to; see [`Request::closes_connection`].
+    /// Returns `true` if the host honours [`Request::closes_connection`].
     fn closes_connections(&self) -> bool {
         false
     }
 
-    /// Whether a task may be woken from within another one, as those who wait for a log-in are by the one who makes it.
+    /// Returns `true` if one task may wake another, as a finished login wakes the tasks waiting for it.
     ///
-    /// False where each request of a server lives in a context of its own (Workers): woken there, a
-    /// task would do its input and output in a context that is not its own and may end before it.
-    /// Its waits for others become short sleeps then.
+    /// Return `false` if each incoming request has its own I/O context, as in Workers. A task woken there would do its
+    /// I/O in another request's context, which may end first. Waiting tasks then poll with short sleeps instead.
     fn wakes_across_tasks(&self) -> bool {
         true
     }
 }
 
-/// A point on the host's two clocks.
+/// A reading of the host's two clocks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Since any fixed moment, never going back: deadlines and leases are counted on it.
+    /// Time since an arbitrary fixed point. It never decreases, and is used for deadlines and leases.
     pub monotonic: Duration,
-    /// Since the Unix epoch, as the host believes. It may jump.
+    /// Wall-clock time since the Unix epoch. It may jump.
     pub wall: Duration,
 }
 
-/// Something that an operator should know, but that isn't an error. It names paths and nodes, never a value or a token.
+/// An event that operators should know about, but not an error. It names paths and nodes, never a value or a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Notice<'a> {
-    /// A secret has fewer versions than were seen before: it was deleted and made anew, or a snapshot
-    /// was restored. What was known of it counts no more.
+    /// A secret's version went backwards: it was deleted and recreated, or a snapshot was restored. The client discards
+    /// what it knew about the secret.
     VersionRegressed {
-        /// Mount and path of the secret, as on the wire; see [`Client::hide_names`](crate::Client::hide_names).
+        /// The secret's mount and path, percent-encoded; see [`Client::hide_names`](crate::Client::hide_names).
         secret: &'a str,
-        /// The newest version that was seen.
+        /// The latest version seen before.
         seen: u64,
-        /// The newest version now; 0 where there is none.
+        /// The latest version now, or 0 if the secret doesn't exist.
         found: u64,
     },
-    /// A rotation found nothing to replace and created it. Where the key is misspelt, the old value is still in force.
+    /// A rotation created a secret or key that didn't exist. If the name is misspelt, the old value is still in use.
     RotationCreated {
-        /// The URI, with the key that was created or without one for a whole secret; see
+        /// The URI of the created key or secret; see
         /// [`Client::hide_names`](crate::Client::hide_names).
         uri: &'a str,
     },
-    /// No node has answered this client yet. It tries again, since they may be starting.
+    /// No node has responded to this client yet. It keeps retrying, because the nodes may still be starting.
     NotReached {
-        /// Why, and which node was asked last.
+        /// The error, including the node that was contacted last.
         error: &'a str,
-        /// How much time the operation has left.
+        /// The time until the operation's deadline.
         left: Duration,
     },
     /// A copy or move of all versions exceeded the destination's `max_versions`, which dropped the oldest copies.
@@ -191,10 +189,10 @@ impl fmt::Display for Notice<'_> {
             ),
             Self::RotationCreated { uri } => write!(
                 f,
-                "ROTATION_CREATED: {uri}: the rotation created it, as nothing was there; if the name is misspelt, the \
+                "ROTATION_CREATED: {uri}: the rotation created it, as it didn't exist; if the name is misspelt, the \
                  old value is still in use"
             ),
-            Self::NotReached { error, left } => write!(f, "{error}; the client tries again for {} s", left.as_secs()),
+            Self::NotReached { error, left } => write!(f, "{error}; retrying for up to {} s", left.as_secs()),
             Self::VersionsDropped { uri, copied, kept } => write!(
                 f,
                 "VERSIONS_DROPPED: {uri}: only the newest {kept} of the {copied} copied versions were kept; to keep \
@@ -209,14 +207,14 @@ impl fmt::Display for Notice<'_> {
     }
 }
 
-/// Fills the buffer with bytes that nobody can guess, or fails.
+/// Fills `buffer` with cryptographically secure random bytes.
 pub(crate) fn fill_random(host: &impl Host, buffer: &mut [u8]) -> Result<()> {
     host.try_random(buffer).map_err(|failure| {
         Error::new(Code::LocalIo).about("the system's source of randomness").because(failure.into_reason())
     })
 }
 
-/// The work's result, or none where the limit came first; the work is dropped then.
+/// Runs `work` with a timeout. If `limit` elapses first, drops `work` and returns `None`.
 ///
 /// ```
 /// use std::time::Duration;

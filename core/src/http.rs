@@ -1,7 +1,7 @@
-//! Requests and answers as plain data: what core asks a host to send, and what came back.
+//! HTTP requests and responses as plain data, exchanged between the core and its host.
 //!
-//! The types are our own and small, so that a host needs no HTTP library to speak with core. Their
-//! `Debug` shows methods, addresses and sizes, never a header that holds a token, and never a body.
+//! The types are small and self-contained, so that a host needs no particular HTTP library. Their `Debug` output shows
+//! methods, addresses and sizes, but never a body or a header that holds a token.
 
 mod response;
 
@@ -20,17 +20,17 @@ pub use crate::call::api::ApiRequest;
 use crate::config::Origin;
 use crate::error::{Code, Error};
 
-/// The longest answer that a host reads, in bytes: 32 MiB, OpenBao's own limit for a request.
+/// The maximum response size in bytes: 32 MiB, the same as OpenBao's request size limit.
 ///
-/// A host stops reading there and reports [`FailureKind::TooLarge`].
+/// A host stops reading at this limit and reports [`FailureKind::TooLarge`].
 pub const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
 
-/// The longest time a host may take to open a connection.
+/// The timeout for opening a connection.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The methods of OpenBao's API.
+/// The HTTP methods of OpenBao's API.
 ///
-/// Lists are sent as `GET` with `?list=true`, which every proxy and every `fetch` lets through.
+/// Lists are sent as `GET` with `?list=true`, which works with every proxy and `fetch` implementation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Method {
@@ -49,7 +49,7 @@ pub enum Method {
 }
 
 impl Method {
-    /// The method as it stands on the wire.
+    /// The method name as sent on the wire.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -62,13 +62,13 @@ impl Method {
         }
     }
 
-    /// Whether it only reads.
+    /// Returns `true` for `GET` and `HEAD`.
     pub(crate) const fn is_read(self) -> bool {
         matches!(self, Self::Get | Self::Head)
     }
 }
 
-/// The body of a request. It is wiped after the last try.
+/// A request body. It is wiped after the last attempt.
 #[derive(Clone)]
 pub struct Body(Arc<Zeroizing<Vec<u8>>>);
 
@@ -90,33 +90,33 @@ impl fmt::Debug for Body {
     }
 }
 
-/// A body that does not pass through memory, such as a snapshot: between the server and a reader or
-/// writer of the caller's. All tries of one call share it.
+/// A body, such as a snapshot, that is streamed to or from the caller instead of being buffered in memory. All attempts
+/// of a call share it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Transfer {
-    /// The host writes the body of a success here, instead of into the [`Response`], and applies no
-    /// limit of [`MAX_ANSWER_BYTES`] to it. Any other answer is read as usual.
+    /// The host writes a successful response's body to the sink instead of the [`Response`], without applying
+    /// [`MAX_ANSWER_BYTES`]. Other responses are read as usual.
     Download(Sink),
-    /// The host sends this as the body of the request, from its beginning.
+    /// The host rewinds the source and sends it as the request body.
     Upload(Source),
 }
 
-/// Where a download goes.
+/// The destination of a download.
 #[derive(Clone)]
 pub struct Sink(Arc<Mutex<dyn Write + Send>>);
 
 impl Sink {
-    /// The sink, and the writer for whoever wants it back.
+    /// Returns the sink, and a handle for getting the writer back.
     pub(crate) fn new<W: Write + Send + 'static>(writer: W) -> (Self, Arc<Mutex<W>>) {
         let shared = Arc::new(Mutex::new(writer));
         (Self(shared.clone()), shared)
     }
 
-    /// Writes one piece.
+    /// Writes one chunk.
     ///
     /// # Errors
-    /// [`FailureKind::Caller`], with what the writer said.
+    /// [`FailureKind::Caller`], with the writer's error message.
     pub fn write(&self, piece: &[u8]) -> Result<(), Failure> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).write_all(piece).map_err(Failure::caller)
     }
@@ -132,7 +132,7 @@ trait ReadSeek: Read + Seek + Send {}
 
 impl<T: Read + Seek + Send> ReadSeek for T {}
 
-/// Where an upload comes from.
+/// The source of an upload.
 #[derive(Clone)]
 pub struct Source(Arc<Mutex<dyn ReadSeek>>);
 
@@ -141,10 +141,10 @@ impl Source {
         Self(Arc::new(Mutex::new(reader)))
     }
 
-    /// Goes back to the beginning, and says how many bytes there are.
+    /// Seeks to the start and returns the total length in bytes.
     ///
     /// # Errors
-    /// [`FailureKind::Caller`], with what the reader said.
+    /// [`FailureKind::Caller`], with the reader's error message.
     pub fn rewind(&self) -> Result<u64, Failure> {
         let mut reader = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let length = reader.seek(SeekFrom::End(0)).map_err(Failure::caller)?;
@@ -152,10 +152,10 @@ impl Source {
         Ok(length)
     }
 
-    /// Reads the next piece into the buffer: how long it is, 0 at the end.
+    /// Reads the next chunk into `buffer`. Returns its length, or 0 at the end of the stream.
     ///
     /// # Errors
-    /// [`FailureKind::Caller`], with what the reader said.
+    /// [`FailureKind::Caller`], with the reader's error message.
     pub fn read(&self, buffer: &mut [u8]) -> Result<usize, Failure> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).read(buffer).map_err(Failure::caller)
     }
@@ -167,12 +167,12 @@ impl fmt::Debug for Source {
     }
 }
 
-/// Headers that say where a request ends and where it goes.
+/// Headers that control message framing and routing. Callers can't set them.
 const FRAMING: [&str; 8] =
     ["connection", "content-length", "expect", "host", "te", "trailer", "transfer-encoding", "upgrade"];
 
-/// The same name for as long as the program runs, as hosts get it. Each is kept once.
-fn lasting(name: String) -> Option<&'static str> {
+/// Interns a header name, because hosts receive names as `&'static str`. Returns `None` after 256 distinct names.
+fn intern(name: String) -> Option<&'static str> {
     static NAMES: Mutex<Vec<&str>> = Mutex::new(Vec::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
     let known = names.iter().copied().find(|known| *known == name);
@@ -210,23 +210,23 @@ impl Header {
         Self { name, value: HeaderValue::Secret(value) }
     }
 
-    /// A header that a caller names. Its value is never shown.
+    /// Validates a caller-supplied header. Its value is always redacted.
     pub(crate) fn custom(name: &str, value: SecretString) -> crate::Result<Self> {
         let refused = |reason| Err(Error::new(Code::InvalidValue).about("a header").because(reason));
         let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
         if name.is_empty() || name.len() > 100 || !name.bytes().all(is_name) {
-            return refused("its name is illegal");
+            return refused("its name is invalid");
         }
         if !value.expose_secret().bytes().all(|byte| byte == b'\t' || (b' '..=b'~').contains(&byte)) {
             return refused("its value contains illegal characters");
         }
         let name = name.to_ascii_lowercase();
         if FRAMING.contains(&name.as_str()) {
-            return refused("the HTTP library sets it by itself");
+            return refused("the HTTP library sets it automatically");
         }
-        match lasting(name) {
+        match intern(name) {
             Some(name) => Ok(Self::secret(name, Arc::new(value))),
-            None => refused("a program can send at most 256 different names"),
+            None => refused("a process can send at most 256 distinct header names"),
         }
     }
 
@@ -236,7 +236,7 @@ impl Header {
         self.name
     }
 
-    /// The value as it goes onto the wire; a token, where [`Header::is_secret`] says so.
+    /// The value as sent on the wire. It may be a token if [`Header::is_secret`] returns `true`.
     #[must_use]
     pub fn expose(&self) -> &str {
         match &self.value {
@@ -246,7 +246,7 @@ impl Header {
         }
     }
 
-    /// Whether the value must be kept out of every log.
+    /// Returns `true` if the value must never be logged.
     #[must_use]
     pub fn is_secret(&self) -> bool {
         matches!(self.value, HeaderValue::Secret(_))
@@ -276,9 +276,9 @@ pub struct Request {
 }
 
 impl Request {
-    /// A request to an address of its own, a PDP say: one that OpenBao's rules of retry have nothing to do with.
+    /// Creates a request to another service, such as a PDP. The retry rules for OpenBao don't apply to it.
     ///
-    /// `target` is path and query, escaped as they go onto the wire.
+    /// `target` is the path and query, already percent-encoded.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -296,33 +296,33 @@ impl Request {
         Self { method, node, target: target.into(), headers: Vec::new(), body: None, transfer: None, closes: false }
     }
 
-    /// The same with one header more, which may be shown. Its name is in lower case.
+    /// Adds a header whose value may be logged. `name` must be in lower case.
     #[must_use]
     pub fn with_header(mut self, name: &'static str, value: impl Into<Cow<'static, str>>) -> Self {
         self.headers.push(Header::plain(name, value));
         self
     }
 
-    /// The same with one header more, which is never shown: `authorization`, say.
+    /// Adds a header whose value is redacted, such as `authorization`.
     #[must_use]
     pub fn with_secret_header(mut self, name: &'static str, value: SecretString) -> Self {
         self.headers.push(Header::secret(name, Arc::new(value)));
         self
     }
 
-    /// The same with a body.
+    /// Sets the body.
     #[must_use]
     pub fn with_body(mut self, bytes: Zeroizing<Vec<u8>>) -> Self {
         self.body = Some(Body::new(bytes));
         self
     }
 
-    /// The request as a web page of another origin may send it, by the CORS settings that OpenBao has by default: the
-    /// namespace stands in the path, and the other headers that aren't allowed are left out. Without the index, a leader
-    /// read replaces an old answer.
+    /// Adapts the request for a cross-origin web page under OpenBao's default CORS settings: moves the namespace into
+    /// the path and removes the other disallowed headers. Without the index header, a stale response is corrected by a
+    /// leader read.
     ///
     /// # Errors
-    /// OpenBao allows no page to send a `PATCH`, whatever its settings. This is its answer to one.
+    /// For `PATCH`, returns the 405 response that OpenBao would send: no CORS setting allows that method.
     pub fn from_page(mut self) -> Result<Self, Response> {
         if self.method == Method::Patch {
             return Err(Response::new(405, Zeroizing::default()));
@@ -342,22 +342,22 @@ impl Request {
         self.method
     }
 
-    /// The node that is asked.
+    /// The node to send the request to.
     #[must_use]
     pub fn node(&self) -> &Origin {
         &self.node
     }
 
-    /// Path and query, escaped as they go onto the wire.
+    /// The path and query, percent-encoded as sent on the wire.
     ///
-    /// A host whose URL parser would change a byte of it must fail the request as
+    /// If the host's URL parser would change it in any way, the host must fail the request with
     /// [`FailureKind::BeforeSend`] instead of sending it.
     #[must_use]
     pub fn target(&self) -> &str {
         &self.target
     }
 
-    /// The whole address: what stands before OpenBao's own paths at this node, and the target.
+    /// The full URL: the node's base URL followed by the target.
     #[must_use]
     pub fn url(&self) -> String {
         format!("{}{}", self.node.base(), self.target)
@@ -369,63 +369,63 @@ impl Request {
         &self.headers
     }
 
-    /// The body, where there is one.
+    /// The body, if any.
     #[must_use]
     pub fn body(&self) -> Option<&Body> {
         self.body.as_ref()
     }
 
-    /// Whether the connection is to be closed after this request: what answers at the same address, a load
-    /// balancer perhaps, may then have another node serve the next one.
+    /// Returns `true` if the connection should be closed after this request, so that a load balancer can route the next
+    /// one to another node.
     ///
-    /// A host says so to the server (`Connection: close`), where it can.
+    /// The host should send `Connection: close` if it can.
     #[must_use]
     pub fn closes_connection(&self) -> bool {
         self.closes
     }
 
-    /// The body that does not pass through memory, where there is one.
+    /// The streamed body, if any.
     ///
-    /// A host that can't do it must fail the request as [`FailureKind::BeforeSend`].
+    /// A host that doesn't support streaming must fail the request with [`FailureKind::BeforeSend`].
     #[must_use]
     pub fn transfer(&self) -> Option<&Transfer> {
         self.transfer.as_ref()
     }
 }
 
-/// Why a request got no answer, by how far it had come: that decides what may be sent again.
+/// Why a request got no response. The stage that it reached determines whether it is safe to retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum FailureKind {
-    /// No connection was made.
+    /// The connection couldn't be established.
     Connect,
-    /// The TLS handshake was refused by either side, so the request was not carried out.
+    /// The TLS handshake failed, so the request wasn't executed.
     Tls,
-    /// The host could not send the request; no byte of it left.
+    /// The host couldn't send the request. Nothing was sent.
     BeforeSend,
-    /// The connection broke after bytes may have left.
+    /// The connection was lost after some of the request may have been sent.
     AfterSend,
-    /// The answer began and did not end.
+    /// The response body was truncated.
     Body,
-    /// The answer was longer than [`MAX_ANSWER_BYTES`].
+    /// The response was larger than [`MAX_ANSWER_BYTES`].
     TooLarge,
-    /// The limit of this request passed.
+    /// The request timed out.
     Timeout,
-    /// The caller's own reader or writer failed; see [`Transfer`].
+    /// The caller's reader or writer failed; see [`Transfer`].
     Caller,
-    /// What answered the TLS handshake does not speak TLS: a port for plain HTTP, most likely. Nothing was sent.
+    /// The peer doesn't speak TLS; it is probably a plain HTTP port. Nothing was sent.
     NotTls,
-    /// What answered the request does not speak HTTP: a TLS port that was asked without TLS, most likely.
+    /// The peer doesn't speak HTTP; it is probably a TLS port that was contacted without TLS.
     NotHttp,
-    /// The request could not be signed (see [`Host::sign`](crate::Host::sign)). Nothing was sent.
+    /// The request couldn't be signed (see [`Host::sign`](crate::Host::sign)). Nothing was sent.
     NotSigned,
-    /// The program lacks what the host needs to send anything, which the reason names. Nothing was sent.
+    /// The runtime that the host needs is unavailable; the reason names it. Nothing was sent.
     NoRuntime,
-    /// The browser hid the answer from a web page, since the server doesn't allow the page's origin.
+    /// The browser blocked the response, because the server doesn't allow the page's origin.
     Cors,
 }
 
-/// A request that got no answer.
+/// The failure of a request that got no response.
 #[derive(Clone, Debug)]
 pub struct Failure {
     kind: FailureKind,
@@ -433,8 +433,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure of this kind. `reason` is shown to people: pass what the operating system or the
-    /// TLS library said, never a header or a body.
+    /// Creates a failure. `reason` is shown to users: pass the OS or TLS error message, never a header or a body.
     #[must_use]
     pub fn new(kind: FailureKind, reason: impl Into<Cow<'static, str>>) -> Self {
         Self { kind, reason: reason.into() }
@@ -444,7 +443,7 @@ impl Failure {
         Self::new(FailureKind::Caller, error.to_string())
     }
 
-    /// How far the request had come.
+    /// The kind of failure.
     #[must_use]
     pub fn kind(&self) -> FailureKind {
         self.kind

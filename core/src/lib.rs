@@ -1,31 +1,31 @@
-//! The core of baokit, a client for OpenBao's secrets, without input and output.
+//! The sans-IO core of baokit, a client for OpenBao.
 //!
-//! To use baokit, take the crate `baokit` or the package for your language. This crate is for programs that bring their own
-//! [`Host`]: clocks, randomness and a way to send requests. [`Client`] is the same on all hosts.
+//! Most applications should use the `baokit` crate or the package for their language. Use this crate to provide your
+//! own [`Host`]: clocks, randomness and an HTTP transport. [`Client`] behaves the same on all hosts.
 //!
 //! # How a request is handled
 //!
 //! ```text
-//! text → uri → tenant guard → operation → call → request loop → (host: send, sleep) → request loop → call → Secret → expose
+//! string → uri → tenant guard → operation → call → request loop ⇄ host (send, sleep) → call → Secret → expose
 //! ```
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | [`uri`] | secret URIs and pointers, their canonical form, and the guard of the tenant's mounts |
-//! | [`config`] | settings, from any source of keys and values |
-//! | [`http`] | requests, answers and failures as plain data |
-//! | `call` | one call to OpenBao as data: what is asked, and how its answer is read |
-//! | `request_loop` | carries out one call: token, node, retries, deadline |
+//! | [`uri`] | secret URIs and pointers, their canonical form, and the tenant guard |
+//! | [`config`] | settings, from any key-value source |
+//! | [`http`] | requests, responses and failures as plain data |
+//! | `call` | API calls as data: a request and its response parser |
+//! | `request_loop` | the state machine for one call: token, node selection, retries, deadline |
 //! | `host` | the trait that a host implements |
 //! | `drive` | runs the request loop on a host |
-//! | `operation` | what a user asks for: read, write, patch, rotate, delete, metadata, lists; what an operator does |
-//! | [`sys`] | what the operator's calls take and answer |
-//! | `session` | what operations share: the token, the nodes' health, what was seen, what was read |
-//! | `shared_request` | one request for all who want its answer |
-//! | `rules` | the client's rules by name, for the simulator to leave one out |
-//! | `hash` | the one hash function: no randomness, the same everywhere |
-//! | `secret` | values that wipe themselves and leave only through `expose` |
-//! | [`error`] | every error code, in one table |
+//! | `operation` | the public operations: read, write, patch, rotate, delete, metadata, lists, administration |
+//! | [`sys`] | parameter and result types of the administrative calls |
+//! | `session` | state shared by operations: token, node health, last seen versions, cache |
+//! | `shared_request` | coalesces concurrent requests (single flight) |
+//! | `rules` | named safety rules, which the simulator can disable one at a time |
+//! | `hash` | a deterministic, portable hash function |
+//! | `secret` | values that are wiped on drop and accessible only through `expose` |
+//! | [`error`] | the error type and the table of error codes |
 
 pub mod config;
 pub mod error;
@@ -43,7 +43,7 @@ mod secret;
 mod session;
 mod shared_request;
 
-/// What the operator's calls take and answer; see [`Sys`].
+/// Parameter and result types of the administrative calls; see [`Sys`].
 pub mod sys {
     pub use crate::operation::sys::{
         AppRole, AuditDevice, AutopilotConfiguration, AutopilotServer, AutopilotState, EncryptionKey, HaNode, Health,

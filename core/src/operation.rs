@@ -1,16 +1,15 @@
-//! The client, and its operations as short functions.
+//! The client and its operations.
 //!
-//! Every operation goes the same way: the text becomes a [`crate::SecretUri`], the tenant guard admits it, a slot under
-//! the concurrency limit is taken, and one deadline holds for all calls that follow. [`backend`] decides whether they go
-//! to OpenBao or to a Secrets API.
+//! Every operation takes the same steps: parse the [`crate::SecretUri`], check it with the tenant guard, acquire a
+//! concurrency slot, and run its calls under one deadline. [`backend`] routes the calls to OpenBao or to a Secrets API.
 //!
-//! | type | what it is |
+//! | type | role |
 //! |---|---|
-//! | [`Call`] | a call of an end point: the request, and how its answer is parsed |
+//! | [`Call`] | a call to an endpoint: the request and its response parser |
 //! | `RequestSpec` | that request, without node and token |
-//! | [`CallRun`] | a call on its way: log-in, tries and answer |
-//! | `RetriedRequest` | the tries of its request, at one node after the other |
-//! | [`Request`](crate::http::Request) | one try, as the host sends it |
+//! | [`CallRun`] | a call in progress: login, attempts and response |
+//! | `RetriedRequest` | the attempts to send its request, with failover between nodes |
+//! | [`Request`](crate::http::Request) | one attempt, as the host sends it |
 
 mod backend;
 mod cached;
@@ -60,9 +59,9 @@ pub use watch::{Watch, Watched};
 /// How long an operation waits before it repeats a request.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// A client of one OpenBao cluster, which leaves input and output to a [`Host`].
+/// A client for one OpenBao cluster, which delegates I/O to a [`Host`].
 ///
-/// The faces of baokit wrap it; a program imports one of them.
+/// Applications normally use it through one of baokit's language bindings.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -79,9 +78,9 @@ pub struct Client<H> {
     shared: Arc<SharedSession>,
     settings: Arc<Settings>,
     slots: Arc<Semaphore>,
-    /// The slots that searches may take. They take long, and must leave some to other operations.
+    /// A separate limit for searches, which are slow and must not take all slots.
     searches: Arc<Semaphore>,
-    /// How long an operation may take.
+    /// The timeout of each operation.
     timeout: Duration,
 }
 
@@ -100,7 +99,7 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// The settings that the client was made with.
+    /// The settings that the client was created with.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -116,14 +115,14 @@ impl<H: Host> Client<H> {
         &self.settings
     }
 
-    /// The host that does the client's input and output.
+    /// The host that performs the client's I/O.
     #[must_use]
     pub fn host(&self) -> &H {
         &self.host
     }
 
-    /// Leaves the names of secrets out of the [notices](crate::Notice) of this client from now on, for a log that others may
-    /// read. The checks of the Secrets API call it.
+    /// Omits secret names from this client's future [notices](crate::Notice), for logs that others can read. The
+    /// Secrets API's access checks enable this.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -141,9 +140,8 @@ impl<H: Host> Client<H> {
     /// Closes the client and wipes its token and credential. Later operations of all its clones fail with
     /// [`ClientClosed`](crate::Code::ClientClosed).
     ///
-    /// Nothing more is sent for those under way: one whose answer arrives still gets it, the others
-    /// end with `ClientClosed`, or with [`Indeterminate`](crate::Code::Indeterminate) where a change
-    /// may have been carried out.
+    /// In-flight operations send no further requests. One whose response arrives still returns it; the others fail with
+    /// `ClientClosed`, or with [`Indeterminate`](crate::Code::Indeterminate) if a change may have been applied.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -163,33 +161,33 @@ impl<H: Host> Client<H> {
         self.searches.open();
     }
 
-    /// Reads what OpenBao knows about the client's own token. A token with limited uses loses one.
+    /// Looks up the client's own token. If the token has limited uses, this consumes one.
     ///
-    /// End point: `GET auth/token/lookup-self`.
+    /// Endpoint: `GET auth/token/lookup-self`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
     /// # run(async {
     /// # let client = server();
     /// let token = client.lookup_self().await?;
-    /// println!("{:?}, for {} s", token.policies(), token.ttl()); // 0 s: without an end
+    /// println!("{:?}, for {} s", token.policies(), token.ttl()); // 0 s: never expires
     /// assert_eq!(token.policies(), ["root"]);
     /// # Ok(())
     /// # });
     /// ```
     ///
     /// # Errors
-    /// [`PermissionDenied`](crate::Code::PermissionDenied) where the token lacks the default policy.
+    /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token lacks the default policy.
     pub async fn lookup_self(&self) -> Result<TokenInfo> {
         let call = self.about_token(call::auth::lookup_self());
         self.begin().run(call).await
     }
 
-    /// Renews the client's token by this many seconds, or by its own period. The client also does this by itself before
-    /// the token expires.
+    /// Renews the client's token for `increment` seconds, or for its own period if `None`. The client also renews the
+    /// token automatically before it expires.
     ///
-    /// End point: `POST auth/token/renew-self`. The increment is the new rest of the lease: a small
-    /// one shortens it.
+    /// Endpoint: `POST auth/token/renew-self`. The increment becomes the remaining TTL, so a small one shortens the
+    /// lease.
     ///
     /// ```
     /// # use baokit_core_testing::{answering, run};
@@ -201,7 +199,7 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// [`RequestRejected`](crate::Code::RequestRejected) where the token can't be renewed.
+    /// [`RequestRejected`](crate::Code::RequestRejected) if the token can't be renewed.
     pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
         let sent = self.host.now().monotonic;
         let call = self.about_token(call::auth::renew_self(increment)?);
@@ -216,7 +214,7 @@ impl<H: Host> Client<H> {
 
     /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
     ///
-    /// End point: `POST auth/token/revoke-self`.
+    /// Endpoint: `POST auth/token/revoke-self`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -237,11 +235,11 @@ impl<H: Host> Client<H> {
 
     async fn revoke_and_close(&self, call: Call<()>) -> Result<()> {
         let revocation = async {
-            // From here on the client does not log in again: nobody would revoke that token.
+            // Prevent further logins: their tokens would never be revoked.
             let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
             let call = self.about_token(call).with_token(token);
             match self.begin().run(call).await {
-                // The token is revoked already, perhaps by an earlier try whose answer was lost.
+                // Already revoked, perhaps by an earlier attempt whose response was lost.
                 Err(error) if error.code() == Code::AuthenticationFailed => Ok(()),
                 result => result,
             }
@@ -251,10 +249,10 @@ impl<H: Host> Client<H> {
         result
     }
 
-    /// Closes the client like [`Client::close`], and first revokes the token if the client obtained it by a log-in. A
-    /// token that was given stays valid, since it may have other users. So does a batch token, which can't be revoked.
+    /// Closes the client like [`Client::close`], and first revokes the token if it came from a login. A token supplied
+    /// by the application stays valid, because it may be shared. So does a batch token, which can't be revoked.
     ///
-    /// End point: `POST auth/token/revoke-self`.
+    /// Endpoint: `POST auth/token/revoke-self`.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -276,12 +274,12 @@ impl<H: Host> Client<H> {
         Ok(())
     }
 
-    /// A call about the client's own token, in the namespace where that was issued.
+    /// Directs a call about the client's own token to the namespace that issued the token.
     fn about_token<T>(&self, call: Call<T>) -> Call<T> {
         self.shared.with(|session| session.tokens.in_login_namespace(call))
     }
 
-    /// The same client without one of its rules; see [`Rule`](crate::Rule).
+    /// Disables one safety rule; see [`Rule`](crate::Rule).
     #[cfg(feature = "broken-rules")]
     #[must_use]
     pub fn without(self, rule: crate::Rule) -> Self {
@@ -294,29 +292,29 @@ impl<H: Host> Client<H> {
         self.begin_by(self.host.now().monotonic.saturating_add(self.timeout))
     }
 
-    /// The same, for an operation that must end at this deadline.
+    /// Like [`Self::begin`], with an explicit deadline.
     fn begin_by(&self, deadline: Duration) -> Operation<'_, H> {
         let slot = self.queue(&self.slots);
         Operation { client: self, node: None, shared_read: ReadId::default(), deadline, slot }
     }
 
-    /// A slot, or a place in the queue for one. None on Workers: a request whose caller hangs up is neither continued nor
-    /// dropped there, and would keep its slot for good.
+    /// Takes a slot or queues for one. Returns `None` on Workers, where a request whose caller disconnects is neither
+    /// polled nor dropped, and would leak its slot.
     fn queue(&self, slots: &Arc<Semaphore>) -> Option<Slot> {
         self.host.wakes_across_tasks().then(|| slots.queue())
     }
 
-    /// Waits for the turn of a slot until the deadline.
+    /// Waits until `slot` is acquired or `deadline` passes.
     async fn take(&self, slot: Option<&Slot>, deadline: Duration) -> Result<()> {
         let Some(slot) = slot else { return Ok(()) };
         if slot.take(&self.host, deadline).await {
             return Ok(());
         }
-        let reason = "this many operations were already running";
+        let reason = "timed out waiting for one of the running operations to finish";
         Err(Error::new(Code::DeadlineExceeded).about("VAULT_MAX_CONCURRENT_OPERATIONS").because(reason))
     }
 
-    /// Starts an operation without a slot: a node's health is asked for above all when every other operation waits.
+    /// Starts an operation that bypasses the concurrency limit. Health checks matter most when all slots are taken.
     fn begin_aside(&self) -> Operation<'_, H> {
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
         Operation { client: self, node: None, shared_read: ReadId::default(), deadline, slot: None }
@@ -324,8 +322,8 @@ impl<H: Host> Client<H> {
 }
 
 impl<H: Host + Clone> Client<H> {
-    /// The same client with another deadline for its operations: log-ins, waits and retries included. It shares
-    /// everything else, and the settings stay as they are. A day is the longest.
+    /// Returns a client with a different operation timeout, which covers logins, waits and retries, and is capped at
+    /// one day. It shares all other state with this client, and the settings are unchanged.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -352,15 +350,14 @@ impl<H: Host + Clone> Client<H> {
     }
 }
 
-/// A change under way. When it is over, however it ended and if its caller dropped it, the cache holds nothing that was
-/// read before it.
-struct Changes<'a> {
+/// Held during a change. Invalidates the cache on drop, whether the change succeeded, failed or was cancelled.
+struct CacheInvalidation<'a> {
     shared: &'a SharedSession,
-    /// The secret that is changed; none where it may be any.
+    /// The secret being changed, or `None` if any secret may be affected.
     key: Option<String>,
 }
 
-impl Drop for Changes<'_> {
+impl Drop for CacheInvalidation<'_> {
     fn drop(&mut self) {
         self.shared.with(|session| match &self.key {
             Some(key) => session.changed(key),
@@ -369,20 +366,20 @@ impl Drop for Changes<'_> {
     }
 }
 
-/// One operation under way: its calls share a deadline and a slot.
+/// An operation in progress. Its calls share a deadline and a slot.
 struct Operation<'a, H> {
     client: &'a Client<H>,
-    /// The node that its calls go to; any node if none is named.
+    /// The node that its calls are pinned to, if any.
     node: Option<NodeId>,
-    /// For whom it reads, where it reads for others too.
+    /// The ID of the shared read, if other callers are waiting for this operation's result.
     shared_read: ReadId,
     deadline: Duration,
     slot: Option<Slot>,
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Waits until the operation has its slot. Its first request does that too; what looks at the session before, so that
-    /// it can judge the answer, waits first.
+    /// Waits for the operation's slot. The first request does this too, but code that reads session state in order to
+    /// validate the response must call it first.
     async fn enter(&self) -> Result<()> {
         self.client.take(self.slot.as_ref(), self.deadline).await
     }
@@ -394,11 +391,11 @@ impl<H: Host> Operation<'_, H> {
 
     /// Sends a request that isn't tracked per secret. A change clears the cache; a stale read is repeated at the leader.
     async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
-        // Whoever takes a mount away changes secrets too. Tokens come and go without that.
+        // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
-            .then(|| Changes { shared: &self.client.shared, key: None });
+            .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
         let answered = match self.send_spec(spec.clone()).await {
-            // Every node that was asked lags behind. The leader doesn't.
+            // All the nodes tried are behind, so read from the leader.
             Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
                 // Boxed so that this rare path doesn't enlarge the future of every call.
                 Box::pin(self.read_at_leader(spec)).await
@@ -406,13 +403,13 @@ impl<H: Host> Operation<'_, H> {
             answered => answered,
         };
         if !spec.method.is_read() && spec.path().starts_with("sys/") {
-            // Whoever changes mounts has to ask about them again.
+            // Mounts may have changed, so look them up again.
             self.session(|session| session.mounts.clear());
         }
         answered
     }
 
-    /// Sends a call and reads its answer.
+    /// Sends a call and parses its response.
     async fn send<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
         let (answer, run) = self.send_to(call.spec.clone(), self.node, self.deadline, false).await?;
         self.name_node_on_error(call.parse(answer), run)
@@ -423,8 +420,8 @@ impl<H: Host> Operation<'_, H> {
         self.send_to(spec, self.node, self.deadline, false).await
     }
 
-    /// Sends a request to this node, or any, until the deadline. `in_doubt` says whether an earlier try of it may have been
-    /// carried out without an answer.
+    /// Sends a request to `node`, or to any node, retrying until `deadline`. Set `in_doubt` if an earlier attempt got
+    /// no response and may have been applied.
     async fn send_to(
         &self,
         spec: Arc<RequestSpec>,
@@ -464,16 +461,16 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Whatever changes a secret holds this until it is done.
-    fn changes(&self, at: Address<'_>) -> Changes<'_> {
-        Changes { shared: &self.client.shared, key: Some(at.key()) }
+    /// Returns a guard to hold while changing the secret at `at`.
+    fn changes(&self, at: Address<'_>) -> CacheInvalidation<'_> {
+        CacheInvalidation { shared: &self.client.shared, key: Some(at.key()) }
     }
 
     fn session<T>(&self, look: impl FnOnce(&mut Session) -> T) -> T {
         self.client.shared.with(look)
     }
 
-    /// Adds node and number of tries to an error that was found after the call.
+    /// Adds the node and the number of attempts to an error detected after the call.
     fn with_node(&self, run: &CallSummary, error: Error) -> Error {
         self.session(|session| {
             let error = if run.generation.is_some() { session.tokens.explain(error) } else { error };
@@ -481,7 +478,7 @@ impl<H: Host> Operation<'_, H> {
         })
     }
 
-    /// Returns what was read of an answer beside the run of its call; an error gets the node.
+    /// Pairs a parsed response with its call summary, or adds the node to the error.
     fn name_node_on_error<T>(&self, result: Result<T>, run: CallSummary) -> Result<(T, CallSummary)> {
         match result {
             Ok(value) => Ok((value, run)),

@@ -1,15 +1,14 @@
-//! Carries out one call: gets a token if the call needs one, then sends the request until it is answered.
+//! The state machine for one call: obtains a token if needed, then sends the request until it gets a response.
 //!
-//! It does no input or output. [`crate::drive`] does what it asks for and tells it what happened, until it says
-//! [`Step::Done`].
+//! It performs no I/O. [`crate::drive`] executes each [`Step`] and feeds back an [`Input`] until [`Step::Done`].
 //!
 //! ```text
-//! Fresh ──has a token──────────────────────► Calling ──answer──► Done
+//! Fresh ──has a token──────────────────────► Calling ──response──► Done
 //!   │ ▲                                         │
 //!   │ └──────── server rejects it, once ────────┘
-//!   ├──token ends soon────────────► GettingToken ──► Calling
-//!   ├──no token, nobody gets one──► GettingToken ──► Fresh
-//!   └──no token, another gets one─► Waiting ───────► Fresh
+//!   ├──token expires soon─────────► GettingToken ──► Calling
+//!   ├──no token, no login running─► GettingToken ──► Fresh
+//!   └──no token, login running────► Waiting ───────► Fresh
 //! ```
 
 mod backoff;
@@ -39,69 +38,69 @@ use crate::shared_request::Waiter;
 use log_in::{LogIn, LogInProgress};
 use retry::{Progress, RetriedRequest};
 
-/// Those who wait for the request of another, which had so much time, share its failure if their deadline comes so shortly
-/// after its own: a try of their own could not end, and all of them would make one.
+/// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
+/// share the failure: otherwise each would start an attempt that can't finish.
 pub(crate) fn grace(time: Duration) -> Duration {
     Duration::from_secs(1).min(time / 4)
 }
 
-/// How long a call waits for a renewal, at most: its token is still good.
+/// The longest a call waits for a renewal. Its current token is still valid.
 const RENEWAL_LIMIT: Duration = Duration::from_secs(2);
 
 /// What happened since the last step.
 #[derive(Debug)]
 pub(crate) enum Input {
-    /// Nothing yet.
+    /// The call is starting.
     Start,
-    /// The request was answered.
+    /// A response arrived.
     Response(Response),
-    /// The request was not answered, or not within its limit.
+    /// The request failed or timed out.
     Failed(Failure),
-    /// It has slept, or what it waited for is over.
+    /// The sleep or wait has finished.
     Elapsed,
-    /// The credential was read, or could not be.
+    /// The result of loading the credential.
     Loaded(std::result::Result<SecretString, Failure>),
 }
 
 /// What to do next.
 #[derive(Debug)]
 pub(crate) enum Step {
-    /// Send this, and give up on it after so long.
+    /// Send the request, with this timeout.
     Send(Request, Duration),
-    /// Let so much time pass.
+    /// Sleep for this duration.
     Sleep(Duration),
-    /// Wait for the request of another call, or for the end of an outage, but no longer than this.
+    /// Wait for another call's request or for the end of an outage, with this timeout.
     Wait(Waiter, Duration),
-    /// Read a credential from there, and give up on it after so long.
+    /// Load a credential from the source, with this timeout.
     Load(Source, Duration),
-    /// Nothing more: this is the result.
+    /// The call is complete.
     Done(Result<Answer>),
 }
 
-/// A call that is being carried out.
+/// A call in progress.
 #[derive(Debug)]
 pub(crate) struct CallRun {
     pub request: RetriedRequest,
-    /// Which token the request carries.
+    /// The generation of the token that the request uses.
     generation: Option<Generation>,
     /// The attempt for which a use of the token is reserved; `None` if its uses are unlimited.
     reserved_attempt: Option<u32>,
-    /// Whether a retry is waiting for another use. It then continues instead of starting over.
+    /// Whether a retry is waiting to reserve another token use. It then resumes instead of starting over.
     is_suspended: bool,
     phase: Phase,
 }
 
-/// What is kept of a call after its answer.
+/// Details of a completed call.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CallSummary {
-    /// The node that answered.
+    /// The node that responded.
     pub node: Option<NodeId>,
     pub tries: u32,
-    /// Whether that node said that it has all that the client has seen.
+    /// Whether that node reported being up to date with everything the client has seen.
     pub is_current: bool,
-    /// Whether a try may have been carried out without an answer.
+    /// Whether an attempt got no response and may have been applied.
     pub in_doubt: bool,
-    /// Which token the request carried.
+    /// The generation of the token that the request used.
     pub generation: Option<Generation>,
 }
 
@@ -115,8 +114,8 @@ enum Phase {
 }
 
 impl CallRun {
-    /// A call that must be over at `deadline`, on the monotonic clock. If a node is named, no other is asked. `seed` feeds
-    /// its jitter.
+    /// Creates a call with a `deadline` on the monotonic clock. If `node` is set, only that node is contacted. `seed`
+    /// seeds the backoff jitter.
     pub fn new(spec: Arc<RequestSpec>, node: Option<NodeId>, deadline: Duration, seed: u64) -> Self {
         let request = RetriedRequest::new(spec, node, deadline, seed);
         Self { request, generation: None, reserved_attempt: None, is_suspended: false, phase: Phase::Fresh }
@@ -127,7 +126,7 @@ impl CallRun {
         CallSummary { node, tries, is_current, in_doubt, generation: self.generation }
     }
 
-    /// Takes in what happened and says what to do next. Not to be called after [`Step::Done`].
+    /// Advances the state machine and returns the next step. Must not be called after [`Step::Done`].
     pub fn step(&mut self, session: &mut Session, now: Now, input: Input) -> Step {
         let now = now.monotonic;
         if session.closed {
@@ -141,7 +140,7 @@ impl CallRun {
             },
             (Phase::GettingToken(mut log_in), input) => {
                 if !session.tokens.extend(&log_in.requester, now) {
-                    // It was held up, and another call took over. That one's token serves as well.
+                    // This login stalled and another call took over, so use that call's token.
                     log_in.keep_secret_id(session, now, input);
                     session.finished.push(log_in.requester);
                     return self.get_token_then_send(session, now);
@@ -155,19 +154,19 @@ impl CallRun {
             }
             (Phase::Fresh | Phase::Waiting(_) | Phase::Done, _) => self.done(
                 session,
-                Err(Error::new(Code::Internal).because("a call was given an input that it did not wait for")),
+                Err(Error::new(Code::Internal).because("a call received an unexpected input")),
             ),
         }
     }
 
-    /// Ends the call. If an earlier try of a change may have been carried out, an error does not say that it failed.
+    /// Completes the call. An error becomes `Indeterminate` if an earlier attempt at a change may have been applied.
     fn done(&self, session: &Session, result: Result<Answer>) -> Step {
         let is_change = self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::DoubtIsTold);
         let in_doubt = self.request.in_doubt && is_change;
         Step::Done(result.map_err(|error| if in_doubt { error.into_indeterminate() } else { error }))
     }
 
-    /// The client was closed meanwhile: an answer that is there counts, nothing more is sent.
+    /// Completes the call after the client was closed. Uses a response that has arrived, but sends nothing more.
     fn close(&mut self, session: &mut Session, now: Duration, input: Input) -> Step {
         let is_answered =
             matches!(self.phase, Phase::Calling) && matches!(input, Input::Response(_) | Input::Failed(_));
@@ -195,7 +194,7 @@ impl CallRun {
                     let mut until = self.request.deadline;
                     if let Some((proof, generation)) = token {
                         self.use_token(session, proof, generation);
-                        // The call that comes after it needs time as well.
+                        // Leave time for the request that follows the renewal.
                         until = now.saturating_add(RENEWAL_LIMIT.min(until.saturating_sub(now) / 2));
                     }
                     let mut log_in = Box::new(LogIn::new(requester, purpose, now, until));
@@ -206,7 +205,7 @@ impl CallRun {
                     let left = self.request.deadline.saturating_sub(now);
                     if left.is_zero() {
                         let error = self.error(Code::DeadlineExceeded);
-                        return self.done(session, Err(error.because("it waited for a log-in, which took too long")));
+                        return self.done(session, Err(error.because("timed out waiting for a login")));
                     }
                     self.phase = Phase::Waiting(waiter.clone());
                     return Step::Wait(waiter, limit.min(left));
@@ -226,7 +225,7 @@ impl CallRun {
         self.request.carry(proof);
     }
 
-    /// Sends the request: its token is at hand.
+    /// Starts or resumes the request, once its token is available.
     fn start_request(&mut self, session: &mut Session, now: Duration) -> Step {
         let progress = if std::mem::take(&mut self.is_suspended) {
             self.request.resume(session, now)
@@ -251,8 +250,8 @@ impl CallRun {
             }
             ControlFlow::Break(result) => result,
         };
-        // Whether there is no token yet, or one whose lease is known only now and may be near its end.
-        let mut begins_anew = log_in.purpose == Purpose::LogIn;
+        // Re-check the token after a login, or if its lease has only now become known and may be about to expire.
+        let mut must_recheck = log_in.purpose == Purpose::LogIn;
         let mut failure = None;
         match (log_in.purpose, result) {
             (Purpose::LogIn | Purpose::Replacement, Ok((grant, sent))) => {
@@ -265,7 +264,7 @@ impl CallRun {
                 }
             }
             (Purpose::LogIn, Err(error)) => {
-                // A refusal holds for all. If time ran out, those who have more of it may try on.
+                // All waiters share a rejection. After a timeout, waiters with a later deadline may retry.
                 let grace = grace(now.saturating_sub(log_in.began));
                 let until =
                     if log_in.has_expired(now) { self.request.deadline.saturating_add(grace) } else { Duration::MAX };
@@ -278,7 +277,7 @@ impl CallRun {
                     Err(error) if error.is_retryable() || purpose == Purpose::Replacement => Renewed::NoAnswer,
                     Err(_) => Renewed::Refused,
                 };
-                begins_anew = self
+                must_recheck = self
                     .generation
                     .is_some_and(|generation| session.tokens.renewed(&log_in.requester, generation, renewed, now));
             }
@@ -286,15 +285,15 @@ impl CallRun {
         session.finished.push(log_in.requester);
         match failure {
             Some(error) => self.done(session, Err(error)),
-            None if begins_anew => self.get_token_then_send(session, now),
+            None if must_recheck => self.get_token_then_send(session, now),
             None => self.start_request(session, now),
         }
     }
 
-    /// Takes in how far the request has come.
+    /// Handles the request's progress and returns the next step.
     fn call(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
         match progress {
-            // Every attempt may take a use, and the remaining ones may be reserved by other calls.
+            // Every attempt may consume a token use, and other calls may have reserved the remaining ones.
             Progress::Next(Step::Send(..)) if self.reserved_attempt.is_some_and(|last| self.request.tries > last) => {
                 self.request.take_back();
                 self.is_suspended = true;
@@ -313,7 +312,7 @@ impl CallRun {
             Progress::TokenDead(error) => {
                 let rules = session.rules;
                 let is_replaceable = self.generation.is_some_and(|generation| session.tokens.evict(generation, rules));
-                // If the new token is rejected too, that is the answer.
+                // Replace the token only once. If the new one is rejected too, return the error.
                 if !is_replaceable || std::mem::replace(&mut self.request.has_new_token, true) {
                     return self.done(session, Err(session.tokens.explain(error)));
                 }

@@ -1,21 +1,21 @@
-//! The rules that keep a client right, by name, so that the simulator can leave one out and show that it is needed.
+//! The client's safety rules. They are named so that the simulator can disable one and show that it is needed.
 //!
-//! Without the feature `broken-rules`, which no package turns on, every rule holds: [`Rules::is_active`] is the constant
-//! true, and nothing of this is left in a build.
+//! Without the `broken-rules` feature, which no package enables, [`Rules::is_active`] is always `true` and the checks
+//! compile away.
 
 macro_rules! rules {
     ($( $(#[$attribute:meta])+ $name:ident = $text:literal, )+) => {
-        /// A rule of the client. `docs/consistency.md` and the code that asks for it say what it prevents.
+        /// A safety rule of the client. `docs/consistency.md` and the code that checks it explain what it prevents.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum Rule { $( $(#[$attribute])+ $name, )+ }
 
         #[cfg(feature = "broken-rules")]
         impl Rule {
-            /// All of them.
+            /// All rules.
             pub const ALL: &'static [Self] = &[$( Self::$name, )+];
 
-            /// Its name, such as `no-blind-retry`.
+            /// The rule's name, such as `no-blind-retry`.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $( Self::$name => $text, )+ }
@@ -25,41 +25,41 @@ macro_rules! rules {
 }
 
 rules! {
-    /// A change that no guard protects is not sent again once a byte of it may have left.
+    /// A write without check-and-set is never retried once any of it may have been sent.
     NoBlindRetry = "no-blind-retry",
-    /// A redirect is not followed with such a change.
+    /// A write without check-and-set doesn't follow redirects.
     NoRedirectForPlainWrites = "no-redirect-for-plain-writes",
-    /// A read whose answer is behind the index that it asked for is stale.
+    /// A response that is behind the requested index is rejected as stale.
     IndexIsJudged = "index-is-judged",
-    /// A read that shows less than the client has seen of the secret is stale.
+    /// A response that is older than the last seen version of the secret is rejected as stale.
     FloorIsJudged = "floor-is-judged",
-    /// If a leader read shows less than was seen, the secret was made anew, and the last seen version is lowered.
+    /// If a leader read returns an older version, the secret was recreated, and the last seen version is lowered.
     FloorsFall = "floors-fall",
-    /// A leader read can be answered by the leader alone.
+    /// Only the leader can serve a leader read.
     StrongReadsAreStrong = "strong-reads-are-strong",
-    /// A mismatch is a conflict only after a leader read.
+    /// A check-and-set mismatch is reported as a conflict only after a leader read confirms it.
     MismatchIsConfirmed = "mismatch-is-confirmed",
-    /// A mismatch of a write that may have been carried out is compared with what is there.
+    /// After a check-and-set mismatch, a write that may have been applied is compared with the stored value.
     MismatchIsResolved = "mismatch-is-resolved",
-    /// A server's refusal of a token ends that token and no later one.
+    /// A rejection evicts only the rejected token, never a newer one.
     OnlyItsGeneration = "only-its-generation",
-    /// A call that needs a token while a log-in is under way waits for that one.
+    /// A call that needs a token waits for the login in progress instead of starting another.
     OneLogIn = "one-log-in",
-    /// A change that may have been carried out is not said to have failed.
+    /// A change that may have been applied is reported as indeterminate, not as failed.
     DoubtIsTold = "doubt-is-told",
-    /// A rotation records what it is going to do before it does it.
+    /// A rotation records its intent before acting.
     IntentIsFirst = "intent-is-first",
-    /// What was read for one partition is not served to another.
+    /// An entry cached for one partition is never served to another.
     CacheIsPartitioned = "cache-is-partitioned",
-    /// What a client changes leaves its cache.
+    /// Changing a secret invalidates its cache entries.
     CacheIsPurged = "cache-is-purged",
-    /// A move deletes the version that it copied, by its number, and not whatever is the newest by then.
+    /// A move deletes exactly the version that it copied, even if a newer one exists by then.
     MoveNamesItsVersion = "move-names-its-version",
-    /// A watcher is not told of less than its client has seen.
+    /// A watcher is never notified of an older version than its client has seen.
     WatchIsJudged = "watch-is-judged",
 }
 
-/// The rules that a client keeps: all, but for the simulator's broken ones.
+/// The active rules. Only the simulator disables any.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Rules {
     #[cfg(feature = "broken-rules")]
@@ -67,21 +67,21 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    /// All but this one.
+    /// Enables every rule except `rule`.
     #[cfg(feature = "broken-rules")]
     pub const fn without(rule: Rule) -> Self {
         Self { without: Some(rule) }
     }
 
-    /// Whether the rule holds: always, but for clients of the simulator that leave one out.
+    /// Returns `true` unless the simulator has disabled `rule`.
     #[cfg(feature = "broken-rules")]
     pub fn is_active(self, rule: Rule) -> bool {
         self.without != Some(rule)
     }
 
-    /// Whether the rule holds: always, but for clients of the simulator that leave one out.
+    /// Always returns `true`: rules can't be disabled in this build.
     #[cfg(not(feature = "broken-rules"))]
-    #[allow(clippy::unused_self, reason = "the twin above needs it")]
+    #[allow(clippy::unused_self, reason = "matches the signature above")]
     pub const fn is_active(self, _rule: Rule) -> bool {
         true
     }

@@ -1,7 +1,7 @@
-//! Values that wipe themselves when they are dropped and leave only through an explicit `expose`.
+//! Values that are wiped on drop and accessible only through an explicit `expose`.
 //!
-//! The text of every string is wiped, and every body that core builds or receives. Keys of a map, numbers, and the
-//! copies that serde_json (of strings with escapes), a TLS library, the operating system or the caller makes can't be.
+//! All string values are wiped, as is every body that the core builds or receives. Map keys and numbers can't be wiped,
+//! nor can copies made by serde_json (of strings with escapes), a TLS library, the operating system or the caller.
 
 mod deserialize;
 mod redacted;
@@ -39,7 +39,7 @@ use crate::http::Body;
 pub struct SecretValue(Value);
 
 impl SecretValue {
-    /// The value itself.
+    /// Returns the underlying JSON value.
     #[must_use]
     pub fn expose(&self) -> &Value {
         &self.0
@@ -83,7 +83,7 @@ impl SecretValue {
         deserialize::deserialize(&self.0)
     }
 
-    /// The value itself, to change it. What you take out of it is no longer wiped.
+    /// Returns the underlying value for modification. Anything you move out of it is no longer wiped.
     pub fn expose_mut(&mut self) -> &mut Value {
         &mut self.0
     }
@@ -93,11 +93,11 @@ impl SecretValue {
     }
 }
 
-/// How many levels deep a secret, or the body of any request, may be nested; the outermost object counts as one.
-/// Answers wrap the secret in two more objects, and serde_json reads at most 128 levels.
+/// The maximum nesting depth of a secret or request body; the outermost object is level one. Responses wrap the secret
+/// in two more objects, and serde_json parses at most 128 levels.
 pub const MAX_DEPTH: usize = 100;
 
-/// Refuses a value that is nested so deep that it could be written, but not read again.
+/// Rejects a value nested so deeply that it could be written but not read back.
 pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
     if is_nested_within(&value.0, levels) {
         return Ok(());
@@ -106,7 +106,7 @@ pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
     Err(Error::new(Code::InvalidValue).because(reason))
 }
 
-/// Refuses an integer that KVv2 would return as a different one. It stores numbers as `float64`, which is exact up to
+/// Rejects integers that KVv2 would return changed. It stores numbers as `float64`, which is exact up to
 /// 2^53, and writes the fewest digits that identify the float.
 pub(crate) fn require_exact(value: &SecretValue) -> Result<()> {
     let Some(pointer) = first_inexact(&value.0) else { return Ok(()) };
@@ -128,12 +128,12 @@ fn first_inexact(value: &Value) -> Option<String> {
     }
 }
 
-/// The JSON pointer to what `rest` points to inside the field of this name.
+/// Prefixes the JSON pointer `rest` with the field `name`.
 fn pointer_to(name: &str, rest: &str) -> String {
     format!("/{}{rest}", name.replace('~', "~0").replace('/', "~1"))
 }
 
-/// Whether OpenBao returns the number with the same digits. It writes 2^60, for example, as 1152921504606847000.
+/// Returns `true` if the number survives a round trip. OpenBao returns 2^60, for example, as 1152921504606847000.
 fn is_exact(number: &Number) -> bool {
     let Some(integer) = number.as_u64().or_else(|| number.as_i64().map(i64::unsigned_abs)) else { return true };
     // Like Go, Rust formats a float with the fewest digits that identify it.
@@ -151,7 +151,7 @@ fn is_nested_within(value: &Value, levels: usize) -> bool {
     }
 }
 
-/// The type of a JSON value, for error texts.
+/// Names the type of a JSON value, for error messages.
 pub(crate) fn kind(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
@@ -269,12 +269,12 @@ pub struct Secret {
     pub(crate) created_time: String,
     pub(crate) custom_metadata: BTreeMap<String, String>,
     pub(crate) value: SecretValue,
-    /// When the server deletes the version by itself, since the Unix epoch. The cache doesn't serve it after that.
+    /// When the server deletes the version automatically, since the Unix epoch. The cache doesn't serve it after that.
     pub(crate) expires_at: Duration,
 }
 
 impl Secret {
-    /// Creates a secret without a server, for your own tests. Its `created_time` is the beginning of 1970.
+    /// Creates a secret without a server, for your own tests. Its `created_time` is the Unix epoch.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -297,14 +297,14 @@ impl Secret {
         }
     }
 
-    /// The same, with these `custom_metadata`.
+    /// Sets the `custom_metadata`.
     #[must_use]
     pub fn with_custom_metadata(mut self, custom: BTreeMap<String, String>) -> Self {
         self.custom_metadata = custom;
         self
     }
 
-    /// The version, counted from 1.
+    /// The version number, starting at 1.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
@@ -316,7 +316,7 @@ impl Secret {
         &self.created_time
     }
 
-    /// The key's `custom_metadata`, which belongs to all its versions.
+    /// The secret's `custom_metadata`, which all its versions share.
     #[must_use]
     pub fn custom_metadata(&self) -> &BTreeMap<String, String> {
         &self.custom_metadata
@@ -328,7 +328,7 @@ impl Secret {
         self.value.expose()
     }
 
-    /// The value as text.
+    /// The value as a string.
     ///
     /// # Errors
     /// [`Code::WrongType`] if it isn't a string: a whole secret is a map, so read with a fragment.
@@ -345,7 +345,7 @@ impl Secret {
         self.value.deserialize()
     }
 
-    /// The value alone, still redacted.
+    /// Converts the secret into its value, which stays redacted.
     #[must_use]
     pub fn into_value(self) -> SecretValue {
         self.value
@@ -362,16 +362,16 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Why a text is no JSON document.
+/// Why a JSON document couldn't be parsed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct NoJson {
+pub(crate) struct JsonError {
     pub what: &'static str,
-    /// The byte at which it shows.
+    /// The byte position of the error.
     pub at: usize,
 }
 
-/// serde's own text is dropped, since it may quote the value.
-impl From<serde_json::Error> for NoJson {
+/// Drops serde's message, which may quote the value.
+impl From<serde_json::Error> for JsonError {
     fn from(error: serde_json::Error) -> Self {
         let what = match error.classify() {
             Category::Eof => "has truncated JSON",
@@ -384,20 +384,20 @@ impl From<serde_json::Error> for NoJson {
     }
 }
 
-/// Reads a JSON document.
-pub(crate) fn read_json(json: &[u8]) -> Result<SecretValue, NoJson> {
+/// Parses a JSON document.
+pub(crate) fn read_json(json: &[u8]) -> Result<SecretValue, JsonError> {
     Ok(serde_json::from_slice(json)?)
 }
 
-/// Reads a JSON document, such as what [`to_json`] has written, for hosts that get values as text.
+/// Parses a JSON document, such as the output of [`to_json`], for hosts that receive values as text.
 ///
 /// # Errors
-/// [`Code::InvalidValue`] if it is no JSON, or nested deeper than 127 levels. The error doesn't repeat it.
+/// [`Code::InvalidValue`] if it is invalid or nested deeper than 127 levels. The error doesn't quote the input.
 pub fn from_json(json: &[u8]) -> Result<SecretValue> {
     read_json(json).map_err(|fault| Error::new(Code::InvalidValue).because(format!("the value {}", fault.what)))
 }
 
-/// Serialises into a body.
+/// Serialises `value` into a request body.
 pub(crate) fn to_body(value: &impl Serialize) -> Result<Body> {
     to_json(value).map(Body::new)
 }
@@ -412,7 +412,7 @@ pub(crate) fn to_body(value: &impl Serialize) -> Result<Body> {
 /// ```
 ///
 /// # Errors
-/// [`Code::InvalidValue`] if JSON can't hold the value, which the error doesn't repeat.
+/// [`Code::InvalidValue`] if the value can't be represented as JSON. The error doesn't quote the value.
 pub fn to_json(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>> {
     let mut writer = SizedWriter::default();
     serde_json::to_writer(&mut writer, value).map_err(|_| unserialisable())?;
@@ -421,13 +421,13 @@ pub fn to_json(value: &impl Serialize) -> Result<Zeroizing<Vec<u8>>> {
     Ok(writer.bytes)
 }
 
-/// serde's own text is dropped, since it may quote the value.
+/// Omits serde's message, which may quote the value.
 fn unserialisable() -> Error {
     Error::new(Code::InvalidValue).because("the value can't be written as JSON")
 }
 
-/// Counts bytes, and keeps those that it has room for. What is written twice is never copied to a larger place, where the
-/// smaller one would not be wiped.
+/// A writer that counts all bytes but stores only those that fit its capacity. Writing twice, first to measure, avoids
+/// reallocations, which would leave unwiped copies behind.
 #[derive(Default)]
 struct SizedWriter {
     size: usize,
@@ -454,13 +454,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn an_integer_that_a_float_would_change_is_refused() {
+    fn integer_that_loses_precision_is_rejected() {
         let two_53 = 1_i64 << 53;
         for kept in [
             json!(two_53),
             json!(-two_53),
             json!(two_53 + 2),
-            // What a server answers for 2^60 and -2^63 goes back as it came.
+            // The server's output for 2^60 and -2^63 can be written back unchanged.
             json!(1_152_921_504_606_847_000_u64),
             json!(-9_223_372_036_854_776_000_f64),
             json!(10_u64.pow(18)),
@@ -478,7 +478,7 @@ mod tests {
     }
 
     #[test]
-    fn such_an_integer_is_named_by_its_pointer_and_not_by_its_value() {
+    fn inexact_integer_error_shows_pointer_not_value() {
         let value = json!({"a": 1, "b~/c": [0, {"d": 9_007_199_254_740_993_u64}]});
         let error = require_exact(&SecretValue::from(value)).unwrap_err();
         assert_eq!(error.code(), Code::InvalidValue);
@@ -487,20 +487,20 @@ mod tests {
     }
 
     #[test]
-    fn a_body_is_allocated_once_and_exactly() {
+    fn body_has_exact_serialised_length() {
         let body = to_body(&SecretValue::from("x\"y".repeat(1000))).unwrap();
         assert_eq!(body.as_ref().len(), 4002);
     }
 
     #[test]
-    fn debug_of_a_secret_shows_neither_values_nor_keys_of_custom_metadata() {
+    fn debug_hides_value_and_custom_metadata() {
         let custom = BTreeMap::from([("owner".into(), "canary".into())]);
         let secret = Secret::new(3, "canary").with_custom_metadata(custom);
         assert!(!format!("{secret:?} {:?}", secret.value).contains("canary"));
     }
 
     #[test]
-    fn exposing_a_map_as_text_says_what_it_is() {
+    fn expose_str_on_map_names_actual_type() {
         let error = SecretValue::from(Map::new()).expose_str().unwrap_err();
         assert_eq!(error.code(), Code::WrongType);
         assert!(error.to_string().contains("an object"));

@@ -1,7 +1,6 @@
-//! What the operations of one client share: its token, the health of the nodes, what was seen and read, and who makes a
-//! request for others.
+//! State shared by a client's operations: the token, node health, last seen versions, the cache and shared requests.
 //!
-//! Plain data. It is changed in [`crate::request_loop`] and [`crate::operation`], under the lock of
+//! This is plain data. [`crate::request_loop`] and [`crate::operation`] modify it under the lock of
 //! [`crate::drive::SharedSession`].
 
 pub(crate) mod breaker;
@@ -47,13 +46,13 @@ pub(crate) struct Session {
     pub retry_budget: RetryBudget,
     pub watches: Watches,
     pub queues: Queues,
-    /// All rules hold; only the simulator switches one off.
+    /// The active safety rules. Only the simulator disables any.
     pub rules: Rules,
     pub namespace: Option<Arc<str>>,
     pub closed: bool,
-    /// Requests that others waited for. They are woken when the lock is released.
+    /// Completed shared requests. Their waiters are woken after the lock is released.
     pub finished: Vec<Requester>,
-    /// Why no node has answered this client yet, until its host is told.
+    /// Why no node has responded to this client yet. It is cleared once reported to the host.
     pub first_outage: Option<Error>,
 }
 
@@ -78,9 +77,9 @@ impl Session {
         }
     }
 
-    /// What was seen of a secret, and the revision of all that was seen, for a read that begins.
+    /// Returns the secret's last seen state and the table's revision, at the start of a read.
     ///
-    /// If the table has forgotten the secret, the cache may know it: nothing older may take the place of what is cached.
+    /// If the table has evicted the secret, it is restored from the cache, so that older data can't replace an entry.
     pub fn last_seen(&mut self, key: &str) -> (LastSeen, u64) {
         if self.seen.get(key).is_none() {
             for observation in self.cache.observations(key) {
@@ -91,53 +90,53 @@ impl Session {
         (self.seen.get(key).cloned().unwrap_or_default(), self.seen.revision())
     }
 
-    /// Notes what an everyday read showed that began at this revision, and was not older than what was seen.
-    pub fn note(&mut self, key: &str, shown: &Observation, revision: u64, by: &ReadId) {
+    /// Records the result of a regular read that started at `revision` and wasn't stale.
+    pub fn note(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
         let before = self.seen.revision();
-        self.seen.note(key, shown, revision);
+        self.seen.note(key, observation, revision);
         if self.seen.revision() != before {
             self.cache.overtake(key, self.seen.get(key), by);
         }
     }
 
-    /// Notes what a leader read showed that began at this revision. Returns the version that was seen before, if the
-    /// secret was deleted or recreated by someone else.
+    /// Records the result of a leader read that started at `revision`. Returns the previously seen version if another
+    /// client deleted or recreated the secret.
     pub fn confirm(
         &mut self,
         key: &str,
-        shown: &Observation,
+        observation: &Observation,
         pin: Option<u64>,
         revision: u64,
         by: &ReadId,
     ) -> Option<u64> {
-        let replaced = self.record_write(key, shown, pin, revision);
-        // Pinned versions too: they may be of another secret with that name.
+        let replaced = self.record_write(key, observation, pin, revision);
+        // Purge pinned versions too: they may belong to an earlier secret with the same name.
         self.cache.purge(key, by);
         replaced
     }
 
-    /// The same for a write. What is cached ends with every change, whatever comes of it.
-    pub fn record_write(&mut self, key: &str, shown: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
+    /// Like [`Self::confirm`], for a write. It leaves the cache alone, because every change invalidates it anyway.
+    pub fn record_write(&mut self, key: &str, observation: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
         if !self.rules.is_active(Rule::FloorsFall) {
-            self.seen.note(key, shown, revision);
+            self.seen.note(key, observation, revision);
             return None;
         }
         let is_expected = self.seen.is_deletion_expected(key);
-        let replaced = self.seen.confirm(key, shown, pin, revision);
+        let replaced = self.seen.confirm(key, observation, pin, revision);
         if replaced.is_some() {
             self.finished.extend(self.watches.restart(key));
         }
         replaced.filter(|_| !is_expected)
     }
 
-    /// This client has changed a secret, or has tried to.
+    /// Invalidates the cache after this client has changed a secret, or tried to.
     pub fn changed(&mut self, key: &str) {
         if self.rules.is_active(Rule::CacheIsPurged) {
             self.cache.purge(key, &ReadId::default());
         }
     }
 
-    /// The address leads to another cluster: nothing that was seen counts any more.
+    /// Discards all observed state, because the address now points to a different cluster.
     pub fn forget_cluster(&mut self) {
         self.seen.clear();
         self.mounts.clear();
@@ -145,12 +144,12 @@ impl Session {
         self.finished.extend(self.watches.clear());
     }
 
-    /// A node served a request that needs this.
+    /// Records that a node served a request with these `needs`.
     pub fn served(&mut self, needs: Needs) {
         self.breaker.served(needs, &mut self.finished);
     }
 
-    /// Ends the session: the token and what was read are wiped, and every later step is refused.
+    /// Closes the session: wipes the token and the cache, and makes every later step fail.
     pub fn close(&mut self) {
         self.closed = true;
         self.finished.extend(self.tokens.forget());

@@ -1,7 +1,7 @@
-//! One request for all who want its answer: the first caller makes it, and the others wait.
+//! Request coalescing (single flight): the first caller sends the request, and the others wait for its result.
 //!
-//! If the caller who makes it goes away, one of those who wait makes it instead. If its task is held up, the others wait
-//! until its lease is over, and then one of them makes another request.
+//! If the requester is cancelled, one of the waiters takes over. If it stalls, they wait until its lease expires, and
+//! then one of them starts a new request.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -9,34 +9,34 @@ use std::time::Duration;
 use crate::error::{Error, Result};
 use crate::host::{Host, Signal};
 
-/// For how long others wait for a caller who shows no progress: longer than one request may take.
+/// How long waiters wait for a requester that makes no progress. It exceeds the timeout of a single request.
 pub const LEASE: Duration = Duration::from_secs(6);
 
-/// Where callers who want the same answer meet. It belongs under a lock; times are on the host's monotonic clock.
+/// Coordinates callers that need the same result. Keep it under a lock. Times are on the host's monotonic clock.
 #[derive(Debug)]
 pub struct SharedRequest<T = ()> {
     pending: Option<Arc<Pending<T>>>,
-    /// Until when the others wait; zero while nobody makes the request.
+    /// When the requester's lease expires, or zero if there is no requester.
     lease_end: Duration,
 }
 
-/// What those who take part in one request have in common.
+/// The state shared by a requester and its waiters.
 #[derive(Debug)]
 struct Pending<T> {
     answer: Mutex<Option<Result<T, (Error, Duration)>>>,
-    /// Given when the request is over, and when nobody makes it any more.
+    /// Set when the request completes or is abandoned.
     over: Signal,
 }
 
-/// The caller who makes the request. Drop it when no lock is held: that wakes those who wait.
+/// The handle of the caller that sends the request. Dropping it wakes the waiters, so don't drop it under a lock.
 #[derive(Debug)]
 pub struct Requester<T = ()> {
     pending: Arc<Pending<T>>,
-    /// The request of a caller who was held up. Some may still wait for it, and are woken as well.
+    /// The stalled request that this one replaced. Its remaining waiters are woken too.
     replaced: Option<Arc<Pending<T>>>,
 }
 
-/// A caller who waits for the request.
+/// The handle of a caller that waits for the request.
 #[derive(Clone, Debug)]
 pub struct Waiter<T = ()>(Arc<Pending<T>>);
 
@@ -47,37 +47,37 @@ impl<T> Default for SharedRequest<T> {
 }
 
 impl<T> SharedRequest<T> {
-    /// Whether somebody makes the request, who is still waited for.
+    /// Returns `true` if a request is in flight and its lease hasn't expired.
     pub fn is_under_way(&self, now: Duration) -> bool {
         now < self.lease_end && !self.is_abandoned()
     }
 
-    /// Whether the caller who made the request went away.
+    /// Returns `true` if the requester was dropped before it finished.
     pub fn is_abandoned(&self) -> bool {
-        self.pending.as_ref().is_some_and(|pending| pending.over.is_given())
+        self.pending.as_ref().is_some_and(|pending| pending.over.is_set())
     }
 
-    /// Whether nobody has to do with it.
+    /// Returns `true` if no request is pending or awaited.
     pub fn is_idle(&self) -> bool {
         self.pending.is_none()
     }
 
-    /// The request under way, to wait for it no longer than so long.
+    /// Joins the request in flight, if any. Returns a waiter and the remaining lease time.
     pub fn under_way(&self, now: Duration) -> Option<(Waiter<T>, Duration)> {
         let pending = self.pending.as_ref().filter(|_| self.is_under_way(now))?;
         Some((Waiter(pending.clone()), self.lease_end.saturating_sub(now)))
     }
 
-    /// The request under way or, if there is none, the next one.
+    /// Returns a waiter for the request in flight, or for the next one.
     pub fn waiter(&mut self) -> Waiter<T> {
         Waiter(self.pending.get_or_insert_with(Pending::new).clone())
     }
 
-    /// From now on the caller makes the request, and the others wait for so long.
+    /// Makes the caller the requester. Waiters wait for up to `lease`.
     pub fn begin(&mut self, now: Duration, lease: Duration) -> Requester<T> {
-        // Those who wait for the next request, or for one whose caller went away, wait for this one now.
+        // Adopt the waiters of an abandoned request, or of one that hadn't started yet.
         let (pending, replaced) = match self.pending.take() {
-            Some(pending) if pending.over.take_back() || self.lease_end.is_zero() => (pending, None),
+            Some(pending) if pending.over.reset() || self.lease_end.is_zero() => (pending, None),
             replaced => (Pending::new(), replaced),
         };
         self.pending = Some(pending.clone());
@@ -85,7 +85,7 @@ impl<T> SharedRequest<T> {
         Requester { pending, replaced }
     }
 
-    /// Lets the others wait until then. False if this caller was held up for so long that another took over.
+    /// Extends the lease to `lease_end`. Returns `false` if another caller has taken over.
     pub fn extend(&mut self, requester: &Requester<T>, lease_end: Duration) -> bool {
         let is_current = self.is(&requester.pending);
         if is_current {
@@ -94,10 +94,10 @@ impl<T> SharedRequest<T> {
         is_current
     }
 
-    /// Ends the request, with an answer for those who wait or without one: they look for themselves then. An error is
-    /// for those alone whose deadline is no later than the one beside it.
+    /// Completes the request. If `answer` is `None`, the waiters re-check the state themselves. An error comes with a
+    /// time, and is shared only with waiters whose deadline is no later than that.
     ///
-    /// Does nothing and returns false if another caller took over.
+    /// Does nothing and returns `false` if another caller has taken over.
     pub fn finish(&mut self, requester: &Requester<T>, answer: Option<Result<T, (Error, Duration)>>) -> bool {
         let is_current = self.is(&requester.pending);
         if is_current {
@@ -107,17 +107,17 @@ impl<T> SharedRequest<T> {
         is_current
     }
 
-    /// Ends the request for all, whoever makes it. To be dropped when no lock is held, as every [`Requester`].
+    /// Cancels the request, regardless of its requester. Drop the returned [`Requester`] after releasing the lock.
     pub fn stop(&mut self) -> Option<Requester<T>> {
         self.end().map(|pending| Requester { pending, replaced: None })
     }
 
-    /// Whether this caller makes the request; false if another took over.
+    /// Returns `true` unless another caller has taken over from `requester`.
     pub fn is_made_by(&self, requester: &Requester<T>) -> bool {
         self.is(&requester.pending)
     }
 
-    /// Whether this one takes part in the request that is under way.
+    /// Returns `true` if `waiter` is waiting for the current request.
     pub fn is_joined_by(&self, waiter: &Waiter<T>) -> bool {
         self.is(&waiter.0)
     }
@@ -129,7 +129,7 @@ impl<T> SharedRequest<T> {
     fn end(&mut self) -> Option<Arc<Pending<T>>> {
         self.lease_end = Duration::ZERO;
         let pending = self.pending.take()?;
-        pending.over.give();
+        pending.over.set();
         Some(pending)
     }
 }
@@ -145,7 +145,7 @@ impl<T> Pending<T> {
 }
 
 impl<T> Requester<T> {
-    /// One who waits for this request.
+    /// Returns a waiter for this request.
     pub fn waiter(&self) -> Waiter<T> {
         Waiter(self.pending.clone())
     }
@@ -153,24 +153,24 @@ impl<T> Requester<T> {
 
 impl<T> Drop for Requester<T> {
     fn drop(&mut self) {
-        // After the end all look for the answer. If the caller went away, one of them takes over: were all woken, callers
-        // who give up one after the other would each cost as much as there are others.
-        let is_ended = self.pending.over.give();
+        // If the request completed, wake all waiters. If it was abandoned, wake one to take over: waking all of them
+        // would make a series of cancellations quadratic.
+        let is_ended = self.pending.over.set();
         self.pending.over.wake(if is_ended { usize::MAX } else { 1 });
         if let Some(replaced) = &self.replaced {
-            replaced.over.give();
+            replaced.over.set();
             replaced.over.wake(usize::MAX);
         }
     }
 }
 
 impl<T: Clone> Waiter<T> {
-    /// Waits until the request is over or its caller went away, but no longer than this.
+    /// Waits until the request completes or is abandoned, for at most `limit`.
     pub async fn wait<H: Host>(&self, host: &H, limit: Duration) {
         self.0.over.wait(host, limit).await;
     }
 
-    /// The answer for one with this deadline, if it shares it.
+    /// Returns the result, if there is one and it applies to a waiter with this `deadline`.
     pub fn answer(&self, deadline: Duration) -> Option<Result<T>> {
         match self.0.answer().as_ref()? {
             Ok(answer) => Some(Ok(answer.clone())),
@@ -187,23 +187,23 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn is_over<T>(waiter: &Waiter<T>) -> bool {
-        waiter.0.over.is_given()
+        waiter.0.over.is_set()
     }
 
     #[test]
-    fn one_makes_the_request_and_the_others_have_its_answer() {
+    fn waiters_receive_requester_result() {
         let mut shared = SharedRequest::default();
         assert!(shared.under_way(SECOND).is_none());
         let requester = shared.begin(SECOND, LEASE);
         let (waiter, left) = shared.under_way(2 * SECOND).unwrap();
         assert_eq!((left, is_over(&waiter), waiter.answer(SECOND).is_none()), (5 * SECOND, false, true));
-        assert!(shared.finish(&requester, Some(Ok("answer"))) && !shared.finish(&requester, None));
+        assert!(shared.finish(&requester, Some(Ok("result"))) && !shared.finish(&requester, None));
         assert!(is_over(&waiter) && shared.is_idle());
-        assert_eq!(waiter.answer(Duration::MAX).unwrap().unwrap(), "answer");
+        assert_eq!(waiter.answer(Duration::MAX).unwrap().unwrap(), "result");
     }
 
     #[test]
-    fn an_error_is_not_for_those_who_have_more_time() {
+    fn error_is_not_shared_with_later_deadlines() {
         let mut shared = SharedRequest::<()>::default();
         let requester = shared.begin(SECOND, LEASE);
         shared.finish(&requester, Some(Err((Error::new(Code::NoLeader), 9 * SECOND))));
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn those_who_wait_for_a_caller_that_goes_away_wait_for_the_next() {
+    fn waiters_of_abandoned_request_join_next_request() {
         let mut shared = SharedRequest::<()>::default();
         let early = shared.waiter();
         let requester = shared.begin(SECOND, LEASE);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_caller_that_is_held_up_loses_the_request_unless_it_shows_progress() {
+    fn stalled_requester_is_replaced_unless_it_extends_lease() {
         let mut shared = SharedRequest::default();
         let late = shared.begin(SECOND, LEASE);
         assert!(shared.extend(&late, 9 * SECOND) && shared.is_under_way(8 * SECOND));
@@ -234,7 +234,7 @@ mod tests {
         let waiters = [late.waiter(), next.waiter()];
         assert!(shared.finish(&next, None));
         drop(next);
-        assert!(waiters.iter().all(is_over), "also those who wait for the one that is still held up");
+        assert!(waiters.iter().all(is_over), "the stalled request's waiters are woken too");
         let next = shared.begin(10 * SECOND, LEASE);
         drop(late);
         assert!(shared.is_under_way(11 * SECOND) && !is_over(&next.waiter()));

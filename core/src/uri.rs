@@ -1,34 +1,32 @@
-//! Secret URIs: one canonical text for each resource.
+//! Secret URIs, with one canonical form for each resource.
 //!
 //! ```text
 //! provider[+engine]://mount/path#fragment?version=N
 //! openbao+kv2://secret/app/api#token?version=3
 //! ```
 //!
-//! There is no authority: the first segment is the mount, unless the tenant guard allows a mount of several segments.
-//! The fragment names one key of the secret, the version pins one version of it. What [`SecretUri`] accepts:
+//! There is no authority component: the first segment is the mount, unless the tenant guard allows a multi-segment
+//! mount. The fragment selects one key of the secret, and the version pins one version. [`SecretUri`] accepts:
 //!
-//! - Provider and engine in any case: `openbao+kv2`, `hashicorp+kv2`, `yaml`. Mount, path and
-//!   fragment are case-sensitive. `openbao kv2://` means `openbao+kv2://`: a form decoder has
-//!   turned the `+` into a space.
-//! - Names of all characters that OpenBao takes. `%XX` is decoded exactly once and must spell UTF-8. What means
-//!   something else in a URI is escaped inside a name: `%20` for a space, `%25` for a percent sign, `%2A` for `*`,
-//!   `%5C` for a backslash, `%3F` and `%23` for `?` and `#`. A name is not empty, `.` or `..`, and no escape may spell
-//!   a slash or a dot.
-//! - A fragment may hold slashes, and its pieces keep the rules of names. It ends at a `?`; a
-//!   literal `?` or `#` is written `%3F` or `%23`.
-//! - The one query key is `version`, a decimal number from 1 to [`MAX_VERSION`] without sign or leading zeros. It may
+//! - A case-insensitive provider and engine: `openbao+kv2`, `hashicorp+kv2`, `yaml`. Mount, path and fragment are
+//!   case-sensitive. `openbao kv2://` means `openbao+kv2://`, because form decoders turn `+` into a space.
+//! - Names with any characters that OpenBao accepts. `%XX` is decoded exactly once and must form valid UTF-8. Reserved
+//!   characters must be escaped inside a name: `%20` for a space, `%25` for a percent sign, `%2A` for `*`, `%5C` for a
+//!   backslash, `%3F` and `%23` for `?` and `#`. A name can't be empty, `.` or `..`, or contain an escaped slash or
+//!   dot.
+//! - A fragment, which may contain slashes; its segments follow the rules for names. It ends at a `?`; a literal `?` or
+//!   `#` is written `%3F` or `%23`.
+//! - One query parameter, `version`: a decimal number from 1 to [`MAX_VERSION`] without a sign or leading zeros. It may
 //!   follow the fragment or, as in RFC 3986, precede it.
-//! - At most [`MAX_LENGTH`] bytes, in the input and in the canonical text.
+//! - At most [`MAX_LENGTH`] bytes, both in the input and in the canonical form.
 //!
-//! Canonical text is ASCII, and canonicalising it changes nothing. Two inputs have one canonical
-//! text exactly when they name the same resource: nothing is normalised beyond the escapes and the
-//! provider's case. In particular there is no Unicode normalisation, since OpenBao compares bytes:
-//! `é` as one code point and `e` with a combining accent name two different secrets.
+//! The canonical form is ASCII, and canonicalisation is idempotent. Two inputs have the same canonical form if and only
+//! if they name the same resource: only escapes and the provider's case are normalised. In particular, there is no
+//! Unicode normalisation, because OpenBao compares bytes: `é` as one code point and `e` with a combining accent name
+//! different secrets.
 //!
-//! [`path`] has the rules for mounts and paths that are given on their own. A list or a policy names a
-//! [`SecretPrefix`]. A [`SecretPointer`] is a credential outside any mount. [`tenant`] decides which mounts may be
-//! used.
+//! [`path`] has the rules for standalone mounts and paths. Lists and policies use a [`SecretPrefix`]. A
+//! [`SecretPointer`] refers to a credential outside any mount. [`tenant`] restricts which mounts may be used.
 
 mod characters;
 mod grammar;
@@ -48,7 +46,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(crate) use self::names::excerpt;
-use self::names::{Place, in_path_notation};
+use self::names::{Context, in_path_notation};
 pub use self::names::{escape, unescape};
 use self::path::{Mount, SecretPath};
 pub use self::pointer::{PointerTarget, SecretPointer, SecretRef};
@@ -56,15 +54,15 @@ pub use self::prefix::SecretPrefix;
 pub use self::provider::Provider;
 use crate::error::{Code, Error, Result};
 
-/// Longest URI or path, in bytes: of the input, and of the canonical text with its escapes.
+/// The maximum length of a URI or path in bytes. It applies to both the input and the escaped canonical form.
 pub const MAX_LENGTH: usize = 2048;
 
-/// Greatest version: OpenBao reads versions as signed 64-bit integers.
+/// The highest version number. OpenBao parses versions as signed 64-bit integers.
 pub const MAX_VERSION: u64 = i64::MAX as u64;
 
 /// The canonical URI of one secret, or of one key in it.
 ///
-/// Two URIs are equal exactly when they name the same resource; they are ordered by their text.
+/// Two URIs are equal if and only if they name the same resource. They are ordered by their canonical form.
 /// A wildcard or a prefix is never a `SecretUri`: see [`SecretPrefix`].
 ///
 /// ```
@@ -81,18 +79,18 @@ pub const MAX_VERSION: u64 = i64::MAX as u64;
 /// ```
 #[derive(Clone)]
 pub struct SecretUri {
-    /// The canonical text; everything below is an offset into it.
+    /// The canonical form. The `_end` fields are offsets into it.
     text: Box<str>,
     mount_end: u16,
     path_end: u16,
-    /// Equal to `path_end` where there is no fragment.
+    /// Equal to `path_end` if there is no fragment.
     fragment_end: u16,
     provider: Provider,
     version: Option<NonZeroU64>,
 }
 
 impl SecretUri {
-    /// Parses a URI of one secret by the strict rules; for others see [`ParseOptions`].
+    /// Parses a secret URI strictly. See [`ParseOptions`] for alternatives.
     ///
     /// # Errors
     /// One of [`Code::InvalidUri`], [`Code::UriTooLong`], [`Code::IllegalSegment`],
@@ -102,41 +100,41 @@ impl SecretUri {
         ParseOptions::new().parse(text)
     }
 
-    /// The URI of a whole secret below a mount.
+    /// Creates the URI of a whole secret from its parts.
     ///
     /// # Errors
-    /// [`Code::UriTooLong`] where the three together exceed [`MAX_LENGTH`].
+    /// [`Code::UriTooLong`] if the result exceeds [`MAX_LENGTH`].
     pub fn new(provider: Provider, mount: &Mount, path: &SecretPath) -> Result<Self> {
         grammar::assemble(provider, mount.wire(), path.wire())
     }
 
-    /// The canonical text.
+    /// The canonical form.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// Provider and engine.
+    /// The provider and engine.
     #[must_use]
     pub fn provider(&self) -> Provider {
         self.provider
     }
 
-    /// The mount, as [`Client::kv2_read`](crate::Client::kv2_read) and its like take it.
+    /// The mount, as accepted by [`Client::kv2_read`](crate::Client::kv2_read) and similar methods.
     ///
-    /// It is the first segment, unless the tenant guard or [`ParseOptions::mounts`] knows a mount of several segments.
+    /// It is the first segment, unless the tenant guard or [`ParseOptions::mounts`] lists a multi-segment mount.
     #[must_use]
     pub fn mount(&self) -> Cow<'_, str> {
-        in_path_notation(self.mount_wire(), Place::Mount)
+        in_path_notation(self.mount_wire(), Context::Mount)
     }
 
-    /// The path below the mount, as [`Client::kv2_read`](crate::Client::kv2_read) and its like take it.
+    /// The path in the mount, as accepted by [`Client::kv2_read`](crate::Client::kv2_read) and similar methods.
     #[must_use]
     pub fn path(&self) -> Cow<'_, str> {
-        in_path_notation(self.path_wire(), Place::Secret)
+        in_path_notation(self.path_wire(), Context::Secret)
     }
 
-    /// The key inside the secret, as it stands in the secret's data, if one is named.
+    /// The unescaped key that the fragment selects, if any.
     #[must_use]
     pub fn fragment(&self) -> Option<Cow<'_, str>> {
         let start = usize::from(self.path_end) + 1;
@@ -149,30 +147,30 @@ impl SecretUri {
         self.version
     }
 
-    /// The mount as it goes onto the wire, percent-encoded.
+    /// The percent-encoded mount, as sent on the wire.
     #[must_use]
     pub fn mount_wire(&self) -> &str {
         self.text.get(self.provider.prefix().len()..self.mount_end.into()).unwrap_or_default()
     }
 
-    /// The path below the mount as it goes onto the wire, percent-encoded, without a leading slash.
+    /// The percent-encoded path in the mount, as sent on the wire, without a leading slash.
     #[must_use]
     pub fn path_wire(&self) -> &str {
         self.text.get(usize::from(self.mount_end) + 1..self.path_end.into()).unwrap_or_default()
     }
 
-    /// Mount and path as on the wire: the key under which a client remembers a secret.
+    /// The percent-encoded mount and path, which the client uses as the key for per-secret state.
     pub(crate) fn key(&self) -> &str {
         self.text.get(self.provider.prefix().len()..self.path_end.into()).unwrap_or_default()
     }
 
-    /// The same URI with a mount of so many bytes. A slash must follow them.
+    /// Treats the first `length` bytes after the provider as the mount. A slash must follow them.
     fn with_mount(mut self, length: usize) -> Self {
         self.mount_end = end_of_mount(self.provider, length);
         self
     }
 
-    /// The URI of the whole secret in its latest version: without fragment and version.
+    /// Returns the URI without fragment and version: the latest version of the whole secret.
     #[must_use]
     pub fn whole(&self) -> Self {
         Self {
@@ -183,11 +181,10 @@ impl SecretUri {
         }
     }
 
-    /// The same URI, pinned to this version, or to none.
+    /// Returns the URI pinned to `version`, or unpinned for `None`.
     ///
     /// # Errors
-    /// [`Code::InvalidVersion`] above [`MAX_VERSION`], [`Code::UriTooLong`] where the version makes
-    /// the URI exceed [`MAX_LENGTH`].
+    /// [`Code::InvalidVersion`] above [`MAX_VERSION`], and [`Code::UriTooLong`] if the result exceeds [`MAX_LENGTH`].
     pub fn with_version(&self, version: Option<NonZeroU64>) -> Result<Self> {
         let mut text = self.text.get(..self.fragment_end.into()).unwrap_or_default().to_owned();
         if let Some(version) = version {
@@ -201,7 +198,7 @@ impl SecretUri {
     }
 }
 
-/// Options for parsing a URI by other rules than the strict ones of [`SecretUri::parse`].
+/// Options that adjust the strict rules of [`SecretUri::parse`].
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -225,29 +222,29 @@ pub struct ParseOptions<'a> {
 }
 
 impl<'a> ParseOptions<'a> {
-    /// The strict rules.
+    /// Creates the default, strict options.
     #[must_use]
     pub const fn new() -> Self {
         Self { accept_legacy: false, wildcard: false, mount: None, mounts: &[] }
     }
 
-    /// Collapses duplicate slashes in mount and path, and trims ASCII white space around the
-    /// whole (`SECRET_URI_ACCEPT_LEGACY`). Nothing else is forgiven.
+    /// Collapses duplicate slashes in mount and path, and trims surrounding ASCII whitespace
+    /// (`SECRET_URI_ACCEPT_LEGACY`). All other rules still apply.
     #[must_use]
     pub const fn accept_legacy(mut self, accept: bool) -> Self {
         self.accept_legacy = accept;
         self
     }
 
-    /// Lets [`parse_prefix`](Self::parse_prefix) take a terminal `/*`.
+    /// Allows a trailing `/*` in [`parse_prefix`](Self::parse_prefix).
     #[must_use]
     pub const fn wildcard(mut self, allow: bool) -> Self {
         self.wildcard = allow;
         self
     }
 
-    /// Mounts of several segments, such as `team/kv`, that the URI may begin with. The longest one that fits is its mount,
-    /// else its first name.
+    /// Sets the known multi-segment mounts, such as `team/kv`. The longest match is the URI's mount; if none matches,
+    /// the first segment is.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -266,10 +263,10 @@ impl<'a> ParseOptions<'a> {
         self
     }
 
-    /// A mount that was given beside the URI, as a parameter for instance.
+    /// Sets a mount that was passed separately from the URI, for example as a parameter.
     ///
-    /// A URI contains its mount, so a second one is always an error: [`Code::DoubleMountSource`] if they agree, else
-    /// [`Code::AmbiguousMount`].
+    /// A URI already contains its mount, so a second one is always an error: [`Code::DoubleMountSource`] if they match,
+    /// otherwise [`Code::AmbiguousMount`].
     #[must_use]
     pub const fn mount(mut self, mount: Option<&'a str>) -> Self {
         self.mount = mount;
@@ -279,7 +276,7 @@ impl<'a> ParseOptions<'a> {
     /// Parses the URI of one secret.
     ///
     /// # Errors
-    /// Those of [`SecretUri::parse`], and those of [`mount`](Self::mount).
+    /// The errors of [`SecretUri::parse`] and [`mount`](Self::mount).
     pub fn parse(&self, text: &str) -> Result<SecretUri> {
         let uri = grammar::parse_secret(text, self.accept_legacy)?;
         self.refuse_second_mount(after_provider(uri.provider, &uri.text))?;
@@ -289,11 +286,11 @@ impl<'a> ParseOptions<'a> {
         })
     }
 
-    /// Parses a pointer or a secret URI: either names one credential.
+    /// Parses a reference to one credential: a pointer or a secret URI.
     ///
     /// # Errors
-    /// Those of [`SecretPointer::parse`] or of [`ParseOptions::parse`]; a pointer has no mount, so that one given
-    /// beside it is [`Code::AmbiguousMount`].
+    /// The errors of [`SecretPointer::parse`] or [`ParseOptions::parse`]. A pointer has no mount, so passing one with
+    /// it is [`Code::AmbiguousMount`].
     pub fn parse_ref(&self, text: &str) -> Result<SecretRef> {
         match (pointer::parse_if_pointer(text), self.mount) {
             (None, _) => self.parse(text).map(SecretRef::Uri),
@@ -304,10 +301,10 @@ impl<'a> ParseOptions<'a> {
         }
     }
 
-    /// Parses a prefix: what a list, a search or a policy names.
+    /// Parses a prefix, as used by lists, searches and policies.
     ///
     /// # Errors
-    /// Those of [`SecretPrefix::parse`], and those of [`mount`](Self::mount).
+    /// The errors of [`SecretPrefix::parse`] and [`mount`](Self::mount).
     pub fn parse_prefix(&self, text: &str) -> Result<SecretPrefix> {
         let prefix = grammar::parse_prefix(text, self.accept_legacy, self.wildcard)?;
         self.refuse_second_mount(after_provider(prefix.provider, &prefix.text))?;
@@ -327,12 +324,12 @@ impl<'a> ParseOptions<'a> {
     }
 }
 
-/// What follows the provider in canonical text.
+/// Returns the part of a canonical URI after `://`.
 fn after_provider(provider: Provider, text: &str) -> &str {
     text.get(provider.prefix().len()..).unwrap_or_default()
 }
 
-/// The length of the longest of these mounts that contains the path. OpenBao's router chooses the same one.
+/// Returns the length of the longest mount that contains the path. OpenBao's router chooses the same one.
 fn longest_mount(mounts: &[Mount], names: &str) -> Option<usize> {
     mounts.iter().filter(|mount| is_below(names, mount)).map(|mount| mount.wire().len()).max()
 }
@@ -361,7 +358,7 @@ impl TryFrom<&str> for SecretUri {
     }
 }
 
-/// Implements equality, order, hash, printing and serde for a type by its canonical text.
+/// Implements equality, ordering, hashing, formatting and serde for a type in terms of its canonical form.
 macro_rules! by_canonical_text {
     ($name:ident) => {
         impl PartialEq for $name {

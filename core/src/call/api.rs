@@ -1,4 +1,4 @@
-//! Any request to OpenBao's API, for [`Client::send`](crate::Client::send).
+//! Raw requests to OpenBao's API, for [`Client::send`](crate::Client::send).
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use crate::http::{Body, Header, Method};
 use crate::secret::{MAX_DEPTH, SecretValue, from_json, require_depth, to_body};
 use crate::uri::path::ApiPath;
 
-/// Paths that tell the state of a node, whatever the status of the answer is.
-const OF_NODE: [&str; 4] = ["sys/health", "sys/init", "sys/leader", "sys/seal-status"];
+/// Endpoints that report a node's state, regardless of the HTTP status.
+const NODE_STATUS_PATHS: [&str; 4] = ["sys/health", "sys/init", "sys/leader", "sys/seal-status"];
 
 /// A request to OpenBao's API for [`Client::send`](crate::Client::send).
 ///
@@ -43,9 +43,9 @@ pub struct ApiRequest {
 }
 
 impl ApiRequest {
-    /// A request with one of `GET`, `HEAD`, `LIST`, `SCAN`, `POST`, `PUT`, `PATCH` and `DELETE`, in any letter case.
+    /// Creates a request. `method` is `GET`, `HEAD`, `LIST`, `SCAN`, `POST`, `PUT`, `PATCH` or `DELETE`, in any case.
     ///
-    /// The path is written as in OpenBao's documentation, with the leading `/v1/` or without it.
+    /// Write `path` as in OpenBao's documentation. The leading `/v1/` is optional.
     #[must_use]
     pub fn new(method: impl Into<String>, path: impl Into<String>) -> Self {
         Self {
@@ -60,7 +60,7 @@ impl ApiRequest {
         }
     }
 
-    /// Adds a parameter to the query.
+    /// Adds a query parameter.
     #[must_use]
     pub fn query(mut self, name: &str, value: &str) -> Self {
         self.query.extend(["&"].into_iter().chain(utf8_percent_encode(name, NON_ALPHANUMERIC)));
@@ -68,7 +68,7 @@ impl ApiRequest {
         self
     }
 
-    /// Adds a header. It takes the place of one that baokit would send, and its value is never shown.
+    /// Adds a header, overriding baokit's header of the same name. Its value is always redacted.
     #[must_use]
     pub fn header(mut self, name: impl Into<String>, value: impl Into<SecretString>) -> Self {
         let (name, value) = (name.into(), value.into());
@@ -79,43 +79,43 @@ impl ApiRequest {
         self
     }
 
-    /// Sends a JSON document.
+    /// Sets a JSON body.
     #[must_use]
     pub fn json(mut self, value: &SecretValue) -> Self {
         self.body = Some(require_depth(value, MAX_DEPTH).and_then(|()| to_body(value)));
         self
     }
 
-    /// Sends these bytes, such as an OCSP request. Say what they are with the header `Content-Type`.
+    /// Sets a raw body, such as an OCSP request. Also set the `Content-Type` header.
     #[must_use]
     pub fn body(mut self, bytes: Zeroizing<Vec<u8>>) -> Self {
         self.body = Some(Ok(Body::new(bytes)));
         self
     }
 
-    /// Shows this token instead of the client's. It can't be replaced where it has expired.
+    /// Uses `token` instead of the client's token. It isn't replaced if it has expired.
     #[must_use]
     pub fn token(mut self, token: impl Into<SecretString>) -> Self {
         self.bearer = Bearer::Token(Arc::new(token.into()));
         self
     }
 
-    /// Shows no token, as for a log-in.
+    /// Sends no token, as for a login.
     #[must_use]
     pub fn without_token(mut self) -> Self {
         self.bearer = Bearer::None;
         self
     }
 
-    /// Asks this namespace instead of the client's; the root where it is empty.
+    /// Uses `namespace` instead of the client's. An empty string selects the root namespace.
     #[must_use]
     pub fn namespace(mut self, namespace: impl Into<String>) -> Self {
         self.namespace = Some(namespace.into());
         self
     }
 
-    /// Wants the server's answer whatever its status, instead of an error for a 403, say. What a retry may mend is
-    /// still sent again first.
+    /// Returns the server's response regardless of its status, instead of an error for a 403, for example. Transient
+    /// failures are still retried first.
     #[must_use]
     pub fn as_received(mut self) -> Self {
         self.as_received = true;
@@ -126,12 +126,12 @@ impl ApiRequest {
         self.as_received
     }
 
-    /// The call, whose answer is read by this parser.
+    /// Builds a call whose response is parsed by `parser`.
     pub(crate) fn call<T>(&self, parser: Parser<T>) -> Result<Call<T>> {
         Ok(Call { spec: Arc::new(self.spec()?), parser })
     }
 
-    /// The request. A change is never repeated, since nothing is known of its effect.
+    /// Builds the request. Writes are never retried, because their effects are unknown.
     fn spec(&self) -> Result<RequestSpec> {
         let (method, query) = match self.method.to_ascii_uppercase().as_str() {
             "GET" => (Method::Get, ""),
@@ -148,7 +148,7 @@ impl ApiRequest {
             }
         };
         let path = self.path.strip_prefix("/v1/").unwrap_or(&self.path);
-        // A folder may be written with its slash; the server adds it to the path of a list.
+        // A trailing slash is optional for lists, because the server adds it.
         let path = if query.is_empty() { path } else { path.strip_suffix('/').unwrap_or(path) };
         let path = ApiPath::parse(path)?;
         let query = [query, &self.query].concat();
@@ -161,7 +161,7 @@ impl ApiRequest {
         let mut spec = RequestSpec::new(method, target, replay);
         if let Some(body) = self.body.clone() {
             let body = body?;
-            spec.carry(body.clone())?;
+            spec.set_body(body.clone())?;
             if size::may_be_unreadable(body.as_ref().len())
                 && let Ok(document) = from_json(body.as_ref())
             {
@@ -178,13 +178,13 @@ impl ApiRequest {
         if let Some(namespace) = self.namespace.as_deref().filter(|namespace| !namespace.is_empty()) {
             headers.push(Header::custom("x-vault-namespace", namespace.into())?);
         }
-        let is_of_node = method.is_read() && OF_NODE.contains(&path.wire());
-        // The time to live is in the header.
+        let is_status_path = method.is_read() && NODE_STATUS_PATHS.contains(&path.wire());
+        // The actual TTL is in the header.
         spec.wrap_ttl = headers.iter().any(|header| header.name() == "x-vault-wrap-ttl").then_some(0);
         spec.headers = headers;
         spec.bearer = self.bearer.clone();
-        spec.namespaced = self.namespace.is_none() && !is_of_node;
-        spec.about_node = is_of_node;
+        spec.namespaced = self.namespace.is_none() && !is_status_path;
+        spec.about_node = is_status_path;
         spec.takes_long = is_scan || creates_credential || paths::issues_certificate(path.wire());
         Ok(spec)
     }

@@ -1,4 +1,4 @@
-//! The calls about tokens: log-ins by each method, and look-up, renewal and revocation of the client's own token.
+//! Authentication calls: each login method, and lookup, renewal and revocation of the client's own token.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,17 +16,17 @@ use crate::http::{Header, Method};
 use crate::secret::to_body;
 use crate::uri::path::{ApiPath, Mount};
 
-/// What proves who the client is, and goes along with a request.
+/// The credential that authenticates a request.
 #[derive(Clone)]
 pub(crate) enum Proof {
     /// A token.
     Token(Arc<SecretString>),
-    /// A whole log-in in headers. The server carries it out for this one request and stores nothing of it.
+    /// Inline authentication headers. The server logs in for this request only and stores nothing.
     Inline(Arc<[Header]>),
 }
 
 impl Proof {
-    /// The token; none for a log-in, and none if an agent with auto-auth adds its own.
+    /// Returns the token, or `None` for inline authentication or if an auto-auth agent adds its own token.
     pub fn token(&self) -> Option<&Arc<SecretString>> {
         match self {
             Self::Token(token) => Some(token).filter(|token| !token.expose_secret().is_empty()),
@@ -34,7 +34,7 @@ impl Proof {
         }
     }
 
-    /// Whether both are the same.
+    /// Returns `true` if both hold the same credential.
     pub fn is(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Token(one), Self::Token(other)) => one.expose_secret() == other.expose_secret(),
@@ -58,33 +58,33 @@ impl fmt::Debug for Proof {
     }
 }
 
-/// What a client can show from now on, and its lease.
+/// A credential and its lease.
 #[derive(Clone, Debug)]
 pub(crate) struct LeasedProof {
     pub proof: Proof,
-    /// The seconds that are left; 0 if it does not expire, or if its end is not known.
+    /// The remaining TTL in seconds; 0 if it never expires or the expiry is unknown.
     pub lease_duration: u64,
-    /// The seconds that it had when it was new.
+    /// The initial TTL in seconds.
     pub whole_lease: u64,
-    /// Whether a renewal can lengthen its lease.
+    /// Whether the lease can be renewed.
     pub renewable: bool,
     /// How many requests the token allows; `None` if unlimited or unknown.
     pub num_uses: Option<u64>,
 }
 
 impl LeasedProof {
-    /// A proof that is used until a server refuses it.
+    /// Wraps a credential without a lease. It is used until a server rejects it.
     pub fn lasting(proof: Proof) -> Self {
         Self { proof, lease_duration: 0, whole_lease: 0, renewable: false, num_uses: None }
     }
 }
 
-/// The answer to one step of a log-in.
+/// The result of one login step.
 pub(crate) enum LogInAnswer {
     Proof(LeasedProof),
-    /// The path whose answer is wrapped.
+    /// The `creation_path` of a wrapping token.
     MadeAt(String),
-    /// The secret id that was wrapped.
+    /// The unwrapped secret ID.
     SecretId(SecretString),
 }
 
@@ -94,9 +94,9 @@ impl fmt::Debug for LogInAnswer {
     }
 }
 
-/// A log-in: its end point and parameters. It is sent as a request, or in the headers of every request.
+/// A login's endpoint and parameters. It is sent as its own request, or inline in the headers of every request.
 pub(crate) struct LogIn<'a> {
-    /// From `auth/` on.
+    /// The path, starting with `auth/`.
     path: String,
     parameters: Vec<(&'static str, &'a str)>,
 }
@@ -106,43 +106,43 @@ impl<'a> LogIn<'a> {
         Self { path: format!("auth/{}/login{rest}", mount.wire()), parameters }
     }
 
-    /// AppRole.
+    /// An AppRole login.
     pub fn app_role(mount: &ApiPath, role_id: &'a SecretString, secret_id: &'a SecretString) -> Self {
         let parameters = vec![("role_id", role_id.expose_secret()), ("secret_id", secret_id.expose_secret())];
         Self::at(mount, "", parameters)
     }
 
-    /// AppRole, of a role that needs no secret id.
+    /// An AppRole login for a role that needs no secret ID.
     pub fn app_role_id(mount: &ApiPath, role_id: &'a SecretString) -> Self {
         Self::at(mount, "", vec![("role_id", role_id.expose_secret())])
     }
 
-    /// Kubernetes and JWT, of the role or of the mount's default role.
+    /// A Kubernetes or JWT login. Without `role`, the mount's default role is used.
     pub fn jwt(mount: &ApiPath, role: Option<&'a str>, jwt: &'a SecretString) -> Self {
         let role = role.map(|role| ("role", role));
         Self::at(mount, "", role.into_iter().chain([("jwt", jwt.expose_secret())]).collect())
     }
 
-    /// A user's name and password.
+    /// A username and password login.
     pub fn user_pass(mount: &ApiPath, name: &Mount, password: &'a SecretString) -> Self {
         Self::at(mount, &format!("/{}", name.wire()), vec![("password", password.expose_secret())])
     }
 
-    /// The certificate that the connection shows, of the role or of any that fits.
+    /// A TLS client certificate login. Without `name`, any matching role is used.
     pub fn cert(mount: &ApiPath, name: Option<&'a str>) -> Self {
         Self::at(mount, "", name.map(|name| ("name", name)).into_iter().collect())
     }
 
     /// `POST auth/<mount>/login`.
     ///
-    /// It may be sent again: a second log-in makes a second token, which its lease ends. (A secret id
-    /// that may be used once is spent by the first; the second try is then refused, not repeated.)
+    /// It is safe to retry: a second login only creates a second token, which expires with its lease. A single-use
+    /// secret ID is consumed by the first attempt, so the retry is rejected.
     pub fn call(&self) -> Result<Call<LogInAnswer>> {
         let (target, body) = (format!("/v1/{}", self.path), Fields(&self.parameters));
         Ok(Call::with_body(Method::Post, target, Replay::Harmless, &body, parse_log_in)?.unauthenticated())
     }
 
-    /// The same log-in as headers of another request.
+    /// Encodes the login as inline authentication headers.
     pub fn headers(&self) -> Result<Proof> {
         let mut headers = vec![Header::secret(INLINE_PATH, Arc::new(self.path.as_str().into()))];
         for (name, (key, value)) in INLINE_PARAMETERS.into_iter().zip(&self.parameters) {
@@ -156,14 +156,14 @@ impl<'a> LogIn<'a> {
 
 const INLINE_PATH: &str = "x-vault-inline-auth-path";
 
-/// Only the part after the last dash is free, and has to differ. No log-in has more parameters.
+/// The suffixes are arbitrary but must differ. No login has more than two parameters.
 const INLINE_PARAMETERS: [&str; 2] = ["x-vault-inline-auth-parameter-1", "x-vault-inline-auth-parameter-2"];
 
-/// Names the namespace of the log-in, which is independent of that of the request.
+/// The header for the login's namespace, which is independent of the request's namespace.
 pub(crate) const INLINE_NAMESPACE: &str = "x-vault-inline-auth-namespace";
 
 impl<T> Call<T> {
-    /// The call in this namespace instead of the client's; in the root if it is empty.
+    /// Sends the call to `namespace` instead of the client's. An empty string selects the root namespace.
     pub fn in_namespace(self, namespace: &Arc<str>) -> Self {
         self.with(|spec| {
             spec.namespaced = false;
@@ -176,10 +176,10 @@ impl<T> Call<T> {
 
 fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
     let in_doubt = answer.in_doubt;
-    let wants_more =
+    let requires_mfa =
         answer.is_success() && answer.part(spec, "auth", |mut auth| auth.object("mfa_requirement")).is_ok();
-    if wants_more {
-        let reason = "the log-in requires a second factor (MFA), which baokit doesn't support: use a role without one";
+    if requires_mfa {
+        let reason = "the login requires a second factor (MFA), which baokit doesn't support: use a role without one";
         return Err(Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason));
     }
     let grant = answer.auth_as(spec, |mut auth| {
@@ -190,15 +190,15 @@ fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
     });
     let (token, lease_duration, renewable, num_uses) = grant.map_err(|error| match error.code() {
         Code::AuthenticationFailed if in_doubt => {
-            error.because("an earlier try may have succeeded and used up the secret id")
+            error.because("an earlier attempt may have succeeded and used up the secret ID")
         }
-        // Methods say in many words that they do not know somebody; what was sent is well-formed.
+        // Auth methods word rejections differently. The request is well-formed, so the credential must be the cause.
         Code::RequestRejected | Code::PermissionDenied if matches!(spec.bearer, Bearer::None) => {
             Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(LOG_IN_REFUSED)
         }
         _ => error,
     })?;
-    // It goes into a header from now on.
+    // The token will be sent in headers, so it must be a valid header value.
     match check_token("client_token", &token) {
         Ok(()) => {
             let proof = Proof::Token(Arc::new(token));
@@ -217,18 +217,18 @@ fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
     }
 }
 
-const LOG_IN_REFUSED: &str = "the log-in was refused: the server doesn't accept the role or its credential";
+const LOG_IN_REFUSED: &str = "the login was refused: the server doesn't accept the role or its credential";
 
-/// What OpenBao knows about the client's own token.
+/// Information about the client's own token.
 ///
-/// On a standby the times can lag behind; the answer to a log-in or a renewal is the better source.
+/// A standby may report an outdated TTL. The result of a login or renewal is more reliable.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
 /// # run(async {
 /// # let client = server();
 /// let token = client.lookup_self().await?;
-/// assert_eq!((token.policies(), token.ttl()), (&["root".to_owned()][..], 0)); // without an end
+/// assert_eq!((token.policies(), token.ttl()), (&["root".to_owned()][..], 0)); // never expires
 /// # Ok(())
 /// # });
 /// ```
@@ -236,14 +236,14 @@ const LOG_IN_REFUSED: &str = "the log-in was refused: the server doesn't accept 
 pub struct TokenInfo {
     accessor: String,
     policies: Vec<String>,
-    /// Seconds that are left; 0 for a token without an end.
+    /// The remaining TTL in seconds, or 0 if the token never expires.
     ttl: u64,
     renewable: bool,
     num_uses: u64,
 }
 
 impl TokenInfo {
-    /// The accessor: it names the token without being one.
+    /// The accessor, which identifies the token but can't be used to authenticate.
     #[must_use]
     pub fn accessor(&self) -> &str {
         &self.accessor
@@ -255,7 +255,7 @@ impl TokenInfo {
         &self.policies
     }
 
-    /// The seconds that are left, or 0 if the token never expires.
+    /// The remaining TTL in seconds, or 0 if the token never expires.
     #[must_use]
     pub fn ttl(&self) -> u64 {
         self.ttl
@@ -267,14 +267,14 @@ impl TokenInfo {
         self.renewable
     }
 
-    /// The uses that are left, or 0 if they are unlimited.
+    /// The number of remaining uses, or 0 if unlimited.
     #[must_use]
     pub fn num_uses(&self) -> u64 {
         self.num_uses
     }
 }
 
-/// Only numbers: names are a server's own text.
+/// Omits the strings, because the server controls their contents.
 impl fmt::Debug for TokenInfo {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TokenInfo")
@@ -300,7 +300,7 @@ struct TokenLease {
     num_uses: i64,
 }
 
-/// `GET auth/token/lookup-self`. It takes one use from a token that counts its uses.
+/// `GET auth/token/lookup-self`. Consumes one use of a token with limited uses.
 pub(crate) fn lookup_self() -> Call<TokenInfo> {
     Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, answer| {
         answer.data_as(spec, |data| {
@@ -317,9 +317,9 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
     })
 }
 
-/// `GET auth/token/lookup-self`, for the lease of a token that the client was given.
+/// `GET auth/token/lookup-self`, to find the lease of a token supplied by the application.
 ///
-/// A token that counts its uses passes for one that can't be renewed: each renewal would take one.
+/// A token with limited uses is treated as non-renewable, because each renewal would consume a use.
 pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LogInAnswer> {
     let call = Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, answer| {
         let lease: TokenLease = answer.data_as(spec, |data| data.parse())?;
@@ -355,28 +355,28 @@ pub struct Renewal {
 }
 
 impl Renewal {
-    /// Seconds that the token lives from now, 0 for a token without an end.
+    /// The new TTL in seconds, or 0 if the token never expires.
     #[must_use]
     pub fn lease_duration(&self) -> u64 {
         self.lease_duration
     }
 
-    /// Whether it can be renewed once more.
+    /// Whether the token can be renewed again.
     #[must_use]
     pub fn is_renewable(&self) -> bool {
         self.renewable
     }
 
-    /// The renewed proof with its new lease.
+    /// Pairs `proof` with the renewed lease.
     pub(crate) fn of(&self, proof: Proof) -> LeasedProof {
         let (lease_duration, renewable) = (self.lease_duration, self.renewable);
         LeasedProof { proof, lease_duration, whole_lease: lease_duration, renewable, num_uses: None }
     }
 }
 
-/// `POST auth/token/renew-self`, by so many seconds, or by the token's own period.
+/// `POST auth/token/renew-self`, for `increment` seconds or for the token's own period.
 ///
-/// OpenBao takes the increment as the new rest of the lease: a small one shortens it.
+/// The increment becomes the remaining TTL, so a small one shortens the lease.
 pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
     let increment = increment.map(|seconds| ("increment", format!("{seconds}s")));
     let body = Fields(increment.as_slice());
@@ -388,14 +388,14 @@ pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
 const LOOKUP_SELF: &str = "/v1/auth/token/lookup-self";
 const RENEW_SELF: &str = "/v1/auth/token/renew-self";
 
-/// `POST auth/token/renew-self` by the token's own period. The answer has the same form as that of a log-in.
+/// `POST auth/token/renew-self` for the token's own period. The response has the same format as a login's.
 pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LogInAnswer> {
     Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, parse_log_in).with_token(token)
 }
 
 const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";
 
-/// `POST auth/token/revoke-self`. A second one finds no token.
+/// `POST auth/token/revoke-self`. Safe to retry: a second attempt finds the token already revoked.
 pub(crate) fn revoke_self() -> Call<()> {
     Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, Answer::nothing)
 }

@@ -1,12 +1,12 @@
-//! The calls of the KVv2 secrets engine that concern one secret: reads, writes and deletions of its data.
+//! KVv2 calls that read, write and delete the data of one secret.
 //!
 //! | module | calls |
 //! |---|---|
 //! | [`versions`] | the versions of a secret |
-//! | [`super::metadata`] | its whole metadata, and changes of it |
-//! | [`list`] | the names in a folder |
-//! | [`config`] | the settings of a mount |
-//! | [`mount`] | which engine is mounted where |
+//! | [`super::metadata`] | reading and updating metadata |
+//! | [`list`] | listing folders |
+//! | [`config`] | mount settings |
+//! | [`mount`] | mount and engine detection |
 
 pub(crate) mod config;
 pub(crate) mod list;
@@ -51,29 +51,29 @@ impl<'a> Address<'a> {
         Self { mount, path }
     }
 
-    /// The key under which the client keeps what it has seen of the secret.
+    /// The key for this secret in the client's cache and last seen versions.
     pub fn key(self) -> String {
         [self.mount, "/", self.path].concat()
     }
 
-    /// The path of its data as OpenBao's policies name it.
+    /// The data path as it appears in OpenBao's policies.
     pub fn data_path(self) -> String {
         [self.mount, "/data/", self.path].concat()
     }
 
-    /// The path of its metadata as OpenBao's policies name it, for error texts.
+    /// The metadata path as it appears in OpenBao's policies, for error messages.
     pub fn metadata_path(self) -> String {
         [self.mount, "/metadata/", self.path].concat()
     }
 
-    /// A hint for a secret that is not found: people copy paths from OpenBao's policies and its API.
+    /// Returns a hint for a missing secret whose path looks copied from a policy or an API URL.
     pub fn hint(self) -> Option<String> {
         let part = ["data/", "metadata/"].into_iter().find(|part| self.path.starts_with(part))?;
-        Some(format!("the path begins with {part}, which stands before a secret's path in OpenBao's API; leave it out"))
+        Some(format!("the path begins with {part}, which baokit adds to the API path automatically; leave it out"))
     }
 
-    /// Whether the same request could reach a secret of another mount: `data/x` of the mount `team` is requested as
-    /// `team/data/data/x`, which is also `x` of a mount `team/data`, or of a mount `data` in a namespace `team`.
+    /// Returns `true` if the request could reach a secret in another mount. `data/x` in the mount `team` is requested
+    /// as `team/data/data/x`, which is also `x` in a mount `team/data`, or in a mount `data` of the namespace `team`.
     pub fn is_ambiguous(self) -> bool {
         crate::uri::path::is_ambiguous(self.mount, self.path)
     }
@@ -95,14 +95,14 @@ pub(crate) enum VersionState {
     Data(Secret),
     /// Deleted; it can be undeleted.
     Deleted { version: u64, created_time: String, deletion_time: String },
-    /// Destroyed for good.
+    /// Permanently destroyed.
     Destroyed { version: u64, created_time: String },
-    /// No such key, or no such version.
+    /// The secret or the version doesn't exist.
     Nothing,
 }
 
 impl VersionState {
-    /// The number of the version, 0 if there is none. A write that follows it names this number as `cas`.
+    /// The version number, or 0 if it doesn't exist. A subsequent write passes it as `cas`.
     pub fn version(&self) -> u64 {
         match self {
             Self::Data(secret) => secret.version,
@@ -111,7 +111,7 @@ impl VersionState {
         }
     }
 
-    /// What it shows of the secret.
+    /// Summarises this state for staleness checks.
     pub fn observation(&self) -> Observation {
         match self {
             Self::Data(secret) => Observation::of(secret.version, &secret.created_time, Some(false)),
@@ -123,17 +123,17 @@ impl VersionState {
     }
 }
 
-/// The answer to a read of one secret.
+/// The result of reading one secret.
 #[derive(Debug)]
 pub(crate) enum ReadAnswer {
-    /// A version, with its data where that can be read.
+    /// A version, with its data if it is readable.
     Version(VersionState),
-    /// Its metadata; none if there is no such secret.
+    /// The metadata, or `None` if the secret doesn't exist.
     Metadata(Option<Box<Metadata>>),
 }
 
 impl ReadAnswer {
-    /// What can be compared with what was seen before.
+    /// Summarises this result for staleness checks.
     pub fn observation(&self) -> Observation {
         match self {
             Self::Version(held) => held.observation(),
@@ -158,7 +158,7 @@ impl ReadAnswer {
     }
 }
 
-/// `GET mount/data/path`: this version, or the newest.
+/// `GET mount/data/path`: reads `version`, or the latest version.
 pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadAnswer> {
     let mut target = at.target("data");
     if let Some(version) = version {
@@ -168,7 +168,7 @@ pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadAnswe
     Call::new(Method::Get, target, Replay::Harmless, |spec, answer| parse_read(spec, answer, "data"))
 }
 
-/// `GET mount/subkeys/path`: only the names of the keys, so many levels deep (0 for all).
+/// `GET mount/subkeys/path`: reads only the key names, `depth` levels deep (0 for all).
 pub(crate) fn subkeys_call(at: Address<'_>, version: Option<u64>, depth: u64) -> Call<ReadAnswer> {
     let target = format!("{}?version={}&depth={depth}", at.target("subkeys"), version.unwrap_or_default());
     Call::new(Method::Get, target, Replay::Harmless, |spec, answer| parse_read(spec, answer, "subkeys"))
@@ -182,16 +182,16 @@ fn parse_read(spec: &RequestSpec, answer: Answer, part: &str) -> Result<ReadAnsw
     parse_kv2(spec, answer, |data| parse_version(data, part, is_found)).map(ReadAnswer::Version)
 }
 
-/// Parses the `data` of an answer. The parser returns `Some(None)` for data that KVv2 can't have sent.
+/// Parses the `data` of a response. `parser` returns `Some(None)` for data that can't have come from KVv2.
 ///
-/// KVv1 may hold a secret that looks like an answer of KVv2. But it names a lease in each answer, and KVv2 names none. A
-/// lease of 0 is possible only if the secret has a `ttl` or a `lease` of its own, which KVv2 never has in that place.
+/// A KVv1 secret can look like a KVv2 response, but KVv1 always reports a lease and KVv2 never does. A KVv1 lease is 0
+/// only if the secret has its own `ttl` or `lease` key, which KVv2 never has at that level.
 pub(super) fn parse_kv2<T>(
     spec: &RequestSpec,
     answer: Answer,
     parser: impl FnOnce(Object) -> Option<Option<T>>,
 ) -> Result<T> {
-    // A deleted version answers 404 with the document of a success.
+    // A deleted version returns 404 with a success body.
     if !answer.is_success() && !answer.is_deleted_version() {
         return Err(answer.into_error(spec));
     }
@@ -205,7 +205,7 @@ pub(super) fn parse_kv2<T>(
     parsed?.ok_or_else(|| another_engine(spec))
 }
 
-/// The error for a mount of another engine, most likely KVv1.
+/// Returns the error for a mount that isn't KVv2. It is most likely KVv1.
 fn another_engine(spec: &RequestSpec) -> Error {
     let reason = "the mount is KVv1, where data/ and metadata/ are ordinary parts of a path";
     Error::new(Code::UnsupportedEngine).about(spec.path().to_owned()).because(reason)
@@ -219,7 +219,7 @@ fn parse_version(mut data: Object, part: &str, is_found: bool) -> Option<Option<
     let metadata = data.object("metadata")?;
     let version = metadata.get("version")?;
     let VersionFields { created_time, deletion_time, destroyed } = metadata.parse()?;
-    // The data may be null although the version is there: somebody wrote null.
+    // A live version can have null data, if null was written.
     Some(Some(if is_found || !value.expose().is_null() {
         let (custom_metadata, expires_at) = (custom_metadata(&metadata)?, expires_at(&deletion_time));
         VersionState::Data(Secret { version, created_time, custom_metadata, value, expires_at })
@@ -247,7 +247,7 @@ fn custom_metadata(metadata: &Object) -> Option<BTreeMap<String, String>> {
     if metadata.is_null("custom_metadata") { Some(BTreeMap::new()) } else { metadata.get("custom_metadata") }
 }
 
-/// When a version deletes itself. If the time can't be parsed, it counts as past, so that the version isn't cached.
+/// Returns when a version expires. An unparseable time is treated as past, so that the version isn't cached.
 fn expires_at(deletion_time: &str) -> Duration {
     if deletion_time.is_empty() { Duration::MAX } else { since_epoch(deletion_time).unwrap_or_default() }
 }
@@ -264,7 +264,7 @@ struct WriteOptions {
     cas: u64,
 }
 
-/// The version that a write made.
+/// The version created by a write.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -288,7 +288,7 @@ impl Written {
         Self { version, created_time }
     }
 
-    /// The version, counted from 1.
+    /// The version number, starting at 1.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
@@ -301,32 +301,32 @@ impl Written {
     }
 }
 
-/// The answer to a write.
+/// The result of a write.
 #[derive(Debug)]
 pub(crate) enum WriteAnswer {
     Version(Written),
-    /// The check-and-set parameter did not match. This may be wrong: the node may lag behind, or an earlier try of the same
-    /// write may have made the version.
+    /// The check-and-set parameter didn't match. This isn't necessarily a conflict: the node may be behind, or an
+    /// earlier attempt of the same write may have created the version.
     Mismatch(Error),
 }
 
-/// `POST mount/data/path`. With `cas`, a second sending can't make a second version.
+/// `POST mount/data/path`. With `cas`, a retry can't create a second version.
 pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) -> Result<Call<WriteAnswer>> {
     change_data(Method::Post, at, data, cas, |spec, answer| {
         if answer.response.status() == 204 {
-            // KVv1 has stored it, at data/ below the mount.
+            // Only KVv1 returns 204. It has stored the value under a literal `data/` prefix.
             return Err(another_engine(spec));
         }
         parse_write(spec, answer)
     })
 }
 
-/// `PATCH mount/data/path`: merges this into the newest version. With `cas`, a second sending can't merge it twice.
+/// `PATCH mount/data/path`: merges `changes` into the latest version. With `cas`, a retry can't merge them twice.
 pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64>) -> Result<Call<WriteAnswer>> {
     change_data(Method::Patch, at, changes, cas, |spec, answer| {
-        // There is no such secret, or its newest version is deleted.
+        // The secret doesn't exist, or its latest version is deleted.
         if answer.is_not_found() || answer.is_deleted_version() {
-            let reason = "there is nothing to be patched";
+            let reason = "there is nothing to patch";
             return Err(Error::new(Code::NotFound).about(spec.path().to_owned()).because(reason));
         }
         parse_write(spec, answer)
@@ -362,20 +362,19 @@ fn parse_write(spec: &RequestSpec, answer: Answer) -> Result<WriteAnswer> {
     if error.code() == Code::CasConflict { Ok(WriteAnswer::Mismatch(error)) } else { Err(error) }
 }
 
-/// `DELETE mount/data/path`: deletes the version that is the newest when it arrives. A second one could delete a version
-/// that came in between.
+/// `DELETE mount/data/path`: deletes the latest version. Not retried, because a duplicate could delete a newer one.
 pub(crate) fn delete_latest(at: Address<'_>) -> Call<()> {
     Call::new(Method::Delete, at.target("data"), Replay::Unsafe, Answer::nothing)
 }
 
-/// What is done to versions.
+/// An operation on specific versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VersionChange {
-    /// A late one hides a version again, which can be undone.
+    /// A delayed duplicate deletes the version again, which can be undone.
     Delete,
-    /// A late one brings back what was deleted since.
+    /// A delayed duplicate could restore a version that was deleted since.
     Undelete,
-    /// Twice is the same as once.
+    /// Idempotent.
     Destroy,
 }
 
@@ -388,7 +387,7 @@ impl VersionChange {
         }
     }
 
-    /// Whether it was done to a version in this state, or can't be done any more.
+    /// Returns `true` if a version in state `held` already reflects this change, or can no longer be changed.
     pub fn is_done(self, held: &VersionState) -> bool {
         match (self, held) {
             (_, VersionState::Nothing | VersionState::Destroyed { .. }) => true,

@@ -1,4 +1,4 @@
-//! The metadata of a secret, `mount/metadata/path`, and changes of it.
+//! Reading and updating a secret's metadata (`mount/metadata/path`).
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,20 +10,20 @@ use serde_json::{Map, Value};
 use super::kv2::{Address, ReadAnswer, Versions, parse_kv2};
 use super::object::Object;
 use super::time::timestamp;
-use super::{Answer, Call, MOST_SECONDS, Replay, RequestSpec, whole_seconds};
+use super::{Answer, Call, MAX_SECONDS, Replay, RequestSpec, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
 
-/// OpenBao's limits for `custom_metadata`: how many keys, and the bytes of a key and of a value.
+/// OpenBao's limits for `custom_metadata`: the number of keys, and the size of each key and value.
 const MAX_KEYS: usize = 64;
 const MAX_KEY_BYTES: usize = 128;
 const MAX_VALUE_BYTES: usize = 512;
 
-/// The answer to a change of metadata.
+/// The result of a metadata update.
 #[derive(Debug)]
 pub(crate) enum MetadataAnswer {
     Done,
-    /// The metadata is at another version than `metadata_cas` says. This may be wrong: the node may lag behind.
+    /// `metadata_cas` didn't match. This isn't necessarily a conflict: the node may be behind.
     Mismatch,
 }
 
@@ -35,7 +35,7 @@ fn changed(spec: &RequestSpec, answer: Answer) -> Result<MetadataAnswer> {
     if error.code() == Code::CasConflict { Ok(MetadataAnswer::Mismatch) } else { Err(error) }
 }
 
-/// `DELETE mount/metadata/path`: the secret with all its versions. A late one would remove a secret that was made since.
+/// `DELETE mount/metadata/path`: removes all versions. Not retried: a duplicate could remove a recreated secret.
 pub(crate) fn delete(at: Address<'_>) -> Call<()> {
     Call::new(Method::Delete, at.target("metadata"), Replay::Unsafe, Answer::nothing)
 }
@@ -67,20 +67,19 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// The versions that OpenBao still knows, the newest one's number, `custom_metadata`, and the version of
-    /// the metadata itself.
+    /// The retained versions, the latest version number, `custom_metadata`, and the metadata's own version.
     #[must_use]
     pub fn versions(&self) -> &Versions {
         &self.versions
     }
 
-    /// The key's `custom_metadata`.
+    /// The secret's `custom_metadata`.
     #[must_use]
     pub fn custom_metadata(&self) -> &BTreeMap<String, String> {
         self.versions.custom_metadata()
     }
 
-    /// When the key was made: RFC 3339 in UTC, by the server's clock.
+    /// When the secret was created: RFC 3339 in UTC, by the server's clock.
     #[must_use]
     pub fn created_time(&self) -> &str {
         &self.created_time
@@ -92,42 +91,41 @@ impl Metadata {
         &self.updated_time
     }
 
-    /// The oldest version that was not pruned; 0 until one is.
+    /// The oldest retained version, or 0 if none has been pruned.
     #[must_use]
     pub fn oldest_version(&self) -> u64 {
         self.oldest_version
     }
 
-    /// How many versions are kept; 0 where the mount decides.
+    /// How many versions are kept, or 0 if the mount's setting applies.
     #[must_use]
     pub fn max_versions(&self) -> u64 {
         self.max_versions
     }
 
-    /// Whether data is written with a check-and-set parameter only.
+    /// Whether data writes require a check-and-set parameter.
     #[must_use]
     pub fn is_cas_required(&self) -> bool {
         self.cas_required
     }
 
-    /// Whether metadata is written with a check-and-set parameter only.
+    /// Whether metadata writes require a check-and-set parameter.
     #[must_use]
     pub fn is_metadata_cas_required(&self) -> bool {
         self.metadata_cas_required
     }
 
-    /// After how long a version is deleted by itself; zero where the mount decides.
+    /// The time until a version is deleted automatically, or zero if the mount's setting applies.
     #[must_use]
     pub fn delete_version_after(&self) -> Duration {
         self.delete_version_after
     }
 
-    /// The versions alone.
     pub(crate) fn into_versions(self) -> Versions {
         self.versions
     }
 
-    /// Parses the data of a metadata answer; `Some(None)` if KVv2 can't have sent it.
+    /// Parses the `data` of a metadata response. Returns `Some(None)` if it can't have come from KVv2.
     pub(super) fn parse(data: Object) -> Option<Option<Self>> {
         let fields: MetadataFields = data.parse()?;
         let delete_after = delete_version_after(&data)?;
@@ -160,7 +158,7 @@ pub(super) struct MetadataFields {
 
 /// Parses `delete_version_after` into nanoseconds; 0 if it is missing.
 pub(super) fn delete_version_after(data: &Object) -> Option<i64> {
-    data.get("delete_version_after").map_or(Some(0), nanoseconds_of)
+    data.get("delete_version_after").map_or(Some(0), parse_go_duration)
 }
 
 impl fmt::Debug for Metadata {
@@ -173,7 +171,7 @@ impl fmt::Debug for Metadata {
     }
 }
 
-/// `GET mount/metadata/path`; none where there is no such secret.
+/// `GET mount/metadata/path`. A missing secret isn't an error.
 pub(crate) fn read(at: Address<'_>) -> Call<ReadAnswer> {
     Call::new(Method::Get, at.target("metadata"), Replay::Harmless, |spec, answer| {
         if answer.is_not_found() {
@@ -185,7 +183,7 @@ pub(crate) fn read(at: Address<'_>) -> Call<ReadAnswer> {
 
 /// Parses a Go duration, such as `768h0m0s` or `-1s`, into nanoseconds. humantime's grammar differs: it has no sign, and more
 /// units.
-fn nanoseconds_of(text: &str) -> Option<i64> {
+fn parse_go_duration(text: &str) -> Option<i64> {
     let (sign, mut rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let mut sum = 0_i64;
     while !rest.is_empty() {
@@ -212,7 +210,7 @@ fn nanoseconds_of(text: &str) -> Option<i64> {
     Some(sign * sum)
 }
 
-/// A change to a secret's metadata. Settings that it doesn't name stay unchanged.
+/// A change to a secret's metadata. Fields that aren't set stay unchanged.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -233,52 +231,52 @@ pub struct MetadataChange {
     cas_required: Option<bool>,
     metadata_cas_required: Option<bool>,
     delete_version_after: Option<Duration>,
-    /// A null removes its key.
+    /// A null value removes the key.
     custom: Option<Map<String, Value>>,
     unguarded: bool,
 }
 
-/// What a change does to the `custom_metadata` that is there.
+/// How a change affects the existing `custom_metadata`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CustomMetadata {
-    /// Only the keys of the change are left.
+    /// Existing keys are discarded.
     Replace,
-    /// Keys that the change does not name stay.
+    /// Existing keys are kept, unless the change sets or removes them.
     Merge,
 }
 
 impl MetadataChange {
-    /// An empty change.
+    /// Creates an empty change.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// How many versions are kept; 0 leaves it to the mount, whose own default is 10.
+    /// Sets how many versions are kept. With 0, the mount's setting applies, which defaults to 10.
     pub fn max_versions(mut self, versions: u32) -> Self {
         self.max_versions = Some(versions);
         self
     }
 
-    /// Whether data is written with a check-and-set parameter only.
+    /// Sets whether data writes require a check-and-set parameter.
     pub fn cas_required(mut self, required: bool) -> Self {
         self.cas_required = Some(required);
         self
     }
 
-    /// Whether metadata is written with a check-and-set parameter only.
+    /// Sets whether metadata writes require a check-and-set parameter.
     pub fn metadata_cas_required(mut self, required: bool) -> Self {
         self.metadata_cas_required = Some(required);
         self
     }
 
-    /// After how long a version is deleted by itself, in whole seconds, rounded up, 292 years at most; zero leaves it
-    /// to the mount.
+    /// Sets the time until a version is deleted automatically: at most 292 years, rounded up to whole seconds. With
+    /// zero, the mount's setting applies.
     pub fn delete_version_after(mut self, time: Duration) -> Self {
         self.delete_version_after = Some(time);
         self
     }
 
-    /// Sets one key of `custom_metadata`. OpenBao takes 64 keys of 1 to 128 bytes, and values of 1 to 512 bytes.
+    /// Sets one key of `custom_metadata`. OpenBao allows 64 keys of 1 to 128 bytes, and values of 1 to 512 bytes.
     pub fn custom(mut self, key: impl Into<String>, value: impl Into<String>) -> Self {
         self.custom.get_or_insert_default().insert(key.into(), Value::String(value.into()));
         self
@@ -296,8 +294,8 @@ impl MetadataChange {
         self
     }
 
-    /// Allows the change on servers without versions of metadata: HashiCorp Vault, and OpenBao before 2.4. There, it
-    /// may overwrite a change that another client makes at the same moment.
+    /// Allows the change on servers that don't version metadata: HashiCorp Vault, and OpenBao before 2.4. On these, it
+    /// may overwrite another client's concurrent change.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -321,21 +319,21 @@ impl MetadataChange {
         self.unguarded
     }
 
-    /// Refuses what OpenBao would refuse. `name` is the path, for the error.
+    /// Validates the change against OpenBao's limits. `name` is the path to report in errors.
     pub(crate) fn check(&self, how: CustomMetadata, name: String) -> Result<()> {
         let refused = |reason: String| Err(Error::new(Code::RequestRejected).about(name.clone()).because(reason));
         let custom = self.custom.iter().flatten();
         if self.custom.as_ref().is_some_and(|custom| custom.len() > MAX_KEYS) {
             return refused(format!("custom_metadata has more than {MAX_KEYS} keys"));
         }
-        if self.delete_version_after.is_some_and(|time| whole_seconds(time) > MOST_SECONDS) {
+        if self.delete_version_after.is_some_and(|time| whole_seconds(time) > MAX_SECONDS) {
             return refused("delete_version_after is longer than 292 years".to_owned());
         }
-        for (place, (key, value)) in (1..).zip(custom) {
+        for (position, (key, value)) in (1..).zip(custom) {
             if !(1..=MAX_KEY_BYTES).contains(&key.len()) {
                 let length = key.len();
                 return refused(format!(
-                    "key {place} of custom_metadata has {length} bytes; it may have 1 to {MAX_KEY_BYTES}"
+                    "key {position} of custom_metadata has {length} bytes; it must have 1 to {MAX_KEY_BYTES}"
                 ));
             }
             match value {
@@ -345,7 +343,7 @@ impl MetadataChange {
                 Value::String(value) if !(1..=MAX_VALUE_BYTES).contains(&value.len()) => {
                     let length = value.len();
                     let reason = format!(
-                        "value {place} of custom_metadata has {length} bytes; it may have 1 to {MAX_VALUE_BYTES}"
+                        "value {position} of custom_metadata has {length} bytes; it must have 1 to {MAX_VALUE_BYTES}"
                     );
                     return refused(reason);
                 }
@@ -355,7 +353,7 @@ impl MetadataChange {
         Ok(())
     }
 
-    /// The same change as a replacement of this `custom_metadata`, for servers and tokens without patches.
+    /// Merges the change with `held` into a full replacement, for servers and tokens that can't use `PATCH`.
     pub(crate) fn onto(&self, held: &BTreeMap<String, String>) -> Self {
         let Some(custom) = &self.custom else { return self.clone() };
         let kept = held.iter().filter(|(key, _)| !custom.contains_key(*key));
@@ -364,7 +362,7 @@ impl MetadataChange {
         Self { custom: Some(all), ..self.clone() }
     }
 
-    /// Whether this metadata is what the change would make of it.
+    /// Returns `true` if `held` already reflects this change.
     pub(crate) fn is_in(&self, held: &Metadata, how: CustomMetadata) -> bool {
         let have = held.custom_metadata();
         let custom = self.custom.as_ref().is_none_or(|custom| {
@@ -378,7 +376,7 @@ impl MetadataChange {
             && self.delete_version_after.is_none_or(|time| whole_seconds(time) == held.delete_version_after.as_secs())
     }
 
-    /// `POST mount/metadata/path` or `PATCH mount/metadata/path`. With `cas`, a second sending changes nothing.
+    /// `POST mount/metadata/path` or `PATCH mount/metadata/path`. With `cas`, it is safe to retry.
     pub(crate) fn call(&self, at: Address<'_>, how: CustomMetadata, cas: Option<u64>) -> Result<Call<MetadataAnswer>> {
         #[derive(Serialize)]
         struct Body<'a> {
@@ -406,7 +404,7 @@ impl MetadataChange {
         let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
         let method = if how == CustomMetadata::Merge { Method::Patch } else { Method::Post };
         Call::with_body(method, at.target("metadata"), replay, &body, |spec, answer| {
-            // Only a patch needs a secret. There is none, or the node lags behind.
+            // Only a patch requires an existing secret. Either it is missing or the node is behind.
             if spec.method == Method::Patch && (answer.is_not_found() || answer.is_deleted_version()) {
                 return Ok(MetadataAnswer::Mismatch);
             }
@@ -432,7 +430,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_are_read_as_go_writes_them() {
+    fn parses_go_durations() {
         for (text, nanoseconds) in [
             ("0s", 0),
             ("768h0m0s", 2_764_800_000_000_000),
@@ -441,10 +439,10 @@ mod tests {
             ("5ms", 5_000_000),
             ("1.000000001s", 1_000_000_001),
         ] {
-            assert_eq!(nanoseconds_of(text), Some(nanoseconds), "{text}");
+            assert_eq!(parse_go_duration(text), Some(nanoseconds), "{text}");
         }
         for text in ["x", "1", "1d", "1.2.3s", "s", "9223372036854775807h"] {
-            assert_eq!(nanoseconds_of(text), None, "{text}");
+            assert_eq!(parse_go_duration(text), None, "{text}");
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::secret::SecretValue;
 pub(crate) struct Object(SecretValue);
 
 impl Object {
-    /// The document as an object.
+    /// Returns `None` if `document` isn't an object.
     pub fn of(document: SecretValue) -> Option<Self> {
         document.expose().is_object().then_some(Self(document))
     }
@@ -31,22 +31,22 @@ impl Object {
         self.0.expose().get(name)
     }
 
-    /// Whether there is such a field, even if it is null.
+    /// Returns `true` if the field exists, even if it is null.
     pub fn has(&self, name: &str) -> bool {
         self.value(name).is_some()
     }
 
-    /// Whether a field is absent or null.
+    /// Returns `true` if the field is absent or null.
     pub fn is_null(&self, name: &str) -> bool {
         self.value(name).is_none_or(Value::is_null)
     }
 
-    /// Takes a field out; null if it is absent.
+    /// Moves a field's value out. Returns null if it is absent.
     pub fn take(&mut self, name: &str) -> SecretValue {
         SecretValue::from(self.0.expose_mut().get_mut(name).map(Value::take).unwrap_or_default())
     }
 
-    /// Takes an object out.
+    /// Moves a nested object out.
     pub fn object(&mut self, name: &str) -> Option<Self> {
         Self::of(self.take(name))
     }

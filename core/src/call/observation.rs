@@ -2,14 +2,14 @@
 
 use crate::hash::{EMPTY, hash_on};
 
-/// What one answer shows of a secret.
+/// The state of a secret as seen in one response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Observation {
-    /// The version that it is about; 0 if there is none.
+    /// The version number, or 0 if the secret doesn't exist.
     pub version: u64,
-    /// The time at which that was written, as a hash.
+    /// A hash of the version's creation time.
     pub created: Option<u64>,
-    /// Whether its data is deleted or destroyed, if the answer tells.
+    /// Whether the version is deleted or destroyed, if known.
     pub gone: Option<bool>,
 }
 

@@ -1,4 +1,4 @@
-//! Classifies the paths of raw requests. The engine behind a path is unknown, so only its segments can tell.
+//! Classifies the paths of raw requests by their segments, because the engine behind a path is unknown.
 
 /// Paths at which a `GET` creates a credential. `+` matches one segment; other segments may precede or follow.
 ///
@@ -16,7 +16,7 @@ const CREDENTIAL_PATHS: [&str; 10] = [
     "identity/oidc/token/+",
 ];
 
-/// Endpoints that stand between a KVv2 mount and a secret's path.
+/// The endpoint segments that appear between a KVv2 mount and a secret's path.
 const KV2_ENDPOINTS: [&str; 4] = ["data", "metadata", "detailed-metadata", "subkeys"];
 
 /// Built-in mounts whose paths contain user-chosen names.

@@ -1,5 +1,5 @@
-//! The calls of a Secrets API (`core/service`), for clients without a token of OpenBao's. Each operation is one of them: the
-//! service reads before it writes, compares and confirms.
+//! Calls to a Secrets API (`core/service`), for clients without an OpenBao token. Each operation is a single call: the
+//! service does the read-before-write, comparison and confirmation.
 
 use std::sync::Arc;
 
@@ -16,16 +16,16 @@ use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method, Response};
 use crate::secret::{Secret, SecretValue, from_json};
 
-/// What the paths of its end points begin with. OpenBao's begin with `/v1/`.
+/// The path prefix of all its endpoints. OpenBao's is `/v1/`.
 const SECRETS: &str = "/api/secrets";
 
 impl RequestSpec {
-    /// Whether it goes to a Secrets API.
+    /// Returns `true` if the request is for a Secrets API.
     pub fn is_for_secrets_api(&self) -> bool {
         self.target.starts_with(SECRETS)
     }
 
-    /// The headers of a request to a Secrets API: none of OpenBao's, which a browser would have to ask for.
+    /// Returns the headers for a Secrets API. OpenBao's are omitted, because a browser would need CORS to allow them.
     pub fn headers_for_secrets_api(&self, proof: Option<&Proof>) -> Vec<Header> {
         let mut headers = Vec::with_capacity(2);
         if let Some(token) = proof.and_then(Proof::token) {
@@ -39,15 +39,15 @@ impl RequestSpec {
     }
 }
 
-/// `GET` or `DELETE` this end point. A parameter without a value is left out.
+/// Creates a `GET` or `DELETE` call. Empty parameters are omitted.
 fn query<T>(
     method: Method,
-    end_point: &str,
+    endpoint: &str,
     parameters: &[(&str, &str)],
     replay: Replay,
     parser: Parser<T>,
 ) -> Call<T> {
-    let mut target = [SECRETS, end_point].concat();
+    let mut target = [SECRETS, endpoint].concat();
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         target.push(if target.contains('?') { '&' } else { '?' });
         target.push_str(name);
@@ -57,13 +57,13 @@ fn query<T>(
     Call::new(method, target, replay, parser)
 }
 
-/// `POST` these fields. The service may have to wait for an election, so one try may take until the deadline.
-fn change<T>(end_point: &str, replay: Replay, fields: Vec<(&str, Value)>, parser: Parser<T>) -> Result<Call<T>> {
-    let (target, body) = ([SECRETS, end_point].concat(), SecretValue::from(Value::from_iter(fields)));
+/// Creates a `POST` call. The service may have to wait for an election, so one attempt may run until the deadline.
+fn change<T>(endpoint: &str, replay: Replay, fields: Vec<(&str, Value)>, parser: Parser<T>) -> Result<Call<T>> {
+    let (target, body) = ([SECRETS, endpoint].concat(), SecretValue::from(Value::from_iter(fields)));
     Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
 }
 
-/// What the parser finds in the document of a success.
+/// Applies `parser` to the body of a successful response.
 fn document<T>(spec: &RequestSpec, answer: Answer, parser: fn(Object) -> Option<T>) -> Result<T> {
     if answer.is_success() { answer.parse(spec, parser) } else { Err(answer.into_error(spec)) }
 }
@@ -72,21 +72,21 @@ fn done(spec: &RequestSpec, answer: Answer) -> Result<()> {
     document(spec, answer, |_| Some(()))
 }
 
-/// `GET /api/secrets/value`: the secret, or the key that the URI names. The newest version must be at least this one;
-/// `strong` asks for what the leader has.
+/// `GET /api/secrets/value`: reads the secret, or the key that the URI names. The latest version must be at least
+/// `min_version`; `strong` requests a leader read.
 pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     let least = if min_version > 0 { min_version.to_string() } else { String::new() };
     let parameters = [("uri", uri), ("minVersion", &least), ("strong", if strong { "true" } else { "" })];
     query(Method::Get, "/value", &parameters, Replay::Harmless, |spec, answer| {
         document(spec, answer, |mut answer| {
             let version = answer.get("version")?;
-            // The answer has no time. It is in the metadata.
+            // The response has no creation time; only the metadata endpoint reports it.
             Some(Secret { created_time: String::new(), ..Secret::new(version, answer.take("value")) })
         })
     })
 }
 
-/// The versions before and after a change; 0 if there was none before.
+/// The versions before and after a change. The first is 0 for a new secret.
 pub(crate) type Versions = (u64, u64);
 
 fn versions(spec: &RequestSpec, answer: Answer) -> Result<Versions> {
@@ -96,24 +96,24 @@ fn versions(spec: &RequestSpec, answer: Answer) -> Result<Versions> {
     })
 }
 
-/// `POST /api/secrets` and what is below it: writes, merges or rotates a value. A second one would make a second version.
-pub(crate) fn write(end_point: &str, uri: &str, value: Value) -> Result<Call<Versions>> {
-    change(end_point, Replay::Unsafe, vec![("uri", uri.into()), ("value", value)], versions)
+/// `POST /api/secrets` or a subpath: writes, merges or rotates a value. A retry could create a second version.
+pub(crate) fn write(endpoint: &str, uri: &str, value: Value) -> Result<Call<Versions>> {
+    change(endpoint, Replay::Unsafe, vec![("uri", uri.into()), ("value", value)], versions)
 }
 
 /// `POST /api/secrets/copy` or `/api/secrets/move`.
-pub(crate) fn transfer(end_point: &str, from: &str, to: &str, overwrite: bool) -> Result<Call<Versions>> {
+pub(crate) fn transfer(endpoint: &str, from: &str, to: &str, overwrite: bool) -> Result<Call<Versions>> {
     let fields = vec![("fromUri", from.into()), ("toUri", to.into()), ("overwrite", overwrite.into())];
-    change(end_point, Replay::Unsafe, fields, versions)
+    change(endpoint, Replay::Unsafe, fields, versions)
 }
 
-/// `DELETE /api/secrets`: the newest version, or the one in the URI. Only the latter may be deleted a second time.
+/// `DELETE /api/secrets`: deletes the latest version, or the one in the URI. Only the latter is safe to retry.
 pub(crate) fn delete(uri: &str, is_pinned: bool) -> Call<()> {
     let replay = if is_pinned { Replay::Repeatable } else { Replay::Unsafe };
     query(Method::Delete, "", &[("uri", uri)], replay, done).expensive()
 }
 
-/// `POST /api/secrets/undelete`: a late one would bring back what was deleted since.
+/// `POST /api/secrets/undelete`. Not retried: a delayed duplicate could restore a version that was deleted since.
 pub(crate) fn undelete(uri: &str, versions: &[u64]) -> Result<Call<()>> {
     change("/undelete", Replay::Unsafe, vec![("uri", uri.into()), ("versions", versions.into())], done)
 }
@@ -123,7 +123,7 @@ pub(crate) fn destroy(uri: &str, versions: &[u64]) -> Result<Call<()>> {
     change("/destroy-versions", Replay::Repeatable, vec![("uri", uri.into()), ("versions", versions.into())], done)
 }
 
-/// `POST /api/secrets/metadata/owner`: a late one would undo a newer change.
+/// `POST /api/secrets/metadata/owner`. Not retried: a delayed duplicate could undo a newer change.
 pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
     change("/metadata/owner", Replay::Unsafe, vec![("uri", uri.into()), ("owner", owner.into())], done)
 }
@@ -131,13 +131,13 @@ pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
 /// `GET /api/secrets/metadata/detail`.
 pub(crate) fn metadata(uri: &str) -> Call<Metadata> {
     query(Method::Get, "/metadata/detail", &[("uri", uri)], Replay::Harmless, |spec, answer| {
-        let parsed = Answer::whole(spec, answer).map(as_openbao_has_it)?.and_then(Metadata::parse).flatten();
+        let parsed = Answer::whole(spec, answer).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
         parsed.ok_or_else(|| Error::new(Code::MalformedAnswer).because("the metadata has unexpected JSON"))
     })
 }
 
-/// The same metadata as OpenBao's own answer has it: versions by their numbers, and no null.
-fn as_openbao_has_it(mut document: SecretValue) -> Option<Object> {
+/// Converts the metadata to OpenBao's format: versions keyed by number, and no nulls.
+fn to_openbao_format(mut document: SecretValue) -> Option<Object> {
     let fields = document.expose_mut().as_object_mut()?;
     let seconds = fields.get("delete_version_after_seconds").map_or(0, |time| time.as_u64().unwrap_or_default());
     fields.insert("delete_version_after".to_owned(), format!("{seconds}s").into());
@@ -153,15 +153,15 @@ fn as_openbao_has_it(mut document: SecretValue) -> Option<Object> {
     Object::of(document)
 }
 
-/// An end point with a parameter that is sent even if it is empty.
-fn with_text(end_point: &str, text: &str) -> String {
-    let mut end_point = end_point.to_owned();
-    end_point.extend(utf8_percent_encode(text, NON_ALPHANUMERIC));
-    end_point
+/// Appends a parameter value that must be sent even if it is empty.
+fn append_encoded(endpoint: &str, text: &str) -> String {
+    let mut endpoint = endpoint.to_owned();
+    endpoint.extend(utf8_percent_encode(text, NON_ALPHANUMERIC));
+    endpoint
 }
 
-/// The most items that an answer has.
-const MOST: usize = 1000;
+/// The maximum number of items in a response.
+const MAX_PAGE_SIZE: usize = 1000;
 
 /// One page of a list or search.
 #[derive(Deserialize)]
@@ -171,23 +171,23 @@ struct Page {
     complete: bool,
 }
 
-/// `GET /api/secrets/metadata`: so many names that follow this one, and whether they are the last.
+/// `GET /api/secrets/metadata`: returns up to `limit` names after `after`, and whether this is the last page.
 pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String>, bool)> {
-    let limit = limit.min(MOST).to_string();
-    // An empty name stands before all others.
-    let end_point = with_text("/metadata?after=", after);
-    query(Method::Get, &end_point, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, answer| {
+    let limit = limit.min(MAX_PAGE_SIZE).to_string();
+    // An empty name sorts before all others.
+    let endpoint = append_encoded("/metadata?after=", after);
+    query(Method::Get, &endpoint, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, answer| {
         document(spec, answer, |answer| answer.parse().map(|Page { items, complete }| (items, complete)))
     })
 }
 
-/// `GET /api/secrets/search`: the URIs after so many, how many there are altogether, and whether these are the last and
-/// nothing is missing.
+/// `GET /api/secrets/search`: returns the URIs from `offset` on, the total count, and whether this is the last page of
+/// a complete result.
 pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<String>, u64, bool)> {
-    let (offset, limit) = (offset.to_string(), MOST.to_string());
+    let (offset, limit) = (offset.to_string(), MAX_PAGE_SIZE.to_string());
     let parameters = [("prefix", prefix), ("offset", &offset), ("limit", &limit)];
-    // An empty text is in all names.
-    query(Method::Get, &with_text("/search?q=", text), &parameters, Replay::Harmless, |spec, answer| {
+    // An empty string matches every name.
+    query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, answer| {
         document(spec, answer, |answer| {
             let Page { items, complete } = answer.parse()?;
             Some((items, answer.get("total")?, complete))
@@ -196,8 +196,8 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
     .expensive()
 }
 
-/// The code of an error of the Secrets API, and whether it rejects the token. Most are codes of the client's; the API's own
-/// are told by their status. None if something else has answered, such as a proxy.
+/// Returns the code of a Secrets API error, and whether the token was rejected. Codes that only the API has are mapped
+/// by HTTP status. Returns `None` if the response came from something else, such as a proxy.
 pub(crate) fn code_of(spec: &RequestSpec, response: &Response) -> Option<(Code, bool)> {
     let document = from_json(response.body()).ok().and_then(Object::of)?;
     let name = document.get::<&str>("code")?;
@@ -207,13 +207,13 @@ pub(crate) fn code_of(spec: &RequestSpec, response: &Response) -> Option<(Code, 
     let code = match response.status() {
         401 => Code::AuthenticationFailed,
         403 => Code::PermissionDenied,
-        // An older service doesn't know the end point.
+        // An older service doesn't have the endpoint.
         404 | 405 | 501 => Code::NotSupported,
         413 => Code::ValueTooLarge,
         429 => Code::RateLimited,
         400..=499 => Code::RequestRejected,
-        // A move that has copied and not deleted, say, or a gateway that waits no longer. After a 503 of the service's own,
-        // nothing was done.
+        // For example, a move that copied but didn't delete, or a gateway timeout. The service's own 503 means that
+        // nothing was changed.
         500.. if response.status() != 503 && spec.replay != Replay::Harmless => Code::Indeterminate,
         _ => Code::ServerError,
     };

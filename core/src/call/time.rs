@@ -1,4 +1,4 @@
-//! Points in time as OpenBao writes them: RFC 3339 in UTC, such as `2026-01-01T00:00:00.5Z`.
+//! OpenBao's timestamps: RFC 3339 in UTC, such as `2026-01-01T00:00:00.5Z`.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_time_of_openbao_s_is_read_and_its_fraction_left_out() {
+    fn parses_timestamp_and_truncates_fraction() {
         for (text, seconds) in [
             ("1970-01-01T00:00:00Z", 0),
             ("2026-01-01T00:00:00Z", 1_767_225_600),
@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_in_another_way_is_no_time() {
+    fn rejects_other_formats_and_invalid_dates() {
         for text in [
             "",
             "Z",

@@ -1,5 +1,5 @@
-//! Wrapped answers, as the client itself uses them: to find the leader, and on the way to a token. An answer is wrapped in
-//! a token, by which it can be had once.
+//! The client's internal uses of response wrapping: finding the leader and logging in. A wrapped response can be
+//! retrieved once, with its wrapping token.
 
 use std::sync::Arc;
 
@@ -13,17 +13,17 @@ use crate::error::Result;
 use crate::http::Method;
 use crate::secret::SecretValue;
 
-/// The wrapping token of a success that was asked for wrapped.
+/// Extracts the wrapping token from a wrapped response.
 pub(crate) fn token_of(spec: &RequestSpec, answer: &Answer) -> Result<SecretValue> {
     answer.part(spec, "wrap_info", |mut info| Some(info.take("token")))
 }
 
-fn post<T>(end_point: &str, replay: Replay, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
-    Call::with_body(Method::Post, ["/v1/sys/wrapping/", end_point].concat(), replay, body, parser)
+fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
+    Call::with_body(Method::Post, ["/v1/sys/wrapping/", endpoint].concat(), replay, body, parser)
 }
 
-/// `POST sys/wrapping/wrap` of nothing that matters. Only the leader can store it: a standby, and a
-/// leader that was deposed, answer 500.
+/// `POST sys/wrapping/wrap` with a dummy value, to probe for the leader. Only the leader can store it; a standby or a
+/// deposed leader returns 500.
 pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
     let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), Answer::nothing)?;
     Ok(call.with(|spec| {
@@ -32,12 +32,12 @@ pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
     }))
 }
 
-/// A question of no interest, asked to have its connection closed.
+/// A dummy request whose only purpose is to close its connection.
 pub(crate) fn closing() -> Call<()> {
     health(Answer::nothing).with(|spec| spec.closes = true)
 }
 
-/// `POST sys/wrapping/unwrap`: the answer as a whole document. The wrapping token is its own right, so no other is needed.
+/// `POST sys/wrapping/unwrap`: returns the whole wrapped response. The wrapping token authenticates the request.
 pub(crate) fn unwrap(token: &SecretValue) -> Result<Call<SecretValue>> {
     unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), Answer::whole)
 }
@@ -47,7 +47,7 @@ fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> 
     Ok(post("unwrap", Replay::Unsafe, &Fields(&[]), parser)?.with_token(token))
 }
 
-/// `POST sys/wrapping/lookup`: the path whose answer is wrapped.
+/// `POST sys/wrapping/lookup`: returns the path that created the wrapped response.
 pub(crate) fn lookup_place(token: &SecretString) -> Result<Call<LogInAnswer>> {
     let body = Fields(&[("token", token.expose_secret())]);
     let call = post("lookup", Replay::Harmless, &body, |spec, answer| {
@@ -56,7 +56,7 @@ pub(crate) fn lookup_place(token: &SecretString) -> Result<Call<LogInAnswer>> {
     Ok(call.unauthenticated())
 }
 
-/// [`unwrap`] for the secret id that is wrapped.
+/// Like [`unwrap`], but extracts the wrapped secret ID.
 pub(crate) fn unwrap_secret_id(token: Arc<SecretString>) -> Result<Call<LogInAnswer>> {
     unwrap_as(token, |spec, answer| {
         answer.data_as(spec, |mut data| {

@@ -1,4 +1,4 @@
-//! Binds requests to the host's key (DPoP, RFC 9449): a Secrets API then accepts the access token from nobody else.
+//! Binds requests to the host's key (DPoP, RFC 9449), so that a Secrets API rejects the access token from anyone else.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,19 +9,19 @@ use sha2::{Digest, Sha256};
 use crate::host::{Host, within};
 use crate::http::{Failure, FailureKind, Header, Request, Response};
 
-/// Sends a request, with a proof if it has an access token and the host has a key. None if the limit passes first.
+/// Sends a request, adding a DPoP proof if it has an access token and the host has a key. Returns `None` on timeout.
 ///
-/// The signature doesn't count: it has until the deadline, since a key may ask its owner for a fingerprint.
+/// Signing is bounded by `deadline`, not `limit`, because the key store may prompt the user for a fingerprint.
 pub(super) async fn send<H: Host>(
     host: &H,
     mut request: Request,
     mut limit: Duration,
     deadline: Duration,
 ) -> Option<Result<Response, Failure>> {
-    if let Some(place) = request.headers.iter().position(|header| header.name() == "authorization") {
+    if let Some(index) = request.headers.iter().position(|header| header.name() == "authorization") {
         let left = || deadline.saturating_sub(host.now().monotonic);
         let late = || Err(Failure::new(FailureKind::NotSigned, "the signature took too long"));
-        if let Err(failure) = within(host, left(), bind(host, &mut request, place)).await.unwrap_or_else(late) {
+        if let Err(failure) = within(host, left(), bind(host, &mut request, index)).await.unwrap_or_else(late) {
             return Some(Err(failure));
         }
         limit = limit.min(left());
@@ -29,10 +29,10 @@ pub(super) async fn send<H: Host>(
     within(host, limit, host.send(request)).await
 }
 
-/// Binds the access token in this header to the host's key, if it has one. Each try needs a proof of its own.
-async fn bind<H: Host>(host: &H, request: &mut Request, place: usize) -> Result<(), Failure> {
+/// Binds the access token in the header at `index` to the host's key, if it has one. Each attempt needs a new proof.
+async fn bind<H: Host>(host: &H, request: &mut Request, index: usize) -> Result<(), Failure> {
     if let Some(key) = host.dpop_key().await? {
-        let header = request.headers.swap_remove(place);
+        let header = request.headers.swap_remove(index);
         let token = header.expose().strip_prefix("Bearer ").unwrap_or_default();
         let signed = claims(host, request, &key, token)?;
         let signature = host.sign(&signed).await?;
@@ -44,7 +44,7 @@ async fn bind<H: Host>(host: &H, request: &mut Request, place: usize) -> Result<
     Ok(())
 }
 
-/// Header and payload of a proof, as they are signed. No part of a URL or a JWK needs an escape in JSON.
+/// Builds the proof's signing input: header and payload. Neither the URL nor the JWK needs JSON escaping.
 fn claims<H: Host>(host: &H, request: &Request, key: &str, token: &str) -> Result<String, Failure> {
     let mut id = [0; 16];
     host.try_random(&mut id)?;

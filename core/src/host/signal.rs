@@ -1,4 +1,4 @@
-//! How one task waits for another.
+//! A flag that tasks can wait on.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -7,53 +7,53 @@ use event_listener::Event;
 
 use super::{Host, within};
 
-/// How often a task looks for itself, on a host that can't wake one task from another.
+/// The polling interval on hosts that can't wake one task from another.
 const POLL: Duration = Duration::from_millis(25);
 
-/// Something that tasks wait for. Giving it and waking them are two steps, since some executors run a task as soon as it
-/// is woken: whoever gives it under a lock wakes them after that.
+/// A flag that tasks can wait on. Setting it and waking the waiters are separate steps, because some executors run a
+/// task as soon as it is woken: if you set the flag under a lock, release the lock before waking.
 #[derive(Debug, Default)]
 pub(crate) struct Signal {
-    is_given: AtomicBool,
+    is_set: AtomicBool,
     waiting: Event,
 }
 
 impl Signal {
-    /// Gives it; true if it was given before.
-    pub fn give(&self) -> bool {
-        self.is_given.swap(true, Ordering::AcqRel)
+    /// Sets the flag and returns its previous value.
+    pub fn set(&self) -> bool {
+        self.is_set.swap(true, Ordering::AcqRel)
     }
 
-    /// Takes it back; true if it was given.
-    pub fn take_back(&self) -> bool {
-        self.is_given.swap(false, Ordering::AcqRel)
+    /// Clears the flag and returns its previous value.
+    pub fn reset(&self) -> bool {
+        self.is_set.swap(false, Ordering::AcqRel)
     }
 
-    pub fn is_given(&self) -> bool {
-        self.is_given.load(Ordering::Acquire)
+    pub fn is_set(&self) -> bool {
+        self.is_set.load(Ordering::Acquire)
     }
 
-    /// Wakes so many of those who wait.
+    /// Wakes up to `count` waiters.
     pub fn wake(&self, count: usize) {
         self.waiting.notify(count);
     }
 
-    /// Waits for it.
-    pub async fn given(&self) {
-        while !self.is_given() {
+    /// Waits until the flag is set.
+    pub async fn wait_until_set(&self) {
+        while !self.is_set() {
             let listener = self.waiting.listen();
-            // It may have been given before there was a listener.
-            if self.is_given() {
+            // The flag may have been set before the listener was registered.
+            if self.is_set() {
                 return;
             }
             listener.await;
         }
     }
 
-    /// Waits for it, but no longer than this.
+    /// Waits until the flag is set, for at most `limit`.
     pub async fn wait<H: Host>(&self, host: &H, limit: Duration) {
         if host.wakes_across_tasks() {
-            within(host, limit, self.given()).await;
+            within(host, limit, self.wait_until_set()).await;
         } else {
             host.sleep(limit.min(POLL)).await;
         }

@@ -1,4 +1,4 @@
-//! Answers as a host reports them.
+//! HTTP responses, as returned by a host.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,33 +8,33 @@ use zeroize::Zeroizing;
 use crate::error::{Code, Error, RawResponse, Result};
 use crate::secret::{SecretValue, from_json};
 
-/// An HTTP answer of any status.
+/// An HTTP response with any status.
 ///
 /// ```
 /// # use baokit_core as baokit;
 /// use baokit::http::Response;
 ///
-/// let answer = Response::new(200, br#"{"data":null}"#.to_vec().into()).header("Content-Type", b"application/json");
-/// assert_eq!((answer.status(), answer.header_value("content-type")), (200, Some("application/json")));
-/// assert!(answer.value()?.expose()["data"].is_null());
+/// let response = Response::new(200, br#"{"data":null}"#.to_vec().into()).header("Content-Type", b"application/json");
+/// assert_eq!((response.status(), response.header_value("content-type")), (200, Some("application/json")));
+/// assert!(response.value()?.expose()["data"].is_null());
 /// # Ok::<(), baokit::Error>(())
 /// ```
 #[derive(Clone)]
 pub struct Response {
     status: u16,
-    /// A line `name:value` for each, the names in lower case. One text is one allocation for every answer.
+    /// One `name:value` line per header, with lower-case names. A single string needs only one allocation.
     headers: String,
     body: Zeroizing<Vec<u8>>,
 }
 
 impl Response {
-    /// An answer with this status and body, without headers.
+    /// Creates a response without headers.
     #[must_use]
     pub fn new(status: u16, body: Zeroizing<Vec<u8>>) -> Self {
         Self { status, headers: String::new(), body }
     }
 
-    /// Adds a header. A host passes all; one that is not text is left out.
+    /// Adds a header. Hosts should pass all headers; values that aren't text are ignored.
     #[must_use]
     pub fn header(mut self, name: &str, value: &[u8]) -> Self {
         let Ok(value) = std::str::from_utf8(value) else { return self };
@@ -48,49 +48,49 @@ impl Response {
         self
     }
 
-    /// The same answer with these headers instead: a line `name:value` for each.
+    /// Replaces the headers with `lines`, which has one `name:value` line per header.
     #[must_use]
     pub fn with_header_lines(mut self, lines: String) -> Self {
         self.headers = lines;
         self
     }
 
-    /// The same answer with this body.
+    /// Replaces the body.
     #[must_use]
     pub fn with_body(mut self, body: Zeroizing<Vec<u8>>) -> Self {
         self.body = body;
         self
     }
 
-    /// The status.
+    /// The HTTP status code.
     #[must_use]
     pub fn status(&self) -> u16 {
         self.status
     }
 
-    /// The headers: names in lower case, and values.
+    /// The headers as name-value pairs, with lower-case names.
     pub fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
         self.headers.lines().filter_map(|line| line.split_once(':'))
     }
 
-    /// The value of a header, in any letter case; the last one where there are several.
+    /// Returns the value of the header `name`, ignoring case. If it occurs several times, returns the last value.
     #[must_use]
     pub fn header_value(&self, name: &str) -> Option<&str> {
-        // Asked several times for each answer, so it splits no line that isn't meant.
-        let is_it = |line: &&str| {
+        // This runs several times per response, so avoid splitting lines that don't match.
+        let has_name = |line: &&str| {
             let found = line.get(..name.len()).is_some_and(|start| start.eq_ignore_ascii_case(name));
             found && line.as_bytes().get(name.len()) == Some(&b':')
         };
-        self.headers.rsplit('\n').find(is_it)?.get(name.len() + 1..)
+        self.headers.rsplit('\n').find(has_name)?.get(name.len() + 1..)
     }
 
-    /// The header `content-type`, where there is one.
+    /// The `content-type` header, if present.
     #[must_use]
     pub fn content_type(&self) -> Option<&str> {
         self.header_value("content-type")
     }
 
-    /// OpenBao labels every document as JSON; a proxy's page calls itself something else.
+    /// Returns `true` if the content type is JSON. OpenBao always sets it; a proxy's page has another type.
     pub(crate) fn is_json(&self) -> bool {
         self.is_of_type("application/json")
     }
@@ -100,39 +100,39 @@ impl Response {
         self.content_type().is_some_and(essence)
     }
 
-    /// The header `retry-after`, where it says seconds. RFC 9110 also allows a date, which would trust the server's
-    /// clock.
+    /// The `retry-after` header, if it is in seconds. The date form that RFC 9110 also allows is ignored, because it
+    /// relies on the server's clock.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         self.header_value("retry-after")?.trim().parse().ok().map(Duration::from_secs)
     }
 
-    /// The body; it may hold a secret.
+    /// The body, which may contain a secret.
     #[must_use]
     pub fn body(&self) -> &[u8] {
         &self.body
     }
 
-    /// Whether the body is text with these words.
+    /// Returns `true` if the body is UTF-8 and contains `words`.
     pub(crate) fn says(&self, words: &str) -> bool {
         std::str::from_utf8(&self.body).is_ok_and(|text| text.contains(words))
     }
 
-    /// The body as a value: the JSON document; other text, such as PEM, as a string; null where there is none.
+    /// Returns the body as a value: parsed JSON, a string for other text such as PEM, or null if it is empty.
     ///
     /// # Errors
-    /// [`Code::MalformedAnswer`] for JSON that can't be read; [`Code::WrongType`] for what is no text, such as a
-    /// certificate in DER: take [`Response::body`].
+    /// [`Code::MalformedAnswer`] for invalid JSON. [`Code::WrongType`] for binary data, such as a DER certificate; use
+    /// [`Response::body`] instead.
     pub fn value(&self) -> Result<SecretValue> {
         if self.body.is_empty() {
             return Ok(SecretValue::default());
         }
         if self.is_json() {
-            let malformed = |_| Error::new(Code::MalformedAnswer).because("its type is JSON, but its content isn't");
+            let malformed = |_| Error::new(Code::MalformedAnswer).because("the content type is JSON, but the body isn't");
             return from_json(&self.body).map_err(malformed);
         }
         let text = std::str::from_utf8(&self.body).map(SecretValue::from);
-        text.map_err(|_| Error::new(Code::WrongType).because("the answer isn't text; use its bytes"))
+        text.map_err(|_| Error::new(Code::WrongType).because("the response isn't text; use its bytes"))
     }
 }
 
@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_are_found_in_any_letter_case_and_can_not_forge_another() {
+    fn header_lookup_ignores_case_and_resists_injection() {
         let response = Response::new(200, Zeroizing::default())
             .header("X-Vault-Index", b"one")
             .header("x-evil", b"a\nx-vault-index:forged")

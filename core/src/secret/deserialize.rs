@@ -1,5 +1,5 @@
-//! Deserializes a secret into a type of the caller. serde_json's errors quote the value; the errors here name the
-//! field, and what the type expects there.
+//! Deserializes a secret into the caller's type. serde_json's errors quote the value, so these name only the field and
+//! the expected type.
 
 use std::iter::Enumerate;
 use std::{fmt, slice};
@@ -16,14 +16,14 @@ use crate::error::{Code, Error, Result};
 
 pub(super) fn deserialize<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T> {
     T::deserialize(value).map_err(|_| {
-        // Runs again, only to get an error that doesn't quote the value.
+        // Deserialize again to get an error that doesn't quote the value.
         let mismatch = T::deserialize(Reader(value)).err().unwrap_or_else(Mismatch::rejected);
         let location = if mismatch.pointer.is_empty() { "".into() } else { format!(" at '{}'", mismatch.pointer) };
         Error::new(Code::WrongType).because(format!("the value{location} does not fit: {}", mismatch.reason))
     })
 }
 
-/// Why a value doesn't fit its type, and the JSON pointer to it. Of the value itself it repeats only names of fields.
+/// Why a value doesn't match its type, and its JSON pointer. It includes field names but never values.
 #[derive(Debug, thiserror::Error)]
 #[error("{reason}")]
 struct Mismatch {
@@ -37,7 +37,7 @@ impl Mismatch {
     }
 
     fn rejected() -> Self {
-        Self::new("its type refuses it".to_owned())
+        Self::new("the target type rejects it".to_owned())
     }
 
     fn inside(self, name: &str) -> Self {
@@ -46,7 +46,7 @@ impl Mismatch {
 }
 
 impl de::Error for Mismatch {
-    /// Drops the text: it comes from the caller's type, and may quote the value.
+    /// Drops the message, which comes from the caller's type and may quote the value.
     fn custom<T: fmt::Display>(_: T) -> Self {
         Self::rejected()
     }
@@ -60,7 +60,7 @@ impl de::Error for Mismatch {
     }
 
     fn unknown_field(name: &str, _: &'static [&'static str]) -> Self {
-        Self::new(format!("its type has no field '{name}'"))
+        Self::new(format!("the target type has no field '{name}'"))
     }
 
     fn missing_field(name: &'static str) -> Self {

@@ -1,4 +1,4 @@
-//! A secret value in a struct that a program also logs or sends on.
+//! A secret value that stays redacted when it is serialised.
 
 use std::ops::Deref;
 
@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::SecretValue;
 
-/// A [`SecretValue`] that serialises as `[redacted]`, for structs that are logged or sent on as JSON.
+/// A [`SecretValue`] that serialises as `[redacted]`, for structs that are logged or forwarded as JSON.
 ///
-/// To store the value, use [`SecretValue`] itself: a `Redacted` would be stored as the text `[redacted]`.
+/// To store the value, use [`SecretValue`] itself: a `Redacted` would be stored as the string `[redacted]`.
 ///
 /// ```
 /// # use baokit_core as baokit;

@@ -1,10 +1,10 @@
-//! The characters that no name may have, whether raw or escaped.
+//! Characters that are never allowed in a name, whether raw or escaped.
 //!
-//! OpenBao refuses paths with characters that can't be printed, by an empty 400 (`unicode.IsPrint` in Go). They are
-//! refused here with a reason, since they mostly get into a name by a copy from a web page or a terminal. All others
-//! may stand in a name: what goes onto the wire is ASCII, in which no two names look alike.
+//! OpenBao rejects paths with unprintable characters (`unicode.IsPrint` in Go) with an empty 400. They are usually
+//! pasted from a web page or a terminal, so they are rejected here with an explanation. All other characters are
+//! allowed: names are sent as percent-encoded ASCII, in which no two look alike.
 
-/// Why the character is refused, or `None` where it may stand in a name.
+/// Returns why `character` is rejected, or `None` if it is allowed in a name.
 pub(super) fn refused(character: char) -> Option<&'static str> {
     if character.is_control() {
         return Some("a control character");
@@ -19,9 +19,9 @@ pub(super) fn refused(character: char) -> Option<&'static str> {
     if listed(INVISIBLE) {
         return Some("an invisible formatting character");
     }
-    // The last two code points of each plane are no characters, and never will be.
+    // The last two code points of each plane are permanent noncharacters.
     if listed(UNPRINTABLE) || u32::from(character) & 0xFFFE == 0xFFFE {
-        return Some("a code point without a character");
+        return Some("a noncharacter, private-use or replacement code point");
     }
     None
 }
@@ -49,7 +49,7 @@ const INVISIBLE: &[(char, char)] = &[
     ('\u{E0001}', '\u{E007F}'),
 ];
 
-/// Code points for private use and those that are no characters, with the replacement character: a JavaScript string
-/// with half a surrogate pair arrives as U+FFFD, and which name was meant is lost.
+/// Private-use code points, noncharacters, and the replacement character. A lone surrogate in a JavaScript string
+/// arrives as U+FFFD, so the intended name is unknown.
 const UNPRINTABLE: &[(char, char)] =
     &[('\u{E000}', '\u{F8FF}'), ('\u{FDD0}', '\u{FDEF}'), ('\u{FFFD}', '\u{FFFD}'), ('\u{F0000}', '\u{10FFFF}')];

@@ -1,12 +1,11 @@
-//! Finds where mount, path, fragment and query of a URI begin and end. What they may contain is checked in `names`.
+//! Splits a URI into mount, path, fragment and query. `names` validates their contents.
 //!
-//! Faults are reported in the order of the canonical text: length, provider, mount and path,
-//! trailing slash, fragment, query.
+//! Errors are reported in canonical order: length, provider, mount and path, trailing slash, fragment, query.
 
 use std::borrow::Cow;
 use std::num::NonZeroU64;
 
-use super::names::Place;
+use super::names::Context;
 use super::{MAX_LENGTH, MAX_VERSION, Provider, SecretPrefix, SecretUri, end_of_mount, names};
 use crate::error::{Code, Error, Result};
 
@@ -37,7 +36,7 @@ fn secret_of_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
             return Err(Error::new(Code::InvalidFragment).because("nothing follows the #"));
         }
         out.push('#');
-        names::append(fragment, Place::Fragment, &mut out)?;
+        names::append(fragment, Context::Fragment, &mut out)?;
     }
     let fragment_end = offset(&out);
     let version = parts.query.map(parse_version).transpose()?;
@@ -49,7 +48,7 @@ fn secret_of_parts(parts: &Parts<'_>, length: usize) -> Result<SecretUri> {
     Ok(SecretUri { text: finish(out)?, mount_end, path_end, fragment_end, provider: parts.provider, version })
 }
 
-/// Parses a prefix, whose canonical text ends in a slash or, if allowed, in a wildcard.
+/// Parses a prefix. Its canonical form ends in a slash or, if allowed, a wildcard.
 pub(super) fn parse_prefix(text: &str, legacy: bool, allow_wildcard: bool) -> Result<SecretPrefix> {
     let parts = Parts::split(text, legacy)?;
     prefix_of_parts(&parts, text.len(), allow_wildcard).map_err(|error| without_password(text, error))
@@ -73,13 +72,13 @@ fn prefix_of_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Re
     Ok(SecretPrefix { text: finish(out)?, mount_end, path_end, provider: parts.provider, wildcard })
 }
 
-/// Replaces an error that could repeat a password: as in the URL of a database, the text may have one before the mount.
+/// Replaces an error that could leak a password. As in a database URL, the input may have one before the mount.
 fn without_password(text: &str, error: Error) -> Error {
     let names = text.split_once("://").map_or("", |(_, names)| names);
     if has_password(names) { password_error() } else { error }
 }
 
-/// Whether the text is like `user:password@mount/path`. A password may have any character in it.
+/// Returns `true` if `names` looks like `user:password@mount/path`. The password may contain any character.
 pub(super) fn has_password(names: &str) -> bool {
     let rest = names.split_once(':').filter(|(user, _)| !user.contains('/'));
     rest.is_some_and(|(_, rest)| rest.contains('@'))
@@ -90,7 +89,7 @@ pub(super) fn password_error() -> Error {
     Error::new(Code::InvalidUri).because(reason)
 }
 
-/// Makes a URI of parts that are already validated.
+/// Builds a URI from validated parts.
 pub(super) fn assemble(provider: Provider, mount: &str, path: &str) -> Result<SecretUri> {
     let text = format!("{}{mount}/{path}", provider.prefix());
     let path_end = offset(&text);
@@ -98,13 +97,13 @@ pub(super) fn assemble(provider: Provider, mount: &str, path: &str) -> Result<Se
     Ok(SecretUri { text: finish(text)?, mount_end, path_end, fragment_end: path_end, provider, version: None })
 }
 
-/// Refuses canonical text that is too long to be parsed again.
+/// Rejects a canonical form that is too long to be parsed again.
 pub(super) fn finish(text: String) -> Result<Box<str>> {
     check_length(text.len())?;
     Ok(text.into_boxed_str())
 }
 
-/// Refuses a text that is longer than [`MAX_LENGTH`].
+/// Rejects a length above [`MAX_LENGTH`].
 #[inline]
 pub(super) fn check_length(length: usize) -> Result<()> {
     if length <= MAX_LENGTH {
@@ -114,13 +113,13 @@ pub(super) fn check_length(length: usize) -> Result<()> {
     Err(Error::new(Code::UriTooLong).because(reason))
 }
 
-/// The end of the text so far. An input of [`MAX_LENGTH`] bytes grows to three times that at most,
-/// so it fits; a longer one is refused by [`finish`] whatever its offsets are.
+/// Returns the current length as an offset. Escaping at most triples an input of [`MAX_LENGTH`] bytes, so it fits in a
+/// `u16`. [`finish`] rejects anything longer, regardless of its offsets.
 fn offset(text: &str) -> u16 {
     u16::try_from(text.len()).unwrap_or(u16::MAX)
 }
 
-/// A URI cut into its parts, not yet validated.
+/// A URI split into its parts, not yet validated.
 struct Parts<'a> {
     provider: Provider,
     /// Mount and path.
@@ -148,21 +147,21 @@ impl<'a> Parts<'a> {
         Ok(Self { provider, names, fragment, query })
     }
 
-    /// Begins the canonical text with the provider.
+    /// Starts the canonical form with the provider prefix.
     fn begin_text(&self, capacity: usize) -> String {
         let mut out = String::with_capacity(capacity);
         out.push_str(self.provider.prefix());
         out
     }
 
-    /// Appends mount and path, and returns where the first name ends. That is the mount, unless `ParseOptions::mounts` or
-    /// a tenant's guard knows one of several names.
+    /// Appends mount and path, and returns where the first segment ends. That segment is the mount, unless
+    /// `ParseOptions::mounts` or the tenant guard lists a multi-segment mount.
     fn push_names(&self, names: &str, out: &mut String) -> Result<u16> {
         if self.names.is_empty() {
             return Err(Error::new(Code::InvalidUri).because("the mount is missing"));
         }
         let start = out.len();
-        names::append(names, Place::Uri, out)?;
+        names::append(names, Context::Uri, out)?;
         let mut has_at = false;
         let mount = out.bytes().skip(start).position(|byte| {
             has_at |= byte == b'@';
@@ -176,14 +175,14 @@ impl<'a> Parts<'a> {
     }
 }
 
-/// Splits before the first byte that is a mark. All marks are ASCII.
-fn split_before(text: &str, is_mark: impl Fn(u8) -> bool) -> (&str, &str) {
-    let end = text.bytes().position(is_mark).unwrap_or(text.len());
+/// Splits `text` before the first delimiter. Delimiters must be ASCII.
+fn split_before(text: &str, is_delimiter: impl Fn(u8) -> bool) -> (&str, &str) {
+    let end = text.bytes().position(is_delimiter).unwrap_or(text.len());
     text.split_at_checked(end).unwrap_or((text, ""))
 }
 
-/// Refuses a second `#` or `?`: parsers disagree on whether a fragment or a query follows it.
-fn refuse_marks(query: &str) -> Result<()> {
+/// Rejects a second `#` or `?`, because parsers disagree on whether a fragment or a query follows it.
+fn reject_delimiters(query: &str) -> Result<()> {
     match query.bytes().find(|byte| matches!(byte, b'#' | b'?')) {
         None => Ok(()),
         Some(b'#') => Err(Error::new(Code::InvalidFragment).because("a second #; inside a name it is written %23")),
@@ -191,9 +190,9 @@ fn refuse_marks(query: &str) -> Result<()> {
     }
 }
 
-/// Reads the version from a query. Returns its digits, which are canonical already, and the number.
+/// Parses the version from a query. Returns its digits, which are already canonical, and its value.
 fn parse_version(query: &str) -> Result<(&str, NonZeroU64)> {
-    refuse_marks(query)?;
+    reject_delimiters(query)?;
     let ambiguous = |reason| Error::new(Code::AmbiguousQuery).because(reason);
     let mut digits = None;
     for pair in query.split('&') {
@@ -212,7 +211,7 @@ fn parse_version(query: &str) -> Result<(&str, NonZeroU64)> {
     Ok((digits, number.ok_or_else(|| Error::new(Code::InvalidVersion).about(names::excerpt(query)))?))
 }
 
-/// One slash for every run of them, and none before the mount.
+/// Collapses repeated slashes and removes leading ones.
 fn collapse_slashes(names: &str) -> Cow<'_, str> {
     if !names.starts_with('/') && !names.contains("//") {
         return names.into();

@@ -1,11 +1,11 @@
-//! The one place that decides which characters a name may have, and how it is written.
+//! Validation and encoding of names.
 //!
-//! A *name* is a path segment, a mount or a piece of a fragment. Its canonical text is ASCII: the characters of
-//! [`PLAIN`] stand for themselves, everything else is percent-encoded in upper case from the UTF-8 bytes. The same text
-//! goes onto the wire, so nothing is encoded twice, and URL parsers leave it unchanged.
+//! A *name* is a segment of a path, mount or fragment. Its canonical form is ASCII: the characters in [`PLAIN`] are
+//! literal, and all others are percent-encoded as UTF-8 with upper-case hex digits. The same form is sent on the wire,
+//! so nothing is encoded twice, and URL parsers leave it unchanged.
 //!
-//! In a URI, characters such as `?` must be escaped, since they mean something else there. In a mount or path that is
-//! given on its own, `%XX` is an escape, and everything else stands for itself.
+//! In a URI, reserved characters such as `?` must be escaped. In a standalone mount or path, `%XX` is an escape and
+//! everything else is literal.
 
 use std::borrow::Cow;
 
@@ -14,23 +14,22 @@ use percent_encoding::{percent_decode_str, percent_encode_byte};
 use super::characters;
 use crate::error::{Code, Error, Result};
 
-/// Longest piece of a malformed name that an error repeats, in characters.
+/// The maximum number of characters of a malformed name that an error quotes.
 const MAX_EXCERPT: usize = 48;
 
-/// Why a name is refused.
+/// Why a name is rejected.
 #[derive(Clone, Copy)]
-struct Fault(Code, &'static str);
+struct NameError(Code, &'static str);
 
-impl Fault {
+impl NameError {
     const fn illegal(reason: &'static str) -> Self {
         Self(Code::IllegalSegment, reason)
     }
 }
 
-/// The bytes that stand for themselves in canonical names: RFC 3986's unreserved characters, `:`, `@` and those
-/// sub-delimiters that Go leaves alone as well. When a standby redirects, it writes the path with Go's escapes. So what
-/// Go escapes, such as `(`, is escaped here as well, or the redirect would seem to have another path. It is a table for
-/// speed, since every byte of every path is looked up.
+/// The bytes that stay unescaped in canonical names: RFC 3986's unreserved characters, `:`, `@`, and the sub-delimiters
+/// that Go doesn't escape. A standby's redirect uses Go's escaping, so characters such as `(` must be escaped here too,
+/// or the redirect would appear to change the path. This is a lookup table because every byte of every path is checked.
 const PLAIN: [bool; 256] = {
     let mut table = [false; 256];
     let mut rest: &mut [bool] = &mut table;
@@ -50,43 +49,43 @@ fn is_plain(byte: u8) -> bool {
     PLAIN.get(usize::from(byte)).copied().unwrap_or_default()
 }
 
-/// Where a name stands. It decides which characters must be escaped, and errors mention it.
+/// Where a name appears. This determines which characters must be escaped, and how errors refer to the name.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) enum Place {
+pub(super) enum Context {
     /// Mount and path in a URI.
     Uri,
     Fragment,
-    /// A mount that is given on its own, outside a URI. So are the next two.
+    /// A standalone mount, outside a URI. The next two variants are standalone too.
     Mount,
     Secret,
-    /// The path of any request. People often append a query, so its error explains what to do.
+    /// The path of a raw request. Users often append a query, so its error explains what to do instead.
     Api,
 }
 
-/// Checks one or several names, separated by single slashes, and appends their canonical text.
-pub(super) fn append(raw: &str, place: Place, out: &mut String) -> Result<()> {
+/// Validates one or more names, separated by single slashes, and appends their canonical form.
+pub(super) fn append(raw: &str, context: Context, out: &mut String) -> Result<()> {
     let start = out.len();
     let (mut rest, mut has_backslash) = (raw, false);
     loop {
-        // Nearly always nothing needs an escape, and the first round copies everything.
+        // Fast path: usually nothing needs escaping, and the first iteration copies everything.
         let run = rest.bytes().take_while(|byte| is_plain(*byte) || *byte == b'/').count();
         let (plain, other) = rest.split_at_checked(run).unwrap_or((rest, ""));
         out.push_str(plain);
         if other.is_empty() {
             break;
         }
-        rest = append_char(other, place, out).map_err(|fault| refusal(raw, other, place, fault))?;
+        rest = append_char(other, context, out).map_err(|cause| refusal(raw, other, context, cause))?;
         has_backslash |= out.ends_with(BACKSLASH);
     }
     let names = out.get(start..).unwrap_or_default();
     let checked = refuse_dots_and_empty(names)
         .and_then(|()| if has_backslash { refuse_dots_at_backslashes(names) } else { Ok(()) });
-    checked.map_err(|reason| error(Code::IllegalSegment, place, raw).because(reason))
+    checked.map_err(|reason| error(Code::IllegalSegment, context, raw).because(reason))
 }
 
 const DOTS: &str = "a name may not be . or ..";
 
-/// A backslash in canonical text. Some proxies read it as a slash.
+/// A backslash in canonical form. Some proxies treat it as a slash.
 const BACKSLASH: &str = "%5C";
 
 fn refuse_dots_at_backslashes(names: &str) -> Result<(), &'static str> {
@@ -94,10 +93,10 @@ fn refuse_dots_at_backslashes(names: &str) -> Result<(), &'static str> {
     if has_dots { Err(DOTS) } else { Ok(()) }
 }
 
-/// Refuses empty names, `.` and `..`: a URL parser would remove them, and so change the path.
+/// Rejects empty names, `.` and `..`, which a URL parser would remove, changing the path.
 fn refuse_dots_and_empty(names: &str) -> Result<(), &'static str> {
-    const EMPTY: &str = "an empty name: a slash too many, or a missing name";
-    // The last four bytes: a name that is empty, `.` or `..` fits in there with both its slashes.
+    const EMPTY: &str = "an empty name: an extra slash, or a missing name";
+    // A sliding window of four bytes, enough for `..` and the slashes around it.
     let mut last = u32::from(b'/');
     let check = |last: u32| match last.to_be_bytes() {
         [_, _, b'/', b'/'] => Err(EMPTY),
@@ -113,33 +112,33 @@ fn refuse_dots_and_empty(names: &str) -> Result<(), &'static str> {
     check(last << 8 | u32::from(b'/'))
 }
 
-/// Appends the character that `text` begins with, written raw or as escapes, and returns the rest.
-fn append_char<'a>(text: &'a str, place: Place, out: &mut String) -> Result<&'a str, Fault> {
-    let in_uri = matches!(place, Place::Uri | Place::Fragment);
+/// Appends the first character of `text`, which may be raw or escaped, and returns the rest.
+fn append_char<'a>(text: &'a str, context: Context, out: &mut String) -> Result<&'a str, NameError> {
+    let in_uri = matches!(context, Context::Uri | Context::Fragment);
     let (character, rest) = if text.starts_with('%') && (in_uri || is_escape(text)) {
         let (character, rest) = unescape_char(text)?;
         if matches!(character, '/' | '.') {
-            return Err(Fault::illegal("an escaped slash or dot"));
+            return Err(NameError::illegal("an escaped slash or dot"));
         }
         (character, rest)
     } else {
         let mut characters = text.chars();
         let character = characters.next().unwrap_or_default();
         match character {
-            ' ' if in_uri => return Err(Fault::illegal("white space; a space inside a name is written %20")),
-            '\\' if in_uri => return Err(Fault::illegal("a backslash; inside a name it is written %5C")),
-            '*' if in_uri => return Err(Fault(Code::InvalidWildcard, "a * here; inside a name it is written %2A")),
-            '?' if place == Place::Api => {
-                return Err(Fault::illegal("a query, which `send` takes separately; inside a name a ? is %3F"));
+            ' ' if in_uri => return Err(NameError::illegal("white space; a space inside a name is written %20")),
+            '\\' if in_uri => return Err(NameError::illegal("a backslash; inside a name it is written %5C")),
+            '*' if in_uri => return Err(NameError(Code::InvalidWildcard, "an unexpected *; inside a name it is written %2A")),
+            '?' if context == Context::Api => {
+                return Err(NameError::illegal("a query, which `send` takes separately; inside a name a ? is %3F"));
             }
-            '?' | '#' if place != Place::Secret => {
-                return Err(Fault::illegal("a ? or #; inside a name they are written %3F and %23"));
+            '?' | '#' if context != Context::Secret => {
+                return Err(NameError::illegal("a ? or #; inside a name they are written %3F and %23"));
             }
             _ => (character, characters.as_str()),
         }
     };
     if let Some(reason) = characters::refused(character) {
-        return Err(Fault::illegal(reason));
+        return Err(NameError::illegal(reason));
     }
     if u8::try_from(character).is_ok_and(is_plain) {
         out.push(character);
@@ -150,15 +149,15 @@ fn append_char<'a>(text: &'a str, place: Place, out: &mut String) -> Result<&'a 
     Ok(rest)
 }
 
-/// Whether a text begins with `%` and two hexadecimal digits.
+/// Returns `true` if `text` starts with `%` and two hexadecimal digits.
 fn is_escape(text: &str) -> bool {
     matches!(text.as_bytes(), [b'%', high, low, ..] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit())
 }
 
-/// Escapes plain text for a mount or path that is given on its own: a `%` that would begin an escape becomes `%25`, and
+/// Escapes a literal name for use in a standalone mount or path. A `%` that would start an escape becomes `%25`, and
 /// nothing else changes.
 ///
-/// What baokit returns, such as the names of a list or [`SecretUri::path`](super::SecretUri::path), is escaped already.
+/// Names returned by baokit, such as list entries or [`SecretUri::path`](super::SecretUri::path), are already escaped.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -183,8 +182,8 @@ pub fn escape(name: &str) -> Cow<'_, str> {
     text.into()
 }
 
-/// Undoes [`escape`]: the name as OpenBao knows it, to show or compare it. A text whose escapes aren't UTF-8 is
-/// returned unchanged.
+/// Reverses [`escape`], returning the name as OpenBao stores it, for display or comparison. If the escapes aren't valid
+/// UTF-8, `text` is returned unchanged.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -198,18 +197,18 @@ pub fn unescape(text: &str) -> Cow<'_, str> {
     percent_decode_str(text).decode_utf8().unwrap_or(text.into())
 }
 
-/// Canonical text in the notation of mounts and paths that are given on their own; see [`path`](super::path).
-pub(super) fn in_path_notation(canonical: &str, place: Place) -> Cow<'_, str> {
+/// Converts the canonical form to the notation of standalone mounts and paths; see [`path`](super::path).
+pub(super) fn in_path_notation(canonical: &str, context: Context) -> Cow<'_, str> {
     match unescape(canonical) {
         Cow::Borrowed(plain) => plain.into(),
-        Cow::Owned(plain) if place == Place::Secret => escape(&plain).into_owned().into(),
+        Cow::Owned(plain) if context == Context::Secret => escape(&plain).into_owned().into(),
         Cow::Owned(plain) => escape(&plain).replace('?', "%3F").replace('#', "%23").into(),
     }
 }
 
-/// Decodes the one character that the escapes at the start of `text` spell.
-fn unescape_char(text: &str) -> Result<(char, &str), Fault> {
-    const NOT_UTF8: Fault = Fault::illegal("escapes that are not UTF-8");
+/// Decodes one percent-encoded character at the start of `text`.
+fn unescape_char(text: &str) -> Result<(char, &str), NameError> {
+    const NOT_UTF8: NameError = NameError::illegal("escapes that are not UTF-8");
     let (first, mut rest) = unescape_byte(text)?;
     let length = match first {
         ..0x80 => 1,
@@ -225,16 +224,16 @@ fn unescape_char(text: &str) -> Result<(char, &str), Fault> {
         }
         (*slot, rest) = unescape_byte(rest)?;
     }
-    let spelt = bytes.get(..length).and_then(|bytes| std::str::from_utf8(bytes).ok());
-    let character = spelt.and_then(|spelt| spelt.chars().next()).ok_or(NOT_UTF8)?;
+    let decoded = bytes.get(..length).and_then(|bytes| std::str::from_utf8(bytes).ok());
+    let character = decoded.and_then(|decoded| decoded.chars().next()).ok_or(NOT_UTF8)?;
     Ok((character, rest))
 }
 
-/// Decodes the `%XX` that `text` begins with.
-fn unescape_byte(text: &str) -> Result<(u8, &str), Fault> {
+/// Decodes the `%XX` at the start of `text`.
+fn unescape_byte(text: &str) -> Result<(u8, &str), NameError> {
     let mut bytes = text.bytes().skip(1).map(|byte| char::from(byte).to_digit(16));
     let (Some(Some(high)), Some(Some(low))) = (bytes.next(), bytes.next()) else {
-        return Err(Fault::illegal(
+        return Err(NameError::illegal(
             "a % that is not followed by two hexadecimal digits; a percent sign is written %25",
         ));
     };
@@ -242,29 +241,29 @@ fn unescape_byte(text: &str) -> Result<(u8, &str), Fault> {
     Ok((byte, text.get(3..).unwrap_or_default()))
 }
 
-/// The error for the first character of `rest`, which is the part of `raw` that was not read.
-fn refusal(raw: &str, rest: &str, place: Place, Fault(code, reason): Fault) -> Error {
-    let code = match (place, rest.bytes().next()) {
-        (Place::Fragment, Some(b'#')) => Code::InvalidFragment,
-        (Place::Fragment, Some(b'?')) => Code::AmbiguousQuery,
+/// Builds the error for the first character of `rest`, the unparsed remainder of `raw`.
+fn refusal(raw: &str, rest: &str, context: Context, NameError(code, reason): NameError) -> Error {
+    let code = match (context, rest.bytes().next()) {
+        (Context::Fragment, Some(b'#')) => Code::InvalidFragment,
+        (Context::Fragment, Some(b'?')) => Code::AmbiguousQuery,
         _ => code,
     };
     let (before, after) = raw.split_at_checked(raw.len().saturating_sub(rest.len())).unwrap_or((raw, ""));
     let head = before.rsplit('/').next().unwrap_or_default();
     let tail = after.split('/').next().unwrap_or_default();
-    error(code, place, &format!("{head}{tail}")).because(reason)
+    error(code, context, &format!("{head}{tail}")).because(reason)
 }
 
-fn error(code: Code, place: Place, text: &str) -> Error {
-    let place = match place {
-        Place::Mount => "mount",
-        Place::Uri | Place::Secret | Place::Api => "path",
-        Place::Fragment => "fragment",
+fn error(code: Code, context: Context, text: &str) -> Error {
+    let context = match context {
+        Context::Mount => "mount",
+        Context::Uri | Context::Secret | Context::Api => "path",
+        Context::Fragment => "fragment",
     };
-    Error::new(code).about(format!("{place} \"{}\"", excerpt(text)))
+    Error::new(code).about(format!("{context} \"{}\"", excerpt(text)))
 }
 
-/// The caller's text as errors repeat it: cut short, with control characters and all but ASCII escaped.
+/// Prepares user input for an error message: truncates it, and escapes control and non-ASCII characters.
 pub(crate) fn excerpt(text: &str) -> String {
     let mut excerpt: String = text.chars().take(MAX_EXCERPT).flat_map(char::escape_default).collect();
     if text.chars().nth(MAX_EXCERPT).is_some() {

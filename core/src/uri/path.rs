@@ -1,46 +1,46 @@
-//! Mounts and paths that are given on their own, below the level of URIs.
+//! Standalone mounts and paths, outside a URI.
 //!
-//! **One notation**: `%XX` is an escape, and everything else stands for itself: a space, `*`, a backslash, a `%` that
-//! no two hexadecimal digits follow, and in the path of a secret also `?` and `#`. All that baokit returns, from the
-//! names of a list to [`SecretUri::path`](super::SecretUri::path), is written like this and can be passed on unchanged.
-//! [`escape`](super::escape) does the same for a name that comes from elsewhere.
+//! **Notation**: `%XX` is an escape, and everything else is literal: a space, `*`, a backslash, a `%` that isn't
+//! followed by two hexadecimal digits, and in a secret's path also `?` and `#`. Every name that baokit returns, from
+//! list entries to [`SecretUri::path`](super::SecretUri::path), uses this notation and can be passed back unchanged.
+//! Use [`escape`](super::escape) for names from other sources.
 //!
-//! `wire()` is the text that follows `/v1/` in the request line, byte for byte. It is ASCII, and has nothing that the
-//! URL parsers of browsers or Go would change, such as dot segments or empty ones.
+//! `wire()` returns the exact text that follows `/v1/` in the request line. It is ASCII and contains nothing that a
+//! browser's or Go's URL parser would change, such as dot segments or empty segments.
 
 use std::borrow::Cow;
 use std::str::FromStr;
 
-use super::names::{Place, in_path_notation};
+use super::names::{Context, in_path_notation};
 use super::{grammar, names};
 use crate::error::{Code, Error, Result};
 
-/// Declares a type for a validated path, which is stored as its wire text.
+/// Declares a validated path type that stores its wire form.
 macro_rules! wire_text {
-    ($(#[doc = $doc:literal])+ $name:ident, $place:ident) => {
+    ($(#[doc = $doc:literal])+ $name:ident, $context:ident) => {
         $(#[doc = $doc])+
         #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(Box<str>);
 
         impl $name {
-            /// Validates the text and brings it into wire form.
+            /// Validates `text` and converts it to wire form.
             ///
             /// # Errors
             /// [`Code::IllegalSegment`], [`Code::UriTooLong`], [`Code::TrailingSlash`].
             pub fn parse(text: &str) -> Result<Self> {
-                parse(text, Place::$place).map(Self)
+                parse(text, Context::$context).map(Self)
             }
 
-            /// The percent-encoded ASCII text for the request line, without slashes around it.
+            /// The percent-encoded ASCII form for the request line, without leading or trailing slashes.
             #[must_use]
             pub fn wire(&self) -> &str {
                 &self.0
             }
 
-            /// The text in the notation of this module: parsing it gives the same again.
+            /// The path in this module's notation. Parsing it returns an equal value.
             #[must_use]
             pub fn decoded(&self) -> Cow<'_, str> {
-                in_path_notation(&self.0, Place::$place)
+                in_path_notation(&self.0, Context::$context)
             }
         }
 
@@ -55,7 +55,7 @@ macro_rules! wire_text {
 }
 
 wire_text!(
-    /// The path of a mount: one name or several, with or without a slash at the end.
+    /// The path of a mount: one or more segments, with an optional trailing slash.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -69,7 +69,7 @@ wire_text!(
 );
 
 wire_text!(
-    /// The path of a secret below its mount.
+    /// The path of a secret within its mount.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -82,7 +82,7 @@ wire_text!(
 );
 
 wire_text!(
-    /// The path of any request, as `sys/health`: without `v1`, leading or trailing slash, or query.
+    /// The path of a raw request, such as `sys/health`, without `v1`, a leading or trailing slash, or a query.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -95,10 +95,10 @@ wire_text!(
 );
 
 impl Mount {
-    /// Parses exactly one name, such as a user's in the path of a log-in.
+    /// Parses a single segment, such as the username in a login path.
     ///
     /// # Errors
-    /// Those of [`Mount::parse`], and [`Code::IllegalSegment`] for a text with a slash.
+    /// The errors of [`Mount::parse`], and [`Code::IllegalSegment`] if `text` contains a slash.
     pub fn one_name(text: &str) -> Result<Self> {
         if text.contains('/') {
             let error = Error::new(Code::IllegalSegment).about(format!("\"{}\"", names::excerpt(text)));
@@ -108,31 +108,31 @@ impl Mount {
     }
 }
 
-fn parse(text: &str, place: Place) -> Result<Box<str>> {
+fn parse(text: &str, context: Context) -> Result<Box<str>> {
     grammar::check_length(text.len())?;
     let (path, slash) = match text.strip_suffix('/') {
         Some(path) if !path.is_empty() => (path, true),
         _ => (text, false),
     };
     let mut out = String::with_capacity(text.len());
-    names::append(path, place, &mut out)?;
-    // OpenBao writes mounts with a slash at the end.
-    if slash && place != Place::Mount {
+    names::append(path, context, &mut out)?;
+    // OpenBao reports mounts with a trailing slash.
+    if slash && context != Context::Mount {
         return Err(Error::new(Code::TrailingSlash));
     }
     grammar::finish(out)
 }
 
-/// The end points of KVv2 that lead to a secret.
-const END_POINTS: [&str; 7] = ["data", "metadata", "subkeys", "delete", "undelete", "destroy", "detailed-metadata"];
+/// The KVv2 endpoints that address a secret.
+const ENDPOINTS: [&str; 7] = ["data", "metadata", "subkeys", "delete", "undelete", "destroy", "detailed-metadata"];
 
-/// Whether a request below this mount could reach a secret of another one. `data/x` of the mount `team` is requested as
-/// `team/data/data/x`, which is also `x` of a mount `team/data`, or of a mount `data` in a namespace `team`. OpenBao
-/// never has both mounts, so this matters only if the mount that is meant isn't there.
+/// Returns `true` if a request in `mount` could reach a secret in another mount. `data/x` in the mount `team` is
+/// requested as `team/data/data/x`, which is also `x` in a mount `team/data`, or in a mount `data` of the namespace
+/// `team`. OpenBao never has both mounts, so this matters only if the intended one is missing.
 ///
-/// Both are wire texts; the path of a folder ends in a slash.
+/// Both arguments are in wire form. A folder's path ends in a slash.
 pub(crate) fn is_ambiguous(mount: &str, path: &str) -> bool {
     let below = mount.split_once('/').map_or("", |(_, below)| below);
     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-    [below, folder].iter().any(|names| names.split('/').any(|name| END_POINTS.contains(&name)))
+    [below, folder].iter().any(|names| names.split('/').any(|name| ENDPOINTS.contains(&name)))
 }

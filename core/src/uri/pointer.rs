@@ -1,27 +1,27 @@
-//! Pointers: credentials that lie outside any mount.
+//! Pointers to credentials stored outside any mount.
 //!
-//! `file:<store>:<name>` is a file that the host opens in the folder of that store, without
-//! following links; `db:credentials:<uuid>` is a row that the host's own strategy finds. core only
-//! validates the text: names are one plain segment, so that no pointer leads out of its folder.
+//! `file:<store>:<name>` is a file that the host opens in the store's directory, without following symlinks.
+//! `db:credentials:<uuid>` is a database row that the host resolves. The core only validates the syntax: names are a
+//! single plain segment, which prevents path traversal.
 
 use super::{ParseOptions, SecretUri, excerpt};
 use crate::error::{Code, Error, Result};
 
-/// Longest store or name, in bytes: what file systems allow.
+/// The maximum length of a store or name in bytes, matching file system limits.
 const MAX_NAME: usize = 255;
 
 const FILE: &str = "file:";
 const DB: &str = "db:";
 const CREDENTIALS: &str = "credentials:";
 
-/// The store of a file pointer that names none.
+/// The store used if a file pointer doesn't name one.
 pub const DEFAULT_STORE: &str = "primary";
 
-/// A validated pointer in its canonical text.
+/// A validated pointer in canonical form.
 ///
-/// Store and name consist of ASCII letters, digits, `.`, `_` and `-`, do not begin with a dot and
-/// have 1 to 255 bytes; a UUID is written with hyphens, and canonically in lower case. The first
-/// word may be in any case, as a provider may. There are no escapes, fragments or versions.
+/// Store and name have 1 to 255 ASCII letters, digits, `.`, `_` or `-`, and can't start with a dot. A UUID is written
+/// with hyphens and canonicalised to lower case. The scheme is case-insensitive, like a provider. There are no escapes,
+/// fragments or versions.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -48,7 +48,7 @@ pub enum PointerTarget<'a> {
         /// The file's name, one segment.
         name: &'a str,
     },
-    /// A row in the host's table of credentials.
+    /// A row in the host's credentials table.
     DbCredentials {
         /// The UUID, in lower case.
         id: &'a str,
@@ -66,7 +66,7 @@ impl SecretPointer {
             if is_name(store) && is_name(name) {
                 return Ok(Self(format!("{FILE}{store}:{name}").into()));
             }
-            let reason = "store and name are one segment of letters, digits, dots, _ and -, and begin with no dot";
+            let reason = "store and name must be one segment of letters, digits, dots, _ and -, without a leading dot";
             return Err(refusal(text, reason));
         }
         if let Some(id) = strip_word(text, DB).and_then(|rest| rest.strip_prefix(CREDENTIALS)) {
@@ -78,13 +78,13 @@ impl SecretPointer {
         Err(Error::new(Code::InvalidPointer).because("it must begin with file: or db:credentials:"))
     }
 
-    /// The canonical text.
+    /// The canonical form.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// What it points to.
+    /// The file or row that it points to.
     #[must_use]
     pub fn target(&self) -> PointerTarget<'_> {
         let file = self.0.strip_prefix(FILE).and_then(|rest| rest.split_once(':'));
@@ -117,15 +117,15 @@ pub enum SecretRef {
 }
 
 impl SecretRef {
-    /// Parses a pointer if the text begins with `file:` or `db:`, but not with `file://` or `db://`; else a URI.
+    /// Parses a pointer if `text` starts with `file:` or `db:` but not `file://` or `db://`, and a URI otherwise.
     ///
     /// # Errors
-    /// Those of [`SecretPointer::parse`] or of [`SecretUri::parse`].
+    /// The errors of [`SecretPointer::parse`] or [`SecretUri::parse`].
     pub fn parse(text: &str) -> Result<Self> {
         ParseOptions::new().parse_ref(text)
     }
 
-    /// The canonical text.
+    /// The canonical form.
     #[must_use]
     pub fn as_str(&self) -> &str {
         match self {
@@ -135,13 +135,13 @@ impl SecretRef {
     }
 }
 
-/// Parses a text that begins with `file:` or `db:`, but not with `file://` or `db://`. None for anything else.
+/// Parses `text` if it starts with `file:` or `db:` but not `file://` or `db://`. Returns `None` otherwise.
 pub(super) fn parse_if_pointer(text: &str) -> Option<Result<SecretPointer>> {
     let rest = strip_word(text, FILE).or_else(|| strip_word(text, DB))?;
     if rest.starts_with("//") { None } else { Some(SecretPointer::parse(text)) }
 }
 
-/// Removes the first word, in any case.
+/// Strips the prefix `word`, ignoring case.
 fn strip_word<'a>(text: &'a str, word: &str) -> Option<&'a str> {
     let (head, rest) = text.split_at_checked(word.len())?;
     head.eq_ignore_ascii_case(word).then_some(rest)

@@ -22,7 +22,7 @@ use crate::error::{Code, Error, Result};
 pub enum Provider {
     /// `openbao+kv2`: OpenBao's KV engine, version 2.
     OpenBao,
-    /// `hashicorp+kv2`: a server of the same wire protocol.
+    /// `hashicorp+kv2`: HashiCorp Vault, which uses the same wire protocol.
     HashiCorp,
     /// `yaml`: a file, for development only.
     Yaml,
@@ -31,13 +31,13 @@ pub enum Provider {
 impl Provider {
     const ALL: [Self; 3] = [Self::OpenBao, Self::HashiCorp, Self::Yaml];
 
-    /// The canonical text, such as `openbao+kv2`.
+    /// The canonical name, such as `openbao+kv2`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         self.prefix().strip_suffix("://").unwrap_or_default()
     }
 
-    /// What every canonical URI of this provider begins with.
+    /// The prefix of this provider's canonical URIs.
     pub(super) const fn prefix(self) -> &'static str {
         match self {
             Self::OpenBao => "openbao+kv2://",
@@ -63,7 +63,7 @@ impl Provider {
     }
 }
 
-/// Whether the texts are equal, in any case. A space counts as a `+`, since form decoders turn one into the other.
+/// Compares two schemes, ignoring case. A space matches `+`, because form decoders turn `+` into a space.
 fn same_scheme(given: &str, canonical: &str) -> bool {
     let pairs = given.bytes().zip(canonical.bytes());
     given.len() == canonical.len()
@@ -72,8 +72,8 @@ fn same_scheme(given: &str, canonical: &str) -> bool {
             .all(|(given, canonical)| given.to_ascii_lowercase() == canonical || (given == b' ' && canonical == b'+'))
 }
 
-/// The error for a text that begins with none of the providers. It repeats a scheme, since a
-/// scheme is no secret, and nothing else: a token may have been passed by mistake.
+/// Builds the error for an unknown provider. It quotes only the scheme, which isn't secret: the rest could be a token
+/// passed by mistake.
 fn unknown(text: &str) -> Error {
     let Some((scheme, _)) = text.split_once("://") else {
         return Error::new(Code::InvalidUri).because("it must begin with provider://");
@@ -97,7 +97,7 @@ impl fmt::Display for Provider {
 impl FromStr for Provider {
     type Err = Error;
 
-    /// Reads the text before `://`, such as `openbao+kv2`, in any case.
+    /// Parses the part before `://`, such as `openbao+kv2`, ignoring case.
     fn from_str(text: &str) -> Result<Self> {
         Self::ALL
             .into_iter()
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_provider_is_read_from_its_own_text_and_nothing_else() {
+    fn from_str_accepts_only_provider_names() {
         for provider in Provider::ALL {
             assert_eq!(provider.as_str().to_uppercase().parse::<Provider>().unwrap(), provider);
         }

@@ -1,8 +1,7 @@
-//! The tenant guard: decides which mounts a process may use.
+//! The tenant guard, which restricts the mounts that a process may use.
 //!
-//! It fails closed: a guard with no mounts admits nothing. It is the first check after the parser. Only it can make a
-//! [`TenantUri`] or [`TenantPrefix`], and operations on URIs accept nothing else. So none can be reached with a URI
-//! that the guard hasn't seen.
+//! It fails closed: a guard with no mounts admits nothing. It runs right after parsing. Only the guard can create a
+//! [`TenantUri`] or [`TenantPrefix`], and URI operations accept only those types, so the check can't be bypassed.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,10 +11,10 @@ use super::path::Mount;
 use super::{SecretPrefix, SecretUri, after_provider, excerpt, grammar, longest_mount};
 use crate::error::{Code, Error, Result};
 
-/// Longest tenant id, in bytes.
+/// The maximum length of a tenant ID, in bytes.
 pub const MAX_TENANT_ID: usize = 128;
 
-/// Mounts that OpenBao keeps for itself: no secrets of a tenant are there.
+/// OpenBao's built-in mounts, which never hold a tenant's secrets.
 const RESERVED: [&str; 4] = ["sys", "auth", "identity", "cubbyhole"];
 
 const KEY_ID: &str = "TENANT_ID";
@@ -39,7 +38,7 @@ const KEY_MOUNTS: &str = "TENANT_ALLOWED_MOUNTS";
 /// # }
 /// ```
 ///
-/// A mount may have several segments. Of those that a URI lies below, the longest is its mount, as in OpenBao:
+/// A mount may have several segments. As in OpenBao, the longest matching mount wins:
 ///
 /// ```
 /// # use baokit_core::uri::{SecretUri, tenant::TenantGuard};
@@ -56,17 +55,17 @@ pub struct TenantGuard {
     mounts: Vec<Mount>,
     /// The setting or parameter that lists the mounts; errors name it.
     mounts_setting: &'static str,
-    /// Whether a server has a guard of its own, so that no mount is refused here.
+    /// Whether the server enforces its own guard, so that all mounts are allowed here.
     is_left_to_server: bool,
 }
 
 impl TenantGuard {
-    /// A guard for this tenant; an empty list of mounts allows nothing.
+    /// Creates a guard for `tenant`. An empty list of mounts allows nothing.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`] about `TENANT_ID`, where the id is empty, too long or has white space or control
-    /// characters in it, and about `TENANT_ALLOWED_MOUNTS`, where a mount has a `*` in it, is one of OpenBao's own
-    /// (`sys`, `auth`, `identity`, `cubbyhole`) or isn't a legal path.
+    /// [`Code::InvalidSetting`] for `TENANT_ID` if the ID is empty, too long, or contains whitespace or control
+    /// characters. The same code for `TENANT_ALLOWED_MOUNTS` if a mount contains `*`, is built into OpenBao (`sys`,
+    /// `auth`, `identity`, `cubbyhole`) or isn't a valid path.
     pub fn new<I>(tenant: &str, mounts: I) -> Result<Self>
     where
         I: IntoIterator,
@@ -74,7 +73,7 @@ impl TenantGuard {
     {
         let illegal = |c: char| c.is_whitespace() || c.is_control();
         if tenant.is_empty() || tenant.len() > MAX_TENANT_ID || tenant.contains(illegal) {
-            let reason = "a tenant id has 1 to 128 bytes, no white space and no control characters";
+            let reason = "a tenant ID must have 1 to 128 bytes, without whitespace or control characters";
             return Err(Error::new(Code::InvalidSetting).about(KEY_ID).because(reason));
         }
         let mounts = mounts.into_iter().zip(1..).map(|(mount, entry)| allowed_mount(mount.as_ref(), entry));
@@ -86,32 +85,32 @@ impl TenantGuard {
         })
     }
 
-    /// Makes errors name this setting or parameter as the list of allowed mounts, instead of `TENANT_ALLOWED_MOUNTS`.
+    /// Sets the name that errors use for the list of allowed mounts. The default is `TENANT_ALLOWED_MOUNTS`.
     #[must_use]
     pub fn listed_in(mut self, name: &'static str) -> Self {
         self.mounts_setting = name;
         self
     }
 
-    /// Leaves it to the Secrets API which mounts may be used, unless some are named.
+    /// Defers mount checks to the Secrets API, unless mounts are configured.
     pub(crate) fn left_to_server(mut self) -> Self {
         self.is_left_to_server = self.mounts.is_empty();
         self
     }
 
-    /// The tenant's id.
+    /// The tenant's ID.
     #[must_use]
     pub fn tenant(&self) -> &str {
         &self.tenant
     }
 
-    /// The mounts that are allowed.
+    /// The allowed mounts.
     #[must_use]
     pub fn mounts(&self) -> &[Mount] {
         &self.mounts
     }
 
-    /// Lets a URI pass if its mount is allowed.
+    /// Admits a URI if its mount is allowed.
     ///
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
@@ -127,7 +126,7 @@ impl TenantGuard {
         Ok(TenantUriRef(if is_same { Cow::Borrowed(uri) } else { Cow::Owned(uri.clone().with_mount(length)) }))
     }
 
-    /// Lets a prefix pass if its mount is allowed.
+    /// Admits a prefix if its mount is allowed.
     ///
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
@@ -136,7 +135,7 @@ impl TenantGuard {
         Ok(TenantPrefix(prefix.with_mount(length)))
     }
 
-    /// Checks a mount that is given on its own.
+    /// Checks a standalone mount.
     ///
     /// # Errors
     /// [`Code::TenantMountMismatch`], which names the mount and the tenant.
@@ -144,7 +143,7 @@ impl TenantGuard {
         self.check(mount.wire())
     }
 
-    /// Checks a mount in wire form, as a URI or a prefix has it.
+    /// Checks a mount in wire form, as it appears in a URI or prefix.
     ///
     /// # Errors
     /// [`Code::TenantMountMismatch`].
@@ -152,22 +151,22 @@ impl TenantGuard {
         if self.mounts.iter().any(|allowed| allowed.wire() == mount) { Ok(()) } else { Err(self.refusal(mount)) }
     }
 
-    /// Checks a mount and what lies below it, in wire form, such as `team/kv/app` or `secret/`.
+    /// Checks a path in wire form that starts with its mount, such as `team/kv/app` or `secret/`.
     ///
     /// # Errors
-    /// [`Code::TenantMountMismatch`], unless an allowed mount is above it.
+    /// [`Code::TenantMountMismatch`], unless the path is in an allowed mount.
     pub fn check_below(&self, names: &str) -> Result<()> {
         self.mount_length(names).map(drop)
     }
 
-    /// The length of the allowed mount that contains this path.
+    /// Returns the length of the allowed mount that contains the path.
     fn mount_length(&self, names: &str) -> Result<usize> {
         if self.is_left_to_server && !grammar::has_password(names) {
             return Ok(names.find('/').unwrap_or(names.len()));
         }
         longest_mount(&self.mounts, names).ok_or_else(|| {
             let mount = names.split('/').next().unwrap_or_default();
-            // In `token@secret/app`, what stands before the mount may be a credential: don't repeat it.
+            // In `token@secret/app`, the part before the mount may be a credential, so don't quote it.
             let rest = mount.rfind('@').and_then(|at| names.get(at + 1..)).unwrap_or_default();
             if grammar::has_password(names) || longest_mount(&self.mounts, rest).is_some() {
                 return grammar::password_error();
@@ -192,7 +191,7 @@ impl TenantGuard {
     }
 }
 
-/// Checks one entry of the list. As for every setting, the error has its position, not its text.
+/// Validates one entry of the mount list. As with all settings, the error reports its position, not its value.
 fn allowed_mount(text: &str, entry: usize) -> Result<Mount> {
     let refused = |reason| {
         let reason = format!("entry {entry} {reason}");
@@ -200,12 +199,12 @@ fn allowed_mount(text: &str, entry: usize) -> Result<Mount> {
     };
     if text.contains(char::is_whitespace) {
         return Err(refused(
-            "has a space in it; mounts are separated by commas, and a space inside a name is written %20",
+            "contains a space; mounts are separated by commas, and a space inside a name is written %20",
         ));
     }
     let mount = Mount::parse(text).map_err(|_| refused("isn't a mount"))?;
     if mount.wire().contains("%2A") {
-        return Err(refused("has a * in it; name the mounts one by one"));
+        return Err(refused("contains a *; list each mount explicitly"));
     }
     if RESERVED.contains(&mount.wire().split('/').next().unwrap_or_default()) {
         return Err(refused("is one of OpenBao's own mounts"));
@@ -222,7 +221,7 @@ impl TenantUriRef<'_> {
     }
 }
 
-/// A secret URI that the guard has admitted. Only [`TenantGuard::admit`] makes one.
+/// A secret URI that the guard has admitted. Only [`TenantGuard::admit`] creates one.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct TenantUri(SecretUri);
 
@@ -237,14 +236,14 @@ impl TenantUri {
         TenantUriRef(Cow::Borrowed(&self.0))
     }
 
-    /// The same mount and path in its latest version, without a fragment; admitted as well.
+    /// Returns the URI without fragment and version. The mount is unchanged, so it is still admitted.
     #[must_use]
     pub fn whole(&self) -> Self {
         Self(self.0.whole())
     }
 }
 
-/// A prefix that the guard has admitted. Only [`TenantGuard::admit_prefix`] makes one.
+/// A prefix that the guard has admitted. Only [`TenantGuard::admit_prefix`] creates one.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct TenantPrefix(SecretPrefix);
 

@@ -1,6 +1,6 @@
-//! What core's tests, and the examples in its documentation, run on: a host without input and output.
+//! An in-memory host for the core's tests and doc examples.
 //!
-//! A crate of its own, so that one program holds all the examples and what is generic in the host is compiled once.
+//! It is a separate crate so that all examples build into one binary, and code generic over the host compiles once.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -20,19 +20,19 @@ use scenario::{Reply, Seen, json, modelled};
 use time::Clock;
 
 thread_local! {
-    /// The clock of the examples: one of them is run at a time.
+    /// The clock for doc examples, which run one at a time.
     static CLOCK: Clock = Clock::default();
 }
 
-/// A client of the dev server's model, as its root.
+/// Returns a client for the dev server's model, with the root token.
 #[must_use]
 pub fn server() -> Client<World> {
     let mut model = Model::new(1, "root");
     client(move |seen| modelled(&mut model, seen))
 }
 
-/// A client of a node that answers everything with this document: for what the dev server does not model, such as
-/// a cluster.
+/// Returns a client whose server responds to every request with `document`. Use it for features that the dev server
+/// doesn't model, such as clustering.
 #[must_use]
 pub fn answering(document: &str) -> Client<World> {
     let document = document.to_owned();
@@ -44,7 +44,7 @@ fn client(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Client<World> {
         .urls(["http://127.0.0.1:8200"])
         .credential(Credential::token("root"))
         .allowed_mounts(["secret"]);
-    // What is read of the clock is the same however many requests came before.
+    // Responses take no time, so that timestamps don't depend on the number of earlier requests.
     let world = CLOCK.with(|clock| World::on(clock, move |seen| (Duration::ZERO, server(seen))));
     Client::new(world.with_mounts(), settings.build().unwrap())
 }
@@ -52,7 +52,7 @@ fn client(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Client<World> {
 /// Runs an example.
 ///
 /// # Panics
-/// Where the example fails, or does not end.
+/// If the example fails or never completes.
 pub fn run(example: impl Future<Output = Result<(), Error>>) {
     CLOCK.with(Clock::clone).run_all([example]).pop().unwrap().unwrap();
 }

@@ -1,4 +1,4 @@
-//! The host of all tests: it runs on virtual time, its server is a function, and it keeps what was sent.
+//! The test host. It runs on virtual time, uses a closure as its server, and records all requests.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -19,50 +19,50 @@ use zeroize::Zeroizing;
 
 use crate::time::Clock;
 
-/// A snapshot of a new OpenBao 2.7.2 node. Each download returns it, unless the reply has a body of its own that isn't JSON.
+/// A snapshot of a new OpenBao 2.7.2 node. Downloads return it, unless the reply has its own non-JSON body.
 pub const SNAPSHOT: &[u8] = include_bytes!("../raft.snap");
 
 /// One second.
 pub const SECOND: Duration = Duration::from_secs(1);
-/// When a world begins, since 1970: the same moment as [`EPOCH`].
+/// The initial wall-clock time, since the Unix epoch. It equals [`EPOCH`].
 pub const START: Duration = Duration::from_secs(1_767_225_600);
-/// The client's token. This and the other canaries may be in no log, error or metric.
+/// The client's token. Like the other canaries, it must never appear in a log, error or metric.
 pub const CANARY_TOKEN: &str = "hvs.canary-token";
-/// The secret id of [`World::app_role`].
+/// The secret ID of [`World::app_role`].
 pub const CANARY_SECRET_ID: &str = "canary-secret-id";
 /// The value of [`secret`].
 pub const CANARY_VALUE: &str = "canary-value";
-/// How the tokens of wrapped answers begin.
+/// The prefix of wrapping tokens.
 pub const CANARY_WRAP: &str = "canary-wrap";
 
-/// A request as the server sees it.
+/// A request as received by the server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Seen {
-    /// When it was sent, since the beginning.
+    /// When it was sent, since the start of the test.
     pub at: Duration,
-    /// Its method.
+    /// The HTTP method.
     pub method: Method,
     /// The node's address.
     pub node: String,
     /// Path and query.
     pub target: String,
-    /// The token, where it has one.
+    /// The token, if any.
     pub token: Option<String>,
-    /// All of them, the token's as well.
+    /// All headers, including the token header.
     pub headers: Vec<(&'static str, String)>,
-    /// The body, or nothing.
+    /// The body, which may be empty.
     pub body: String,
-    /// Whether its connection is to be closed after the answer.
+    /// Whether the connection should be closed after the response.
     pub closes: bool,
 }
 
 impl Seen {
-    /// The node, counted from 1.
+    /// The node's number, starting at 1.
     pub fn place(&self) -> usize {
         self.node.rsplit(':').next().unwrap().parse().unwrap()
     }
 
-    /// Whether the answer is to be wrapped.
+    /// Returns `true` if the request asks for response wrapping.
     pub fn is_wrapped(&self) -> bool {
         self.header("x-vault-wrap-ttl").is_some()
     }
@@ -73,34 +73,34 @@ impl Seen {
     }
 }
 
-/// What the server does with a request.
+/// How the server handles a request.
 pub enum Reply {
-    /// It answers.
+    /// Returns this response.
     Answer(Response),
-    /// A version that is deleted: a 404 that is wrapped where that is asked for, as OpenBao does.
+    /// Returns a 404 for a deleted version. As in OpenBao, it is wrapped on request.
     Gone(Response),
-    /// No answer comes, for this reason.
+    /// Fails without a response.
     Fail(FailureKind),
-    /// It hangs.
+    /// Never responds.
     Never,
 }
 
-/// A JSON answer.
+/// A JSON response.
 pub fn json(status: u16, body: impl Into<String>) -> Reply {
     raw(status, "application/json", body.into().into_bytes())
 }
 
-/// An answer of any type.
+/// A response with the content type `kind`.
 pub fn raw(status: u16, kind: &str, body: Vec<u8>) -> Reply {
     Reply::Answer(Response::new(status, Zeroizing::new(body)).header("Content-Type", kind.as_bytes()))
 }
 
-/// A redirect to this address.
+/// A redirect to `location`.
 pub fn redirect(location: &str) -> Reply {
     Reply::Answer(Response::new(307, Zeroizing::new(Vec::new())).header("Location", location.as_bytes()))
 }
 
-/// The same answer, with the index that its node has reached.
+/// Adds an `X-Vault-Index` header to `reply`.
 pub fn at_index(reply: Reply, cluster: &str, value: u64) -> Reply {
     use base64ct::{Base64, Encoding};
     let index = Base64::encode_string(format!(r#"{{"cluster":"{cluster}","value":"{value}"}}"#).as_bytes());
@@ -111,7 +111,7 @@ pub fn at_index(reply: Reply, cluster: &str, value: u64) -> Reply {
     }
 }
 
-/// The same answer, with a `Retry-After` of so many seconds.
+/// Adds a `Retry-After` header to `reply`.
 pub fn retry_after(reply: Reply, seconds: &str) -> Reply {
     match reply {
         Reply::Answer(response) => Reply::Answer(response.header("Retry-After", seconds.as_bytes())),
@@ -124,10 +124,10 @@ pub fn secret(version: u64) -> Reply {
     holding(version, CANARY_VALUE, EPOCH)
 }
 
-/// When versions were written, unless a test says otherwise.
+/// The default creation time of versions.
 pub const EPOCH: &str = "2026-01-01T00:00:00Z";
 
-/// A secret whose `token` is this, written at this time.
+/// A secret with the given `token` value and creation time.
 pub fn holding(version: u64, token: &str, created: &str) -> Reply {
     json(
         200,
@@ -137,32 +137,32 @@ pub fn holding(version: u64, token: &str, created: &str) -> Reply {
     )
 }
 
-/// A version that will be deleted at this time.
+/// A version that is scheduled for deletion at `deletion_time`.
 pub fn ending(version: u64, deletion_time: &str) -> Reply {
     let metadata = value!({"created_time": EPOCH, "deletion_time": deletion_time, "version": version});
     json(200, value!({"data": {"data": {"token": CANARY_VALUE}, "metadata": metadata}}).to_string())
 }
 
-/// A version that was deleted.
+/// A deleted version.
 pub fn gone(version: u64) -> Reply {
     let body = format!(
         r#"{{"data":{{"data":null,"metadata":{{"created_time":"{EPOCH}","custom_metadata":null,"deletion_time":"2026-02-01T00:00:00Z","destroyed":false,"version":{version}}}}}}}"#
     );
-    let Reply::Answer(response) = json(404, body) else { panic!("an answer") };
+    let Reply::Answer(response) = json(404, body) else { panic!("json() returns a response") };
     Reply::Gone(response)
 }
 
-/// The answer about a secret that is not there.
+/// The response for a missing secret.
 pub fn nothing() -> Reply {
     json(404, r#"{"errors":[]}"#)
 }
 
-/// The refusal of a token that lacks a capability.
+/// The 403 response for a token that lacks a capability.
 pub fn no_right() -> Reply {
     errors(403, "1 error occurred:\n\t* permission denied\n\n")
 }
 
-/// The answer to a write that made this version.
+/// The response to a write that created `version`.
 pub fn written(version: u64) -> Reply {
     json(
         200,
@@ -172,19 +172,19 @@ pub fn written(version: u64) -> Reply {
     )
 }
 
-/// The body of an answer that is wrapped in this token.
+/// The body of a response that is wrapped in `token`.
 pub fn wrap_info(token: &str) -> String {
     format!(
         r#"{{"wrap_info":{{"token":"{token}","accessor":"a","ttl":60,"creation_time":"2026-01-01T00:00:00Z","creation_path":"secret/data/app"}}}}"#
     )
 }
 
-/// An error with this text.
+/// An error response with the message `text`.
 pub fn errors(status: u16, text: &str) -> Reply {
     json(status, format!(r#"{{"errors":[{}]}}"#, serde_json::Value::from(text)))
 }
 
-/// The answer to the log-in of this number, with a lease of so many seconds.
+/// A login response with a token that ends in `number` and a TTL of `lease` seconds.
 pub fn logged_in(number: usize, lease: u64) -> Reply {
     json(
         200,
@@ -192,10 +192,10 @@ pub fn logged_in(number: usize, lease: u64) -> Reply {
     )
 }
 
-/// What OpenBao says where the version is not the one that `cas` names.
+/// OpenBao's message for a check-and-set mismatch.
 pub const MISMATCH: &str = "check-and-set parameter did not match the current version";
 
-/// What the dev server's model answers.
+/// Passes the request to the dev server's model and returns its response.
 pub fn modelled(model: &mut Model, seen: &Seen) -> Reply {
     let mut request = model::Request::new(seen.method.as_str(), seen.target.clone()).body(seen.body.clone());
     for (name, value) in &seen.headers {
@@ -217,7 +217,7 @@ struct Inner {
     most_in_flight: Cell<usize>,
     random: Cell<u64>,
     has_randomness: Cell<bool>,
-    asks_for_mounts: Cell<bool>,
+    forwards_mount_lookups: Cell<bool>,
     wakes_across_tasks: Cell<bool>,
     closes_connections: Cell<bool>,
     is_page: Cell<bool>,
@@ -226,18 +226,18 @@ struct Inner {
     server: RefCell<Server>,
 }
 
-/// The clock, the server, and everything that was sent.
+/// A simulated host: a virtual clock, a server, and a log of all requests.
 #[derive(Clone)]
 pub struct World(Rc<Inner>);
 
 impl World {
-    /// A world whose server answers after 1 ms.
+    /// Creates a world whose server responds after 1 ms.
     pub fn new(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Self {
         Self::slow(move |seen| (Duration::from_millis(1), server(seen)))
     }
 
-    /// A world whose server wraps answers where it is asked to, as OpenBao does: all but refusals and what
-    /// is not there. A node to which the server answers a probe of the leader with 200 leads.
+    /// Creates a world whose server supports response wrapping. Like OpenBao, it doesn't wrap errors or plain 404s. A
+    /// node is the leader if `server` returns 200 for its leader probe.
     pub fn wrapping(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Self {
         let (mut wrapped, mut tokens) = (Vec::<(String, Reply)>::new(), 0);
         Self::new(move |seen| {
@@ -270,7 +270,7 @@ impl World {
         })
     }
 
-    /// A world whose server says how long each answer takes.
+    /// Creates a world whose server chooses the latency of each response.
     pub fn slow(server: impl FnMut(&Seen) -> (Duration, Reply) + 'static) -> Self {
         Self::on(&Clock::default(), server)
     }
@@ -284,7 +284,7 @@ impl World {
             most_in_flight: Cell::default(),
             random: Cell::new(1),
             has_randomness: Cell::new(true),
-            asks_for_mounts: Cell::new(false),
+            forwards_mount_lookups: Cell::new(false),
             wakes_across_tasks: Cell::new(true),
             closes_connections: Cell::new(false),
             is_page: Cell::new(false),
@@ -294,45 +294,44 @@ impl World {
         }))
     }
 
-    /// A world as an isolate-per-request runtime is; see [`Host::wakes_across_tasks`].
+    /// Creates a world that behaves like an isolate-per-request runtime; see [`Host::wakes_across_tasks`].
     pub fn of_isolated_tasks(server: impl FnMut(&Seen) -> Reply + 'static) -> Self {
         let world = Self::new(server);
         world.isolate_tasks();
         world
     }
 
-    /// No task may wake another from now on.
+    /// Stops tasks from waking each other.
     pub fn isolate_tasks(&self) {
         self.0.wakes_across_tasks.set(false);
     }
 
-    /// A world whose host closes a connection where it is told to.
+    /// Creates a world whose host closes connections on request.
     pub fn of_closing_connections(server: impl FnMut(&Seen) -> Reply + 'static) -> Self {
         let world = Self::new(server);
         world.0.closes_connections.set(true);
         world
     }
 
-    /// The same world, seen from a web page of another origin.
+    /// Sends requests as a cross-origin web page would.
     pub fn from_a_page(self) -> Self {
         self.0.is_page.set(true);
         self
     }
 
-    /// The same world on a system whose source of randomness fails.
+    /// Makes the random number generator fail.
     pub fn without_randomness(self) -> Self {
         self.0.has_randomness.set(false);
         self
     }
 
-    /// The same world with a server that is asked about its mounts too. In others all mounts are KVv2, and asking takes no
-    /// time.
+    /// Passes mount lookups to the server. By default they take no time and report every mount as KVv2.
     pub fn with_mounts(self) -> Self {
-        self.0.asks_for_mounts.set(true);
+        self.0.forwards_mount_lookups.set(true);
         self
     }
 
-    /// The clock, for an executor of the test's own.
+    /// The clock, for tests that run their own executor.
     pub fn clock(&self) -> &Clock {
         &self.0.clock
     }
@@ -342,17 +341,17 @@ impl World {
         self.0.files.borrow_mut().insert(path.to_owned(), text.to_owned());
     }
 
-    /// How often a file was read.
+    /// The number of file reads.
     pub fn loads(&self) -> usize {
         self.0.loads.get()
     }
 
-    /// With a token that is not looked up on the way, so that a test sees its own requests alone.
+    /// Returns settings with a token that is never looked up, so that a test sees only its own requests.
     pub fn settings(nodes: usize) -> SettingsBuilder {
         Self::app_role(nodes).credential(Credential::token(CANARY_TOKEN)).renewal_threshold(Duration::ZERO)
     }
 
-    /// With a log-in by AppRole.
+    /// Returns settings with an AppRole login.
     pub fn app_role(nodes: usize) -> SettingsBuilder {
         Settings::builder(Provider::OpenBao)
             .urls((1..=nodes).map(|i| format!("http://127.0.0.1:{i}")))
@@ -360,18 +359,18 @@ impl World {
             .allowed_mounts(["secret"])
     }
 
-    /// The world, and a client of so many of its nodes.
+    /// Returns the world and a client with `nodes` nodes.
     pub fn and_client(self, nodes: usize) -> (Self, Client<Self>) {
         let client = self.client(Self::settings(nodes));
         (self, client)
     }
 
-    /// A client in this world.
+    /// Creates a client in this world.
     pub fn client(&self, settings: SettingsBuilder) -> Client<Self> {
         Client::new(self.clone(), settings.build().unwrap())
     }
 
-    /// How much time has passed since the beginning.
+    /// The virtual time since the start.
     pub fn elapsed(&self) -> Duration {
         self.0.clock.now()
     }
@@ -381,7 +380,7 @@ impl World {
         self.0.seen.borrow().clone()
     }
 
-    /// Forgets the requests that were sent by now.
+    /// Clears the request log.
     pub fn forget(&self) {
         self.0.seen.borrow_mut().clear();
     }
@@ -391,17 +390,17 @@ impl World {
         self.seen().into_iter().map(|seen| seen.target).collect()
     }
 
-    /// The most requests that were under way at one time.
+    /// The peak number of concurrent requests.
     pub fn most_in_flight(&self) -> usize {
         self.0.most_in_flight.get()
     }
 
-    /// The places of the nodes that were asked, in order.
+    /// The node number of each request, in order.
     pub fn places(&self) -> Vec<usize> {
         self.seen().iter().map(Seen::place).collect()
     }
 
-    /// The most requests that fell into one second from `from` on.
+    /// The peak number of requests in any one-second window between `from` and `until`.
     pub fn most_in_a_second(&self, from: Duration, until: Duration) -> usize {
         let times: Vec<_> = self.seen().iter().map(|seen| seen.at).filter(|at| (from..until).contains(at)).collect();
         times
@@ -411,32 +410,32 @@ impl World {
             .unwrap_or(0)
     }
 
-    /// How many writes of data were sent.
+    /// The number of data writes sent.
     pub fn writes(&self) -> usize {
         self.seen().iter().filter(|seen| seen.method != Method::Get && seen.target.contains("/data/")).count()
     }
 
-    /// What an operator was told.
+    /// The notices logged so far.
     pub fn notices(&self) -> Vec<String> {
         self.0.notices.borrow().clone()
     }
 
-    /// Lets so many seconds pass.
+    /// Advances virtual time by `seconds`.
     pub fn pass(&self, seconds: u64) {
         self.run(self.sleep(Duration::from_secs(seconds)));
     }
 
-    /// Runs one future to its end.
+    /// Runs a future to completion.
     pub fn run<T>(&self, work: impl Future<Output = T>) -> T {
         self.run_all([work]).pop().unwrap()
     }
 
-    /// Runs futures side by side to their ends.
+    /// Runs futures concurrently to completion.
     pub fn run_all<T>(&self, work: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
         self.0.clock.run_all(work)
     }
 
-    /// Polls a future once: it sends what it sends first and is then held or dropped by the test.
+    /// Polls a future once, so that it sends its first request. The test can then hold or drop it.
     pub fn poll_once<T>(&self, work: &mut Pin<Box<impl Future<Output = T>>>) {
         assert!(work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     }
@@ -477,13 +476,13 @@ impl Host for World {
             },
             false => request,
         };
-        if !self.0.asks_for_mounts.get()
+        if !self.0.forwards_mount_lookups.get()
             && let Some(path) = request.target().strip_prefix("/v1/sys/internal/ui/mounts/")
         {
             let mount = path.split('/').next().unwrap_or_default();
             let about = value!({"path": format!("{mount}/"), "type": "kv", "options": {"version": "2"}});
             let Reply::Answer(response) = json(200, value!({ "data": about }).to_string()) else {
-                panic!("json() made no answer")
+                panic!("json() returns a response")
             };
             return Ok(response);
         }
@@ -515,7 +514,7 @@ impl Host for World {
                 }
                 _ => Ok(response),
             },
-            Reply::Fail(kind) => Err(Failure::new(kind, "as the test wants")),
+            Reply::Fail(kind) => Err(Failure::new(kind, "injected failure")),
             Reply::Never => std::future::pending().await,
         }
     }

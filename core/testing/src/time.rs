@@ -1,5 +1,5 @@
-//! Virtual time. The clock stands still while any task can go on, and then jumps to the next timer: a minute of waiting
-//! takes a millisecond, and the same tasks run in the same order every time.
+//! Virtual time. The clock stands still while any task is runnable, and then jumps to the next timer. A minute of
+//! waiting takes a millisecond, and scheduling is deterministic.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -11,36 +11,36 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-/// A clock with its timers. Clones are the same clock.
+/// A virtual clock and its timers. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct Clock(Rc<Timers>);
 
 #[derive(Default)]
 struct Timers {
     now: Cell<Duration>,
-    /// Numbers timers, so that those of one moment go off in the order in which they were set.
-    set: Cell<u64>,
+    /// The next sequence number, so that timers with the same deadline fire in creation order.
+    next_id: Cell<u64>,
     waiting: RefCell<BTreeMap<(Duration, u64), Waker>>,
     wakes: Cell<usize>,
 }
 
 impl Clock {
-    /// How much time has passed since the clock was made.
+    /// The time since the clock was created.
     pub fn now(&self) -> Duration {
         self.0.now.get()
     }
 
-    /// Lets so much time pass.
+    /// Sleeps for `duration`.
     pub fn sleep(&self, duration: Duration) -> Sleep {
         Sleep { clock: self.clone(), at: self.now().saturating_add(duration), timer: None }
     }
 
-    /// Sets the clock forward to this time, without looking at timers.
+    /// Advances the clock to `until` without firing timers.
     pub fn pass(&self, until: Duration) {
         self.0.now.set(self.now().max(until));
     }
 
-    /// Jumps to the next timer and wakes whoever set it. False where none is set up to `horizon`.
+    /// Jumps to the next timer and fires it. Returns `false` if no timer is due by `horizon`.
     fn advance(&self, horizon: Duration) -> bool {
         let mut waiting = self.0.waiting.borrow_mut();
         let Some(next) = waiting.first_entry().filter(|next| next.key().0 <= horizon) else { return false };
@@ -51,20 +51,20 @@ impl Clock {
         true
     }
 
-    /// Runs futures side by side to their ends.
+    /// Runs futures concurrently to completion.
     ///
     /// # Panics
-    /// Where one of them waits for something that never comes: a wake-up was lost.
+    /// If a future can never complete, because a wake-up was lost.
     pub fn run_all<T>(&self, work: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
         let (results, left) = (RefCell::new(Vec::new()), Cell::new(0));
         let executor = Executor::new(self);
-        for (place, work) in work.into_iter().enumerate() {
+        for (index, work) in work.into_iter().enumerate() {
             results.borrow_mut().push(None);
-            left.set(place + 1);
+            left.set(index + 1);
             let (results, left) = (&results, &left);
             executor.spawn(async move {
                 let result = work.await;
-                results.borrow_mut()[place] = Some(result);
+                results.borrow_mut()[index] = Some(result);
                 left.set(left.get() - 1);
             });
         }
@@ -74,19 +74,19 @@ impl Clock {
             }
             assert!(executor.round(), "nothing to wait for: a lost wake-up");
         }
-        assert_eq!(left.get(), 0, "the futures do not end");
+        assert_eq!(left.get(), 0, "the futures didn't complete");
         self.0.wakes.set(self.wakes_between_tasks() + executor.0.ready.wakes.load(Ordering::Relaxed));
         drop(executor);
         results.into_inner().into_iter().flatten().collect()
     }
 
-    /// How often a task of [`run_all`](Self::run_all) was woken by a task, and not by a timer.
+    /// How often a task in [`run_all`](Self::run_all) was woken by another task instead of a timer.
     pub fn wakes_between_tasks(&self) -> usize {
         self.0.wakes.get()
     }
 }
 
-/// A wait for a moment. Dropping it removes its timer.
+/// The future returned by [`Clock::sleep`]. Dropping it cancels its timer.
 pub struct Sleep {
     clock: Clock,
     at: Duration,
@@ -101,7 +101,7 @@ impl Future for Sleep {
         if timers.now.get() >= self.at {
             return Poll::Ready(());
         }
-        let timer = self.timer.unwrap_or_else(|| (self.at, timers.set.replace(timers.set.get() + 1)));
+        let timer = self.timer.unwrap_or_else(|| (self.at, timers.next_id.replace(timers.next_id.get() + 1)));
         self.timer = Some(timer);
         timers.waiting.borrow_mut().insert(timer, context.waker().clone());
         Poll::Pending
@@ -110,22 +110,22 @@ impl Future for Sleep {
 
 impl Drop for Sleep {
     fn drop(&mut self) {
-        // The waker is dropped when nothing is borrowed any more.
+        // Drop the waker only after the `RefCell` borrow has ended.
         let _waker = self.timer.and_then(|timer| self.clock.0.waiting.borrow_mut().remove(&timer));
     }
 }
 
-/// A task, by its number.
+/// Identifies a task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TaskId(usize);
 
-/// Tasks on a clock, all on one thread. Clones are the same executor.
+/// A single-threaded executor on a virtual clock. Clones share the same state.
 #[derive(Clone)]
 pub struct Executor<'a>(Rc<Tasks<'a>>);
 
 struct Tasks<'a> {
     clock: Clock,
-    /// A task's work is out of its place while it runs, so that it can start and end others.
+    /// A task's future is taken out while it is polled, so that it can spawn and kill other tasks.
     tasks: RefCell<Vec<Option<Task<'a>>>>,
     ready: Arc<Ready>,
     polls: Cell<u64>,
@@ -136,12 +136,12 @@ struct Task<'a> {
     waker: Arc<TaskWaker>,
 }
 
-/// The tasks that can go on, in the order in which they were woken.
+/// The runnable tasks, in wake order.
 #[derive(Default)]
 struct Ready {
     queue: Mutex<VecDeque<usize>>,
     is_running: AtomicBool,
-    /// How often a running task woke one.
+    /// The number of wake-ups issued by running tasks.
     wakes: AtomicUsize,
 }
 
@@ -167,7 +167,7 @@ impl Wake for TaskWaker {
 }
 
 impl<'a> Executor<'a> {
-    /// An executor without tasks.
+    /// Creates an executor without tasks.
     pub fn new(clock: &Clock) -> Self {
         Self(Rc::new(Tasks {
             clock: clock.clone(),
@@ -177,12 +177,12 @@ impl<'a> Executor<'a> {
         }))
     }
 
-    /// How often a task was polled, as a measure of work.
+    /// The total number of polls, as a measure of work.
     pub fn polls(&self) -> u64 {
         self.0.polls.get()
     }
 
-    /// Starts a task. It runs first when the one that is running now waits.
+    /// Spawns a task. It doesn't start until the current task yields.
     pub fn spawn(&self, work: impl Future<Output = ()> + 'a) -> TaskId {
         let mut tasks = self.0.tasks.borrow_mut();
         let task = tasks.len();
@@ -192,21 +192,21 @@ impl<'a> Executor<'a> {
         TaskId(task)
     }
 
-    /// Ends a task as a crash does: its future is dropped where it stands. A task can't end itself.
+    /// Simulates a crash by dropping the task's future at its current await point. A task can't kill itself.
     pub fn kill(&self, id: TaskId) {
         let task = self.0.tasks.borrow_mut().get_mut(id.0).and_then(Option::take);
-        // Dropped with nothing borrowed: its guards may wake others.
+        // Drop it outside the borrow, because its guards may wake other tasks.
         drop(task);
     }
 
-    /// Ends all tasks.
+    /// Kills all tasks.
     pub fn clear(&self) {
         let count = self.0.tasks.borrow().len();
         (0..count).for_each(|task| self.kill(TaskId(task)));
     }
 
-    /// Runs one task, or lets time pass until one can run, but not beyond `horizon`. False when nothing is left to do
-    /// before that.
+    /// Polls one task or, if none is runnable, advances to the next timer. Returns `false` if there is nothing to do
+    /// up to `horizon`.
     pub fn turn(&self, horizon: Duration) -> bool {
         let next = self.0.ready.queue().pop_front();
         match next {
@@ -216,8 +216,8 @@ impl<'a> Executor<'a> {
         true
     }
 
-    /// Runs all tasks that can go on, or lets time pass until some can. Those that waited for the same moment go on in the
-    /// order of their numbers, whoever began to wait first. False when nothing is left to do.
+    /// Polls all runnable tasks or, if there are none, advances to the next timers. Tasks that wake at the same time
+    /// run in ID order, regardless of which slept first. Returns `false` if there is nothing left to do.
     fn round(&self) -> bool {
         let mut ready: Vec<_> = self.0.ready.queue().drain(..).collect();
         ready.sort_unstable();
@@ -229,8 +229,8 @@ impl<'a> Executor<'a> {
         true
     }
 
-    fn run(&self, place: usize) {
-        let taken = self.0.tasks.borrow_mut().get_mut(place).and_then(Option::as_mut).map(|task| {
+    fn run(&self, index: usize) {
+        let taken = self.0.tasks.borrow_mut().get_mut(index).and_then(Option::as_mut).map(|task| {
             task.waker.is_queued.store(false, Ordering::Relaxed);
             (task.work.take(), task.waker.clone())
         });
@@ -239,7 +239,7 @@ impl<'a> Executor<'a> {
         self.0.ready.is_running.store(true, Ordering::Relaxed);
         let is_over = work.as_mut().poll(&mut Context::from_waker(&waker.into())).is_ready();
         self.0.ready.is_running.store(false, Ordering::Relaxed);
-        if let Some(slot) = self.0.tasks.borrow_mut().get_mut(place) {
+        if let Some(slot) = self.0.tasks.borrow_mut().get_mut(index) {
             match slot {
                 Some(task) if !is_over => {
                     task.work = Some(work);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::error::{Code, Reason};
 
-/// A phrase of OpenBao and what it means.
+/// A fixed phrase in an OpenBao error message, and the error that it maps to.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Phrase {
     pub(super) text: &'static str,
@@ -44,7 +44,7 @@ pub(super) const BATCH_TOKEN: Phrase = explained(
     "a batch token can't be revoked; it stays valid until it expires",
 );
 
-/// The first phrase in this table that occurs decides.
+/// The known phrases. The first match wins.
 pub(super) static PHRASES: &[Phrase] = &[
     INLINE_MFA,
     phrase(INLINE_REFUSED, Code::AuthenticationFailed),
@@ -62,7 +62,7 @@ pub(super) static PHRASES: &[Phrase] = &[
     refused("local node not active but active cluster node not found", Code::NoLeader),
     refused("rate limit quota exceeded", Code::RateLimited),
     refused("Upgrading from non-versioned to versioned data", Code::ServerError),
-    // A standby's words for it, for as long as it has not heard that the leader is done.
+    // A standby returns this until it learns that the leader has finished the upgrade.
     refused("Waiting for the primary to upgrade from non-versioned to versioned data", Code::ServerError),
     phrase("invalid role or secret ID", Code::AuthenticationFailed),
     phrase("invalid role ID", Code::AuthenticationFailed),
@@ -121,5 +121,5 @@ pub(super) static PHRASES: &[Phrase] = &[
     phrase("Field validation failed", Code::RequestRejected),
 ];
 
-/// What an engine says in a warning about a path that it doesn't have.
+/// Represents the warning that an engine returns for a path that it doesn't serve.
 pub(super) static NO_SUCH_PATH: Phrase = phrase("the engine has no such path", Code::NotSupported);

@@ -1,4 +1,4 @@
-//! The settings of a KVv2 mount, `mount/config`. They hold for every key below it.
+//! The settings of a KVv2 mount (`mount/config`), which apply to all its secrets.
 
 use serde::Serialize;
 use serde_json::json;
@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::http::Method;
 use crate::uri::path::Mount;
 
-/// The settings of a KVv2 mount. Read them, change what is to change, and write them back.
+/// The settings of a KVv2 mount. To update them, read them, modify them and write them back.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -27,14 +27,14 @@ use crate::uri::path::Mount;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Kv2Config {
-    /// How many versions of a key are kept where the key does not say; 0 means 10.
+    /// How many versions to keep, unless a secret sets its own limit; 0 means 10.
     pub max_versions: u64,
-    /// Whether data is written with a check-and-set parameter only.
+    /// Whether data writes require a check-and-set parameter.
     pub cas_required: bool,
-    /// Whether metadata is written with a check-and-set parameter only.
+    /// Whether metadata writes require a check-and-set parameter.
     pub metadata_cas_required: bool,
-    /// After how many seconds a version is deleted by itself; 0 leaves it to the keys, and below 0 none is,
-    /// whatever its key says.
+    /// Seconds until a version is deleted automatically. With 0, each secret's own setting applies. A negative value
+    /// disables automatic deletion for all secrets.
     pub delete_version_after: i64,
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn read(mount: &Mount) -> Call<Kv2Config> {
     Call::new(Method::Get, target(mount), Replay::Harmless, |spec, answer| parse_kv2(spec, answer, config))
 }
 
-/// `Some(None)` if KVv2 can't have sent it.
+/// Parses the settings. Returns `Some(None)` if they can't have come from KVv2.
 fn config(data: Object) -> Option<Option<Kv2Config>> {
     if !data.has("max_versions") {
         return Some(None);
@@ -57,7 +57,7 @@ fn config(data: Object) -> Option<Option<Kv2Config>> {
     Some(Some(Kv2Config { max_versions, cas_required, metadata_cas_required, delete_version_after }))
 }
 
-/// `POST mount/config`. A late one would undo a newer change.
+/// `POST mount/config`. Not retried, because a delayed duplicate could undo a newer change.
 pub(crate) fn write(mount: &Mount, config: &Kv2Config) -> Result<Call<()>> {
     let body = json!({
         "max_versions": config.max_versions,

@@ -1,4 +1,4 @@
-//! The names in a folder of a KVv2 mount: lists, page by page, and scans, which include all folders below.
+//! Listing KVv2 folders: paginated lists and recursive scans.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
@@ -12,7 +12,7 @@ use crate::http::Method;
 use crate::uri::path::{Mount, SecretPath, is_ambiguous};
 use crate::uri::{SecretPrefix, escape};
 
-/// How much a list tells.
+/// The level of detail of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
     /// The names.
@@ -29,7 +29,7 @@ pub(crate) struct Folder {
 }
 
 impl Folder {
-    /// Parses the name of a folder, with a slash at its end or without. An empty name is the root.
+    /// Parses a folder name, with an optional trailing slash. An empty name is the root.
     pub fn parse(mount: &str, folder: &str) -> Result<Self> {
         let mount = Mount::parse(mount)?;
         let path = match folder.strip_suffix('/').unwrap_or(folder) {
@@ -43,8 +43,8 @@ impl Folder {
         Self { mount: prefix.mount_wire().into(), path: prefix.path_wire().into() }
     }
 
-    /// The secret or folder of this name, as a list of the folder has named it. None if no request can name it, such as a
-    /// name that is no UTF-8.
+    /// Resolves a listed name relative to this folder. Returns `None` if no request can address it, for example because
+    /// it isn't valid UTF-8.
     pub fn below(&self, names: &str) -> Option<(Mount, SecretPath)> {
         let slash = if self.path.is_empty() { "" } else { "/" };
         let names = names.strip_suffix('/').unwrap_or(names);
@@ -52,7 +52,7 @@ impl Folder {
         Some((Mount::parse(&self.mount).ok()?, path))
     }
 
-    /// The folder of this name in this one.
+    /// Returns the subfolder `names`.
     pub fn enter(&self, names: &str) -> Option<Self> {
         let (mount, path) = self.below(names)?;
         Some(Self { mount: mount.wire().into(), path: path.wire().into() })
@@ -64,12 +64,12 @@ impl Folder {
         [provider.as_str(), "://", &self.mount, "/", &self.path, slash].concat()
     }
 
-    /// The address that lists go to, to see whether another mount could answer them.
+    /// Returns the address of list requests, for checking whether another mount could serve them.
     pub fn at(&self) -> Address<'_> {
         Address { mount: &self.mount, path: "metadata/" }
     }
 
-    /// Whether the same request could list a folder of another mount; see [`is_ambiguous`].
+    /// Returns `true` if the request could list a folder in another mount; see [`is_ambiguous`].
     pub fn is_ambiguous(&self) -> bool {
         is_ambiguous(&self.mount, &[&self.path, "/"].concat())
     }
@@ -81,26 +81,26 @@ impl Folder {
     }
 }
 
-/// What lies in a folder: a key, with its metadata where a detailed list was asked for, or a folder.
+/// An entry of a folder: a subfolder, or a secret with its metadata if a detailed list was requested.
 /// See [`Client::kv2_list_detailed`](crate::Client::kv2_list_detailed).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Entry {
-    /// The name, as paths take it. That of a folder ends in a slash.
+    /// The name, ready to use in a path. A folder's name ends in a slash.
     pub name: String,
-    /// The key's metadata; none of a folder.
+    /// The secret's metadata. Folders have none.
     pub metadata: Option<Metadata>,
 }
 
-/// What a list tells of a key or a folder. It is small where there is only a name: lists can be long.
+/// A listed secret or folder. The metadata is boxed to keep long lists of plain names small.
 #[derive(Debug)]
 pub(crate) struct Item {
-    /// Unescaped.
+    /// The unescaped name.
     pub name: String,
     pub metadata: Option<Box<Metadata>>,
 }
 
-/// The items of a list; none for a 404: there is nothing, or nothing that the token may see.
+/// The items of a list, or `None` for a 404: the folder is empty, or the token can't see any of its entries.
 pub(crate) type Items = Option<Vec<Item>>;
 
 fn call(folder: &Folder, part: Part, query: &str) -> Call<Items> {
@@ -115,7 +115,7 @@ fn parse(spec: &RequestSpec, answer: Answer, items: fn(Object) -> Option<Vec<Ite
     if answer.is_not_found() { Ok(None) } else { answer.data_as(spec, items).map(Some) }
 }
 
-/// The names; none if the data has other fields only, which is no answer to a list. An empty scan is an empty object.
+/// Parses the names. Returns `None` if `data` has fields but no `keys`; an empty scan returns an empty object.
 fn names(data: Object) -> Option<Vec<Item>> {
     let names: Vec<String> = if data.entries()?.is_empty() { Vec::new() } else { data.get("keys")? };
     Some(names.into_iter().map(|name| Item { name, metadata: None }).collect())
@@ -129,7 +129,7 @@ fn entries(mut data: Object) -> Option<Vec<Item>> {
     }
     let mut about = about?;
     for item in &mut items {
-        // For a folder, OpenBao gives the metadata of the secret of the same name, if there is one.
+        // For a folder, OpenBao returns the metadata of the secret with the same name, if one exists.
         if let Some(about) = about.object(&item.name).filter(|about| !item.name.ends_with('/') && about.has("versions"))
         {
             item.metadata = Metadata::parse(about)?.map(Box::new);
@@ -138,12 +138,12 @@ fn entries(mut data: Object) -> Option<Vec<Item>> {
     Some(items)
 }
 
-/// How many names are asked for at once.
+/// How many names to request per page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PageSize {
-    /// At most so many names.
+    /// At most this many names.
     Limit(usize),
-    /// All of it. A policy that caps the size of pages refuses that.
+    /// All names. A policy that limits the page size rejects this.
     All,
     /// As many as the policy allows.
     Allowed,
@@ -154,8 +154,8 @@ pub(crate) fn list(folder: &Folder, part: Part, after: Option<&str>, size: PageS
     let mut query = match size {
         PageSize::Limit(names) => format!("?list=true&limit={names}"),
         PageSize::All => "?list=true&limit=2147483647".to_owned(),
-        // OpenBao doesn't know the last parameter, and warns of it. This makes the end of a list a 200, so that a 404 means
-        // a page on which all names are hidden from this token.
+        // `end` is a dummy parameter. OpenBao's warning about it turns the end of a list into a 200, so that a 404
+        // means a page whose names are all hidden from this token.
         PageSize::Allowed => "?list=true&limit=0&end=200".to_owned(),
     };
     if let Some(after) = after {

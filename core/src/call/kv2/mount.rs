@@ -1,4 +1,4 @@
-//! Which mount a path belongs to, and whether that is KVv2.
+//! Finds the mount that a path belongs to, and whether it is KVv2.
 
 use percent_encoding::percent_decode_str;
 
@@ -10,21 +10,21 @@ use crate::http::Method;
 /// The mount that a path belongs to.
 #[derive(Debug)]
 pub(crate) struct MountInfo {
-    /// Its path as OpenBao writes it, with a slash at the end.
+    /// The mount path as OpenBao reports it, with a trailing slash.
     path: String,
     pub is_kv2: bool,
 }
 
 impl MountInfo {
-    /// Whether this is the mount that the caller named. OpenBao puts the whole namespace before the path of a mount that is in
-    /// another namespace than the client's.
+    /// Returns `true` if this is `mount`. For a mount outside the client's namespace, OpenBao prefixes the path with
+    /// the full namespace.
     pub fn is_at(&self, namespace: Option<&str>, mount: &str) -> bool {
         let path = self.path.trim_end_matches('/');
         let below = namespace.and_then(|namespace| path.strip_prefix(namespace)?.strip_prefix('/'));
         [path, below.unwrap_or(path)].iter().any(|path| percent_decode_str(mount).eq(path.bytes()))
     }
 
-    /// Tells that there is no such mount, and which one there is instead.
+    /// Returns a message that `mount` doesn't exist, suggesting this mount instead.
     pub fn instead_of(&self, mount: &str) -> String {
         format!("nothing is mounted at {mount}; {} is a mount", self.path.trim_end_matches('/'))
     }
@@ -44,7 +44,7 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
     })
 }
 
-/// `GET mount/delete/path`: whether the mount is KVv2, which refuses to read there. For KVv1 it is a secret like any other.
+/// `GET mount/delete/path`: returns `true` for KVv2, which rejects reads there. KVv1 treats it as an ordinary secret.
 pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
     Call::new(Method::Get, at.target("delete"), Replay::Harmless, |spec, answer| {
         if answer.is_success() || answer.is_not_found() {
@@ -57,7 +57,7 @@ pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
     })
 }
 
-/// The error for a change that was not sent, because the mount is no KVv2.
+/// Returns the error for a change that wasn't sent because the mount isn't KVv2.
 pub(crate) fn another_engine(at: Address<'_>) -> Error {
     let (mount, _) = at.parts();
     let reason = format!("{mount} is a KVv1 mount or another engine; nothing was changed");

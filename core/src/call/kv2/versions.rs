@@ -1,4 +1,4 @@
-//! The versions of a secret, as its metadata lists them: `mount/metadata/path` without its settings.
+//! A secret's version history, parsed from `mount/metadata/path`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct Version {
 }
 
 impl Version {
-    /// The version, counted from 1.
+    /// The version number, starting at 1.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.version
@@ -33,25 +33,25 @@ impl Version {
         &self.created_time
     }
 
-    /// When it was deleted, or will be where that lies ahead; RFC 3339.
+    /// When it was or will be deleted, in RFC 3339 format.
     #[must_use]
     pub fn deletion_time(&self) -> Option<&str> {
         self.deletion_time.as_deref()
     }
 
-    /// Whether its data is gone for good.
+    /// Whether its data is permanently destroyed.
     #[must_use]
     pub fn is_destroyed(&self) -> bool {
         self.destroyed
     }
 
-    /// Whether it is deleted or destroyed at this moment: a deletion time may lie ahead.
+    /// Returns `true` if it is destroyed, or deleted as of `now`. The deletion time may be in the future.
     pub(crate) fn is_gone(&self, now: Duration) -> bool {
         self.destroyed || self.deletion_time().and_then(since_epoch).is_some_and(|time| time <= now)
     }
 }
 
-/// The versions of a secret that OpenBao still knows, oldest first.
+/// The versions of a secret that OpenBao has retained, oldest first.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -68,7 +68,7 @@ impl Version {
 /// ```
 #[derive(Clone, PartialEq, Eq, Serialize)]
 pub struct Versions {
-    // Only changes of metadata need it. The answers in other languages have no such field.
+    // Only needed for metadata updates. The result types of the other languages don't have this field.
     #[serde(skip)]
     metadata_version: Option<u64>,
     current_version: u64,
@@ -77,23 +77,23 @@ pub struct Versions {
 }
 
 impl Versions {
-    /// The newest version, or 0 if only metadata was ever written.
+    /// The latest version, or 0 if only metadata has been written.
     #[must_use]
     pub fn current_version(&self) -> u64 {
         self.current_version
     }
 
-    /// The version of the metadata itself, which `metadata_cas` compares; 0 where it was never written. None where
-    /// the server does not say, as Vault and old versions of OpenBao do, which compare nothing either.
+    /// The metadata's own version, which `metadata_cas` is checked against; 0 if metadata was never written. `None` on
+    /// Vault and older versions of OpenBao, which don't support `metadata_cas`.
     #[must_use]
     pub fn metadata_version(&self) -> Option<u64> {
         self.metadata_version
     }
 
-    /// The version of the metadata, to guard a change of it; an error if the server doesn't tell it.
+    /// Returns the `metadata_cas` value for an update, or an error if the server doesn't version metadata.
     pub(crate) fn metadata_cas(&self, at: Address<'_>) -> Result<u64> {
         self.metadata_version.ok_or_else(|| {
-            let reason = "the server has no versions of metadata, so another writer's change could be lost; \
+            let reason = "the server doesn't version metadata, so another writer's change could be lost; \
                  MetadataChange::allow_unguarded allows that";
             Error::new(Code::NotSupported).about(at.metadata_path()).because(reason)
         })
@@ -105,13 +105,13 @@ impl Versions {
         &self.versions
     }
 
-    /// The newest version; none where only metadata was ever written.
+    /// The latest version, or `None` if only metadata has been written.
     pub(crate) fn newest(&self) -> Option<&Version> {
         self.versions.iter().rev().find(|version| version.version == self.current_version)
     }
 
-    /// What it shows of the secret. It does not tell whether a version is deleted, since a deletion time may lie in the
-    /// future by the server's clock.
+    /// Summarises the latest version for staleness checks. It leaves open whether the version is deleted, because the
+    /// deletion time may be in the future by the server's clock.
     pub(crate) fn observation(&self) -> Observation {
         match self.newest() {
             Some(newest) => Observation::of(newest.version, &newest.created_time, newest.destroyed.then_some(true)),
@@ -119,7 +119,7 @@ impl Versions {
         }
     }
 
-    /// Parses the data of a metadata answer; `Some(None)` if KVv2 can't have sent it.
+    /// Parses the `data` of a metadata response. Returns `Some(None)` if it can't have come from KVv2.
     pub(in crate::call) fn parse(mut data: Object) -> Option<Option<Self>> {
         if !data.has("versions") {
             return Some(None);
@@ -142,7 +142,7 @@ impl Versions {
         }))
     }
 
-    /// The key's `custom_metadata`.
+    /// The secret's `custom_metadata`.
     #[must_use]
     pub fn custom_metadata(&self) -> &BTreeMap<String, String> {
         &self.custom_metadata

@@ -1,8 +1,7 @@
-//! A program that uses core from the text of a URI to a secret, over a host in memory.
+//! A binary that exercises the core from URI parsing to reading a secret, on an in-memory host.
 //!
-//! `tests/run wasm-core` builds it for wasm32-unknown-unknown and looks at what the module imports:
-//! core must ask its surroundings for nothing. It also runs it natively, so that what is linked is
-//! known to work.
+//! `tests/run wasm-core` builds it for wasm32-unknown-unknown and checks the module's imports: the core must not need
+//! anything from its environment. It also runs it natively, to confirm that the linked code works.
 
 use baokit_core_testing::{answering, run, server};
 
@@ -14,7 +13,7 @@ fn main() {
         client.write(URI, "of 20 bytes with all").await?;
         let token = client.read(URI).await?;
         println!("{URI}: {} bytes", token.expose_str()?.len());
-        // Links the verification of snapshots.
+        // Pulls in the snapshot verification code.
         answering("").sys().raft().snapshot(Vec::new()).await?;
         Ok(())
     });
