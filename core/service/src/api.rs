@@ -1,13 +1,13 @@
 //! The Secrets API. A host passes each HTTP request to [`SecretsApi::handle`] and sends the [`Response`].
 //!
-//! The page `docs/secrets-api.md` of the repository lists the end points, their scopes and purposes, and the limits.
-//! [`description`] has them in OpenAPI 3.1.
+//! See `docs/secrets-api.md` in the repository for the endpoints, their scopes and purposes, and the limits.
+//! [`description`] returns them as OpenAPI 3.1.
 //!
-//! Some headers link a request to others. They are recorded in the audit, and the PDP gets all but the trace:
+//! These correlation headers are audited and, except for the trace, sent to the PDP:
 //!
 //! | header | accepted from |
 //! |---|---|
-//! | `X-Correlation-Id`, else `X-Request-Id`; `traceparent` | everybody |
+//! | `X-Correlation-Id` or else `X-Request-Id`; `traceparent` | any caller |
 //! | `X-Workflow-Run-Id`, `X-Node-Id`, `X-System-Id` | the proxies in `TRUSTED_PROXY_CIDRS`, which must set or remove them |
 
 mod answer;
@@ -41,14 +41,14 @@ use crate::operation::{Operation, Outcome, Window};
 use crate::policy::{MemoryStore, Store};
 use crate::purpose::Purpose;
 
-/// The description of the API in OpenAPI 3.1, as `/openapi.json` answers it. `x-purposes` has the purposes of an end point:
-/// the actions that the PDP is asked about.
+/// Returns the OpenAPI 3.1 document served at `/openapi.json`. An endpoint's `x-purposes` lists the actions that are
+/// sent to the PDP.
 #[must_use]
 pub fn description() -> Value {
     openapi::document(None)
 }
 
-/// The paths of all end points, for a host that routes by them. A path with several methods comes once for each.
+/// Returns the paths of all endpoints, for use in a host's router. A path appears once per method.
 pub fn paths() -> impl Iterator<Item = &'static str> {
     route::ROUTES.iter().map(|route| route.path)
 }
@@ -76,26 +76,26 @@ impl<H, S> Clone for SecretsApi<H, S> {
 }
 
 impl<H: Host, S: Store> SecretsApi<H, S> {
-    /// The API of this enforcer.
+    /// Creates the API for `enforcer`.
     #[must_use]
     pub fn new(enforcer: Arc<Enforcer<H, S>>) -> Self {
         Self { enforcer, is_only_local: false }
     }
 
-    /// Refuses requests whose `Host` isn't this machine, for a service that asks for no token. A web page can have its own name
-    /// lead here, and would then ask as if it were a program of this machine.
+    /// Rejects requests whose `Host` header isn't local. This protects an unauthenticated service from DNS rebinding,
+    /// which would let a web page call it like a local process.
     #[must_use]
     pub fn only_local(self) -> Self {
         Self { is_only_local: true, ..self }
     }
 
-    /// The enforcer that carries the requests out.
+    /// Returns the underlying enforcer.
     #[must_use]
     pub fn enforcer(&self) -> &Enforcer<H, S> {
         &self.enforcer
     }
 
-    /// Answers a request. The body of an error is JSON with `error`, `code` and `message`.
+    /// Handles a request. Error responses are JSON with `error`, `code` and `message`.
     pub async fn handle(&self, request: Request<'_>) -> Response {
         let origin = request.header("origin");
         let answer = match cors::preflight(&request).filter(|_| !self.enforcer.settings().allowed_origins.is_empty()) {
@@ -105,8 +105,8 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         self.share(origin, answer)
     }
 
-    /// Lets a web page read an answer that the host gives itself, such as that of [`turn_away`](Self::turn_away), if
-    /// `SECRETS_ALLOWED_ORIGINS` has its `Origin`. [`handle`](Self::handle) does so by itself.
+    /// Adds CORS headers to a response built by the host, such as one from [`turn_away`](Self::turn_away), if `origin`
+    /// is in `SECRETS_ALLOWED_ORIGINS`. [`handle`](Self::handle) does this automatically.
     #[must_use]
     pub fn share(&self, origin: Option<&str>, answer: Response) -> Response {
         cors::share(answer, origin, &self.enforcer.settings().allowed_origins)
@@ -122,7 +122,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         };
         let result = match &route.action {
             Action::Open(action) => self.open(route, action, &request).await,
-            // Boxed, as in Enforcer::run: the compiler limits how deeply futures are nested.
+            // Boxed to stay within the compiler's recursion limit, as in `Enforcer::run`.
             Action::Guarded(action) => Box::pin(self.guarded(route, action, &mut request)).await,
         };
         result.unwrap_or_else(|error| Response::error(&error, self.enforcer.settings().public_url.is_some()))
@@ -139,7 +139,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
             Open::Description => {
                 let settings = self.enforcer.settings();
                 let mut description = openapi::document(settings.public_url.as_ref());
-                // Anybody may ask for it, and in production nobody needs to know the mounts.
+                // This endpoint is unauthenticated, so don't reveal the mounts in production.
                 if settings.is_development() {
                     patterns::add(&mut description, &self.enforcer.places());
                 }
@@ -152,21 +152,21 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         })
     }
 
-    /// The answer to a request that the host refuses itself, for example because it is too busy. The metrics count it.
+    /// Builds the response for a request that the host rejects, for example under load, and counts it in the metrics.
     #[must_use]
     pub fn turn_away(&self, code: Code) -> Response {
         self.enforcer.audit().metrics().error(code.as_str());
         Response::error(&Error::new(code), false)
     }
 
-    /// Checks the sender of a request, and carries out an operation for them: for the end points that a program has itself.
+    /// Authorises the sender of `request` and executes `operation`. Use this to implement custom endpoints.
     ///
     /// # Errors
-    /// Those of the checks, in their order, and those of the provider.
+    /// The error from the first failed check, or from the provider.
     pub async fn run(&self, mut request: Request<'_>, uri: &str, operation: Operation) -> Result<Outcome> {
         let (sender, caller) = (self.sender(&request), request.caller.take());
         let mut who = caller.map_or_else(|| sender.who(), Who::known);
-        sender.is_legible().map_err(|error| self.enforcer.refuse(&who, operation.purpose(), None, error))?;
+        sender.validate().map_err(|error| self.enforcer.refuse(&who, operation.purpose(), None, error))?;
         let resource = self.enforcer.admit(&who, uri, &operation)?;
         self.enforcer.run(&mut who, resource, operation).await
     }
@@ -174,8 +174,8 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     async fn guarded(&self, route: &Route, action: &Guarded, request: &mut Request<'_>) -> Result<Response> {
         let (sender, caller) = (self.sender(request), request.caller.take());
         let mut who = caller.map_or_else(|| sender.who(), Who::known);
-        // A request that can't be read is on record too, without caller and resource.
-        let input = sender.is_legible().and_then(|()| Input::read(route, action, request));
+        // Malformed requests are audited too, without a caller or resource.
+        let input = sender.validate().and_then(|()| Input::read(route, action, request));
         let input = input.map_err(|error| self.enforcer.refuse(&who, action.purpose(), None, error))?;
         let who = &mut who;
         match input {
@@ -190,10 +190,10 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     fn sender<'a>(&self, request: &Request<'a>) -> Sender<'a> {
         let settings = self.enforcer.settings();
         let headers = settings.certificate_header.as_deref().map(|name| request.all(name)).unwrap_or_default();
-        // Browsers always name a host.
-        let is_refused = self.is_only_local && request.header("host").is_some_and(|host| !is_local(host));
+        // A missing `Host` is fine, because browsers always send one.
+        let is_foreign_host = self.is_only_local && request.header("host").is_some_and(|host| !is_local(host));
         Sender {
-            is_refused,
+            is_foreign_host,
             method: request.method,
             path: request.path,
             authorization: request.all("authorization"),
@@ -211,9 +211,9 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         operation: Operation,
     ) -> Result<Response> {
         let resource = self.enforcer.admit_with(who, text, &operation, mount.as_deref(), version.as_deref())?;
-        // Only for development; secrets of other providers have an end point of their own.
+        // This endpoint is for development only. Other providers are read through `/api/secrets/value`.
         if route.name == "execute" && resource.provider() != "yaml" {
-            let reason = "GET /api/secrets reads only yaml://, GET /api/secrets/value reads every secret";
+            let reason = "GET /api/secrets reads only yaml://; use GET /api/secrets/value for other secrets";
             let error = Error::new(Code::OperationNotSupported).because(reason);
             return Err(self.enforcer.refuse(who, operation.purpose(), Some(&resource), error));
         }
@@ -239,7 +239,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     async fn latest(&self, who: &mut Who<'_>, filter: Option<&str>, window: Window) -> Result<Response> {
         let resource = self.enforcer.tenant();
         if !self.enforcer.settings().is_development() {
-            let reason = "GET /api/secrets/audit works only where ENVIRONMENT is dev or test";
+            let reason = "GET /api/secrets/audit works only if ENVIRONMENT is dev or test";
             let error = Error::new(Code::OperationNotSupported).because(reason);
             return Err(self.enforcer.refuse(who, Purpose::ReadMetadata, Some(&resource), error));
         }
@@ -249,10 +249,10 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     }
 }
 
-/// What a request says of its sender.
+/// The credentials and context extracted from a request.
 struct Sender<'a> {
-    /// Whether it asks for another machine, and only this one is served.
-    is_refused: bool,
+    /// Whether the API is local-only and the `Host` header isn't local.
+    is_foreign_host: bool,
     method: &'a str,
     path: &'a str,
     authorization: Vec<&'a str>,
@@ -270,15 +270,15 @@ impl Sender<'_> {
         Who::presented(presented, self.context.clone())
     }
 
-    fn is_legible(&self) -> Result<()> {
-        if self.is_refused {
+    fn validate(&self) -> Result<()> {
+        if self.is_foreign_host {
             return Err(Error::new(Code::HostNotLocal));
         }
         self.certificate.as_ref().map(drop).map_err(Error::clone)
     }
 }
 
-/// Whether this `Host` always means this machine. A dot after the name changes nothing.
+/// Returns `true` if `host` always refers to this machine. A trailing dot is ignored.
 fn is_local(host: &str) -> bool {
     let host = host.replace(".:", ":");
     Origin::parse(&["http://", host.trim_end_matches('.')].concat()).is_ok_and(|origin| origin.is_loopback())

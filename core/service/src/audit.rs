@@ -1,10 +1,10 @@
-//! The audit: events, hashes that stand for URIs, and metrics. The page `docs/secrets-api.md` of the repository lists all
-//! events, their fields, and the metrics.
+//! Audit events, hashed resource references, and metrics. See `docs/secrets-api.md` in the repository for all events,
+//! fields and metrics.
 //!
-//! Every operation is recorded as one event for each secret, whether it succeeds, is refused or fails. Events go to the
-//! host's [`Sink`]s and to subscribers; the newest [`RECENT_EVENTS`] stay in memory. If a sink fails, the metric
-//! `audit_sink_failed_total` counts it, and the operation goes on. With `AUDIT_REQUIRED`, the next ones are refused until
-//! the sink works again.
+//! Every operation records one event per secret, whether it succeeds, is denied or fails. Events go to the host's
+//! [`Sink`]s and to subscribers, and the latest [`RECENT_EVENTS`] are kept in memory. A sink failure increments
+//! `audit_sink_failed_total` but doesn't fail the operation. With `AUDIT_REQUIRED`, later operations are rejected until
+//! the sink recovers.
 
 mod event;
 mod metrics;
@@ -30,12 +30,12 @@ use crate::purpose::Purpose;
 use crate::settings::Settings;
 use crate::shared::Shared;
 
-/// A destination for events: a file, a log, a host's own system.
+/// A destination for audit events, such as a file or a logging system.
 pub trait Sink: Shared {
-    /// Records one event. The request waits for it, so a slow sink should use a queue.
+    /// Records one event. This blocks the request, so a slow sink should use a queue.
     ///
     /// # Errors
-    /// [`SinkFailed`] if the event is lost, or may be. The operation goes on.
+    /// [`SinkFailed`] if the event was or may have been lost. The operation continues regardless.
     fn record(&self, event: &Event) -> Result<(), SinkFailed>;
 }
 
@@ -45,12 +45,12 @@ impl<S: Sink + ?Sized> Sink for Box<S> {
     }
 }
 
-/// A sink could not record an event. The sink itself reports why.
+/// A sink failed to record an event. The sink is responsible for reporting the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("an audit sink could not record an event")]
 pub struct SinkFailed;
 
-/// Records events, and keeps the newest in memory.
+/// The audit log. It sends events to sinks and keeps the latest in memory.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -72,7 +72,7 @@ pub struct SinkFailed;
 ///
 /// # fn main() -> baokit_core::Result<()> {
 /// let settings = Settings::from_lookup(|_| None)?;
-/// let random = [7; 32]; // of the host's source of randomness
+/// let random = [7; 32]; // use the host's random number generator
 /// let audit = Audit::new(&settings, random).with_sink(Printer);
 ///
 /// let (uri, now) = ("openbao+kv2://secret/app/api", Duration::from_secs(1_767_225_600));
@@ -94,11 +94,10 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// An audit with these settings. `random` comes from the host's source of randomness; it is the key of the hashes if
-    /// `TENANT_SALT` is not set.
+    /// Creates an audit log. `random` must be securely generated, since it keys the hashes if `TENANT_SALT` is unset.
     #[must_use]
     pub fn new(settings: &Settings, random: [u8; 32]) -> Self {
-        // Tells this process from others, without giving the key away.
+        // Identifies this process without revealing the key.
         let origin = References::new(None, random).salt_id().to_owned();
         Self {
             tenant: settings.tenant_id.clone(),
@@ -112,33 +111,33 @@ impl Audit {
         }
     }
 
-    /// Sends events to this sink as well.
+    /// Adds a sink.
     #[must_use]
     pub fn with_sink(mut self, sink: impl Sink + 'static) -> Self {
         self.sinks.push(Box::new(sink));
         self
     }
 
-    /// Counts with these metrics, which know the names of the host's own providers.
+    /// Replaces the metrics, for example to add labels for host-registered providers.
     pub(crate) fn with_metrics(mut self, metrics: Metrics) -> Self {
         self.metrics = metrics;
         self
     }
 
-    /// Makes the `resource_ref` of a URI.
+    /// Returns the hasher that computes `resource_ref` values.
     #[must_use]
     pub fn references(&self) -> &References {
         &self.references
     }
 
-    /// The metrics.
+    /// Returns the metrics.
     #[must_use]
     pub fn metrics(&self) -> &Metrics {
         &self.metrics
     }
 
-    /// An event with the fields that the caller and the settings provide. `resource` is the canonical URI, of which only
-    /// the hash is kept; `now` is the time since 1970. Fill in the other fields before you record it.
+    /// Builds an event from the caller and the settings. `resource` is the canonical URI, of which only the hash is
+    /// kept, and `now` is the time since the Unix epoch. Set the remaining fields before recording it.
     #[must_use]
     pub fn event(
         &self,
@@ -180,12 +179,12 @@ impl Audit {
         }
     }
 
-    /// Records an event. It can't fail, and waits only for the sinks, so it can be called in a `drop`.
+    /// Records an event. This is infallible and only blocks on the sinks, so it is safe to call from `Drop`.
     pub fn record(&self, event: Event) {
         let recorded = self.recent.push(event.bounded());
         let mut is_failing = false;
         for sink in &self.sinks {
-            // A sink that panics must not fail the operation: the secret is already read or written.
+            // A panicking sink must not fail the operation: the secret has already been read or written.
             let result = catch_unwind(AssertUnwindSafe(|| sink.record(&recorded.event)));
             if !matches!(result, Ok(Ok(()))) {
                 self.metrics.sink_failed();
@@ -195,14 +194,14 @@ impl Audit {
         self.is_failing.store(is_failing, Ordering::Relaxed);
     }
 
-    /// Whether a sink could not record the newest event.
+    /// Returns `true` if a sink failed to record the latest event.
     #[must_use]
     pub fn is_failing(&self) -> bool {
         self.is_failing.load(Ordering::Relaxed)
     }
 
-    /// Records every Nth event, beginning with the first, where N is `AUDIT_SAMPLE_CACHE_HIT_N`. Returns whether this one
-    /// was recorded. It is meant for uses of a stored permit; other events than [`Kind::Permit`] are always recorded.
+    /// Records a stored permit's use, sampling one in `AUDIT_SAMPLE_CACHE_HIT_N` events, starting with the first. Only
+    /// [`Kind::Permit`] events are sampled; others are always recorded. Returns whether the event was recorded.
     pub fn record_hit(&self, mut event: Event) -> bool {
         if event.event == Kind::Permit {
             let next = |hits: u32| Some(if hits + 1 >= self.sample { 0 } else { hits + 1 });
@@ -216,15 +215,15 @@ impl Audit {
         true
     }
 
-    /// The newest events that have `filter` in one of their texts, such as a kind, a subject or a code. The newest comes
-    /// first; [`RECENT_EVENTS`] are in memory.
+    /// Returns a page of the last [`RECENT_EVENTS`] events, newest first. `filter` matches a substring of a string
+    /// field, such as the kind, subject or code.
     #[must_use]
     pub fn recent(&self, filter: Option<&str>, offset: usize, limit: usize) -> Page {
         self.recent.page(filter, offset, limit)
     }
 
-    /// Subscribes to events from now on, or to those after a [`Delivery::id`] (`Last-Event-ID`). If that event is no
-    /// longer in memory or came from another process, the subscription begins with the oldest event in memory.
+    /// Subscribes to new events, or resumes after a [`Delivery::id`] (`Last-Event-ID`). If that event is no longer in
+    /// memory or came from another process, the subscription starts at the oldest event in memory.
     #[must_use]
     pub fn subscribe(&self, after: Option<&str>) -> Subscription {
         Subscription::new(Arc::clone(&self.recent), after)

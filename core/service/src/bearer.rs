@@ -1,7 +1,6 @@
-//! Verifies who sent a request: access tokens (RFC 9068), DPoP proofs (RFC 9449) and client certificates (RFC 8705).
+//! Authenticates requests with access tokens (RFC 9068), DPoP proofs (RFC 9449) and client certificates (RFC 8705).
 //!
-//! The page `docs/access.md` of the repository says what a token and a proof must contain. Audience, scopes and
-//! replay are checked later, by [`policy`](crate::policy).
+//! See `docs/access.md` in the repository for what a token and a proof must contain. Audience, scopes and
 
 pub mod certificate;
 
@@ -40,9 +39,9 @@ use crate::caller::{Caller, LEEWAY, SenderKey};
 use crate::settings::{Endpoint, InboundAuth, Settings};
 use crate::{Code, Error, Result};
 
-/// Longest access token, in bytes.
+/// The maximum access token length, in bytes.
 const MAX_TOKEN: usize = 16 * 1024;
-/// Longest key id or issuer that an error repeats, in bytes.
+/// The maximum length of a key ID or issuer that is quoted in an error, in bytes.
 const MAX_SHOWN: usize = 128;
 
 /// The credentials of a request, as the host received them.
@@ -51,18 +50,18 @@ const MAX_SHOWN: usize = 128;
 pub struct Presented<'a> {
     /// The method, in upper case: `GET`.
     pub method: &'a str,
-    /// The path of the request below `SECRETS_PUBLIC_URL`, not decoded. A query is ignored.
+    /// The undecoded request path, relative to `SECRETS_PUBLIC_URL`. Any query is ignored.
     pub path: &'a str,
-    /// All headers `Authorization`.
+    /// All `Authorization` header values.
     pub authorization: &'a [&'a str],
-    /// All headers `DPoP`.
+    /// All `DPoP` header values.
     pub dpop: &'a [&'a str],
-    /// The client's certificate, as [`certificate::of_request`] has found it.
+    /// The client certificate, as returned by [`certificate::of_request`].
     pub certificate: Option<&'a SenderKey>,
 }
 
 impl<'a> Presented<'a> {
-    /// A request without credentials.
+    /// Creates a request without credentials.
     #[must_use]
     pub fn new(method: &'a str, path: &'a str) -> Self {
         Self { method, path, ..Self::default() }
@@ -71,7 +70,7 @@ impl<'a> Presented<'a> {
 
 impl fmt::Debug for Presented<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The headers hold the credentials.
+        // Omit the headers, which contain credentials.
         f.debug_struct("Presented").field("method", &self.method).finish_non_exhaustive()
     }
 }
@@ -82,18 +81,18 @@ impl fmt::Debug for Presented<'_> {
 pub struct Authenticated {
     /// The caller. It has a sender key if the token is bound to one.
     pub caller: Caller,
-    /// The DPoP proof of the request. Store it as used.
+    /// The request's DPoP proof, which must be recorded as used.
     pub proof: Option<UsedProof>,
-    /// When the issuer's keys were fetched, on the monotonic clock. They are valid for a minute. None for a caller without
-    /// a token.
+    /// The monotonic time at which the issuer's keys were fetched; they are valid for a minute. `None` for a caller
+    /// without a token.
     pub keys_fetched: Option<Duration>,
 }
 
-/// Verifies who sent a request.
+/// Authenticates requests.
 ///
-/// It caches the issuers' keys and up to 10,000 verified tokens, so use one for all requests.
+/// It caches issuer keys and up to 10,000 verified tokens, so share one instance across requests.
 pub struct Bearer {
-    /// Each issuer with its keys. Keys without an issuer are for the tokens of all.
+    /// The keys of each issuer. An entry without an issuer applies to all tokens.
     issuers: Vec<(Option<String>, Keys)>,
     scope_claims: Vec<String>,
     subject_claims: Vec<String>,
@@ -102,12 +101,12 @@ pub struct Bearer {
     public: Vec<Endpoint>,
     inbound: InboundAuth,
     require_auth: bool,
-    /// A panic in the host's function changes nothing here, so a verifier stays unwind-safe.
+    /// A panic in the host's callback can't corrupt this state, so `Bearer` stays unwind-safe.
     signatures: Option<AssertUnwindSafe<Box<dyn Signatures>>>,
 }
 
 impl Bearer {
-    /// A verifier with these settings.
+    /// Creates a verifier from `settings`.
     #[must_use]
     pub fn new(settings: &Settings) -> Self {
         let keys = |(issuer, source)| (issuer, Keys::new(source, settings.keys_ttl));
@@ -124,7 +123,7 @@ impl Bearer {
         }
     }
 
-    /// Has signatures checked by the host's platform.
+    /// Delegates signature verification to the host.
     #[must_use]
     pub fn with_signatures(mut self, signatures: impl Signatures + 'static) -> Self {
         self.signatures = Some(AssertUnwindSafe(Box::new(signatures)));
@@ -135,16 +134,16 @@ impl Bearer {
         self.signatures.as_ref().map(|signatures| &*signatures.0)
     }
 
-    /// Verifies token and proof, but not audience, scope and replay.
+    /// Verifies the token and proof. Does not check audience, scope or replay.
     ///
-    /// The future may be dropped at any time. It waits only for the issuer's keys, 5 s at most for each attempt.
+    /// This method is cancel safe. It only waits for the issuer's keys, for up to 5 s per attempt.
     ///
     /// ```
     /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
     /// use baokit::service::bearer::{Bearer, Presented};
     /// use baokit::service::{Host, Result};
     ///
-    /// /// The name of a request's caller.
+    /// /// Returns the caller's subject.
     /// async fn name<H: Host>(host: &H, bearer: &Bearer, authorization: &[&str]) -> Result<String> {
     ///     let mut presented = Presented::new("GET", "/api/secrets/value");
     ///     presented.authorization = authorization;
@@ -159,8 +158,8 @@ impl Bearer {
     ///   bound as `INBOUND_AUTH_MODE` requires, or sent as `DPoP` although it is not bound to a key.
     /// - [`Code::TokenExpired`]: the token has expired.
     /// - [`Code::ProofInvalid`]: the token is bound to a key, and the proof is missing or wrong (RFC 9449, section 4.3).
-    /// - [`Code::SenderKeyMismatch`]: the proof or the client certificate has another key than the token.
-    /// - [`Code::KeysUnreachable`]: the issuer's keys can't be fetched. The error says when to try again.
+    /// - [`Code::SenderKeyMismatch`]: the token is bound to a different key or client certificate.
+    /// - [`Code::KeysUnreachable`]: the issuer's keys can't be fetched. The error includes a retry delay.
     pub async fn authenticate<H: Host>(&self, host: &H, presented: &Presented<'_>) -> Result<Authenticated> {
         if self.issuers.is_empty() {
             return self.anonymous("OIDC_ISSUER is not set, so no token can be verified");
@@ -183,8 +182,8 @@ impl Bearer {
         Ok(Authenticated { caller, proof, keys_fetched: Some(fetched) })
     }
 
-    /// Verifies the token of a long request once more: its key and its times. The proof is not checked again, since it
-    /// may be too old by now. Returns when the keys were fetched, as [`Authenticated::keys_fetched`] does.
+    /// Re-verifies the token's key and validity period during a long request. Skips the proof, which may have expired
+    /// by now. Returns the equivalent of [`Authenticated::keys_fetched`].
     pub(crate) async fn verify_again<H: Host>(&self, host: &H, presented: &Presented<'_>) -> Result<Option<Duration>> {
         let Ok((_, token)) = credential(presented.authorization)? else { return Ok(None) };
         let (claims, fetched) = self.claims(host, token).await?;
@@ -192,16 +191,16 @@ impl Bearer {
         Ok(Some(fetched))
     }
 
-    /// Checks a caller that the host has authenticated itself, by the same settings as a token.
+    /// Checks a host-authenticated caller against the settings that apply to tokens.
     ///
     /// # Errors
     /// - [`Code::TokenMissing`]: it has no subject, and `SECRETS_API_REQUIRE_AUTH` is on.
-    /// - [`Code::TokenExpired`]: past [`Caller::expires`].
-    /// - [`Code::TokenInvalid`]: without a sender key of the kind that `INBOUND_AUTH_MODE` asks for.
+    /// - [`Code::TokenExpired`]: [`Caller::expires`] has passed.
+    /// - [`Code::TokenInvalid`]: it lacks the kind of sender key that `INBOUND_AUTH_MODE` requires.
     pub(crate) fn check_known(&self, caller: &Caller, wall: Duration) -> Result<()> {
         check_end(caller, wall)?;
         if caller.subject.as_deref().is_none_or(str::is_empty) {
-            return self.anonymous("the program has passed a caller without a subject").map(drop);
+            return self.anonymous("the application passed a caller without a subject").map(drop);
         }
         let (dpop, mtls) = match caller.sender_key {
             Some(SenderKey::Jkt(_)) => (true, false),
@@ -211,7 +210,7 @@ impl Bearer {
         self.check_binding(dpop, mtls)
     }
 
-    /// Asks each issuer for its keys. The answers come with its name.
+    /// Fetches each issuer's keys and returns the results, labelled by issuer.
     pub(crate) async fn check_issuers<H: Host>(&self, host: &H) -> Vec<(String, Result<()>)> {
         let mut answers = Vec::new();
         for (issuer, keys) in &self.issuers {
@@ -221,7 +220,7 @@ impl Bearer {
         answers
     }
 
-    /// How many signatures of access tokens were checked. Tokens in the cache are not checked again.
+    /// Returns the number of access token signature checks so far. Cached tokens are not checked again.
     #[must_use]
     pub fn signatures_checked(&self) -> u64 {
         self.checks.load(Ordering::Relaxed)
@@ -234,16 +233,16 @@ impl Bearer {
         Ok(Authenticated { caller: Caller::anonymous(), proof: None, keys_fetched: None })
     }
 
-    /// The claims of a token that a current key of its issuer has signed, and when the issuer was asked for its keys.
+    /// Verifies the token against its issuer's current keys. Returns its claims and the time of the last key fetch.
     async fn claims<H: Host>(&self, host: &H, token: &str) -> Result<(Arc<Claims>, Duration)> {
         let jws = Jws::parse(token).map_err(|reason| invalid(format!("the token {reason}")))?;
         if jws.header.contains_key("jwk") {
-            return Err(invalid("the token brings its own key (jwk), but only keys of the issuer are accepted"));
+            return Err(invalid("the token embeds its own key (jwk), but only the issuer's keys are accepted"));
         }
         let kid = jwk::kid(&jws.header).map_err(|reason| invalid(format!("the token {reason}")))?;
         let hash: [u8; 32] = Sha256::digest(token).into();
         let known = self.lock().get(&hash);
-        // Claims that are new are not to be trusted yet. They say whose keys have to fit.
+        // New claims are untrusted until the signature is verified. They only select the issuer's keys.
         let claims = match &known {
             Some(known) => known.claims.clone(),
             None => Arc::new(Claims::read(&jws, &self.scope_claims, &self.subject_claims)?),
@@ -257,12 +256,12 @@ impl Bearer {
         let begun = keys.begun();
         let mut set = keys.get(host, 0).await?;
         if kid.is_some_and(|kid| !set.has(kid)) {
-            // The issuer may have a new key. Keys that were just fetched for this request are not fetched again.
+            // The issuer may have rotated its keys. This won't refetch keys that this request has just fetched.
             set = keys.get(host, begun).await?;
         }
-        // Another request with this token may have verified it meanwhile.
+        // A concurrent request may have verified this token in the meantime.
         let known = known.or_else(|| self.lock().get(&hash));
-        // The key must still exist, with the same id and algorithm.
+        // The key must still exist, with the same ID and algorithm.
         let is_current =
             |known: &Verified| set.candidates(kid, jws.algorithm).any(|key| *key.thumbprint == *known.thumbprint);
         if !known.is_some_and(|known| is_current(&known)) {
@@ -273,7 +272,7 @@ impl Bearer {
         Ok((claims, set.fetched))
     }
 
-    /// The key that signed it.
+    /// Returns the key in `set` that signed `jws`.
     async fn signer<'k>(&self, jws: &Jws<'_>, kid: Option<&str>, set: &'k KeySet) -> Result<&'k jwk::Key> {
         let mut tried = false;
         for key in set.candidates(kid, jws.algorithm) {
@@ -293,7 +292,7 @@ impl Bearer {
         })
     }
 
-    /// The proof, where the token is bound to a key.
+    /// Verifies the DPoP proof if the token is bound to a key.
     async fn proof(
         &self,
         scheme: Scheme,
@@ -319,7 +318,7 @@ impl Bearer {
         let expected = dpop::Expected { token, method, path, public, wall, signatures };
         let proof = dpop::verify(presented.dpop, &expected).await?;
         if proof.jkt != *jkt {
-            return Err(mismatch("the DPoP proof was made with another key than the token's cnf.jkt"));
+            return Err(mismatch("the DPoP proof's key does not match the token's cnf.jkt"));
         }
         Ok(Some(proof))
     }
@@ -336,7 +335,7 @@ impl Bearer {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache> {
-        // A panic may leave a token uncounted, which does no harm.
+        // At worst, a panic leaves the cache's size accounting off by one token.
         self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -348,7 +347,7 @@ impl fmt::Debug for Bearer {
     }
 }
 
-/// Refuses a caller whose token has expired.
+/// Rejects a caller whose token has expired.
 pub(crate) fn check_end(caller: &Caller, wall: Duration) -> Result<()> {
     if caller.end().is_some_and(|end| end <= wall) {
         return Err(Error::new(Code::TokenExpired).because("the token's exp has passed"));
@@ -362,13 +361,13 @@ enum Scheme {
     Dpop,
 }
 
-/// The access token in the headers, and how it is presented (RFC 6750, section 2.1; RFC 9449, section 7.1). The inner
-/// error says why there is none.
+/// Extracts the scheme and access token (RFC 6750, section 2.1; RFC 9449, section 7.1). The inner error explains why
+/// there is no token.
 fn credential<'a>(headers: &[&'a str]) -> Result<Result<(Scheme, &'a str), &'static str>> {
     let header = match headers {
-        [] => return Ok(Err("the request has no header Authorization")),
+        [] => return Ok(Err("the request has no Authorization header")),
         [header] => header.trim_matches([' ', '\t']),
-        _ => return Err(invalid("the request has more than one header Authorization")),
+        _ => return Err(invalid("the request has more than one Authorization header")),
     };
     let (scheme, token) = header.split_once(' ').unwrap_or((header, ""));
     let scheme = if scheme.eq_ignore_ascii_case("bearer") {
@@ -376,27 +375,27 @@ fn credential<'a>(headers: &[&'a str]) -> Result<Result<(Scheme, &'a str), &'sta
     } else if scheme.eq_ignore_ascii_case("dpop") {
         Scheme::Dpop
     } else {
-        return Ok(Err("the header Authorization is neither Bearer nor DPoP"));
+        return Ok(Err("the Authorization header is neither Bearer nor DPoP"));
     };
     match token.trim_start_matches(' ') {
-        "" => Err(invalid("the header Authorization has no token")),
+        "" => Err(invalid("the Authorization header has no token")),
         token => Ok(Ok((scheme, token))),
     }
 }
 
-/// The certificate that the token is bound to, where it is.
+/// Checks the presented certificate and returns it, if the token is bound to one.
 fn certificate_of(claims: &Claims, presented: Option<&SenderKey>) -> Result<Option<SenderKey>> {
     match (&claims.certificate, presented) {
         (None, _) => Ok(None),
         (Some(bound), Some(SenderKey::CertificateThumbprint(sent))) if bound == sent => Ok(presented.cloned()),
         (Some(_), None) => {
-            Err(mismatch("the token is bound to a client certificate, and the request came without one"))
+            Err(mismatch("the token is bound to a client certificate, but the request has none"))
         }
         (Some(_), Some(_)) => Err(mismatch("the client certificate does not match the token's cnf.x5t#S256")),
     }
 }
 
-/// A key id or issuer for an error text, if it is short and has only plain characters and these.
+/// Formats a key ID or issuer for an error, if it is short and has only unreserved characters or those in `more`.
 fn displayable(text: &str, more: &[u8]) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || more.contains(&byte);
     if (1..=MAX_SHOWN).contains(&text.len()) && text.bytes().all(plain) { format!(" ({text})") } else { String::new() }

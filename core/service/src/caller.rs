@@ -1,4 +1,4 @@
-//! The caller of an operation, as its access token or the host describes it.
+//! Caller identity, taken from an access token or supplied by the host.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-/// How far the clocks of issuer, caller and service may be apart.
+/// The allowed clock skew between issuer, caller and service.
 pub(crate) const LEEWAY: Duration = Duration::from_secs(60);
 
-/// The key that a caller has proved to hold: its thumbprint in base64url without padding.
+/// The thumbprint (unpadded base64url) of a key that the caller has proved possession of.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum SenderKey {
@@ -20,7 +20,7 @@ pub enum SenderKey {
 }
 
 impl SenderKey {
-    /// The thumbprint.
+    /// Returns the thumbprint.
     #[must_use]
     pub fn thumbprint(&self) -> &str {
         match self {
@@ -29,8 +29,8 @@ impl SenderKey {
     }
 }
 
-/// A caller. A program that authenticates callers itself fills in what it knows. A check that needs an absent field
-/// refuses the caller.
+/// The identity of a caller. An application that does its own authentication fills in the fields it knows. A check
+/// that needs a missing field rejects the caller.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Caller {
@@ -42,35 +42,35 @@ pub struct Caller {
     pub client_id: Option<String>,
     /// The audience of the token: `aud`. Empty if the token has none.
     pub audience: Vec<String>,
-    /// The scopes of the token: the values of the claims that `SECRETS_SCOPE_CLAIMS` names.
+    /// The token's scopes, read from the claims listed in `SECRETS_SCOPE_CLAIMS`.
     pub scopes: BTreeSet<String>,
-    /// The claims of the token that `PDP_SUBJECT_CLAIMS` names. The PDP gets them as properties of the subject.
+    /// The claims listed in `PDP_SUBJECT_CLAIMS`, which are sent to the PDP as subject properties.
     pub claims: Map<String, Value>,
-    /// The id of the token: `jti`.
+    /// The token ID: `jti`.
     pub token_jti: Option<String>,
     /// The SHA-256 of the token without its signature. It identifies a token that has no `jti`.
     pub token_hash: Option<[u8; 32]>,
-    /// When the token expires, in seconds since 1970: `exp`.
+    /// The token's expiry time, in Unix seconds: `exp`.
     pub expires: Option<u64>,
-    /// The key that the caller has proved to hold.
+    /// The key that the caller has proved possession of.
     pub sender_key: Option<SenderKey>,
-    /// Identifiers that link this request to others.
+    /// Correlation IDs for this request.
     pub context: Context,
 }
 
-/// Identifiers that link a request to others. The audit records them, and the PDP gets all but the trace.
+/// Correlation IDs for a request. All are audited, and all except the trace ID are sent to the PDP.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Context {
-    /// The id of the request.
+    /// The request ID.
     pub correlation_id: Option<String>,
-    /// The id of the workflow's run.
+    /// The workflow run ID.
     pub workflow_run_id: Option<String>,
-    /// The id of the node in the workflow.
+    /// The workflow node ID.
     pub node_id: Option<String>,
-    /// The id of the calling system.
+    /// The ID of the calling system.
     pub system_id: Option<String>,
-    /// The id of the trace (W3C Trace Context).
+    /// The trace ID (W3C Trace Context).
     pub trace_id: Option<String>,
 }
 
@@ -78,19 +78,19 @@ impl Caller {
     /// The name of a caller without a subject.
     pub const ANONYMOUS: &'static str = "anonymous";
 
-    /// A caller about whom nothing is known.
+    /// Creates a caller with no identity.
     #[must_use]
     pub fn anonymous() -> Self {
         Self::default()
     }
 
-    /// The subject, or [`Caller::ANONYMOUS`] if it is absent or empty.
+    /// Returns the subject, or [`Caller::ANONYMOUS`] if it is missing or empty.
     #[must_use]
     pub fn subject(&self) -> &str {
         self.subject.as_deref().filter(|subject| !subject.is_empty()).unwrap_or(Self::ANONYMOUS)
     }
 
-    /// When its token counts no more, on the wall clock: [`LEEWAY`] after its end.
+    /// Returns the wall-clock time at which the token stops being accepted: `exp` plus [`LEEWAY`].
     pub(crate) fn end(&self) -> Option<Duration> {
         self.expires.map(|end| Duration::from_secs(end).saturating_add(LEEWAY))
     }

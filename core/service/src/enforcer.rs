@@ -1,11 +1,11 @@
-//! Checks each request in a fixed order, and then carries it out.
+//! Runs the access checks on each request in a fixed order, then executes it.
 //!
 //! ```text
 //! parse → tenant guard → authentication → audience → scope → replay → rules → PDP → provider → audit
 //! ```
 //!
-//! The checks end with a [`Permit`]. Only the checks can make one, and no provider is called without it. Each operation
-//! leaves one event, whether it succeeds, is refused, fails or is cut off.
+//! Only the checks can create a [`Permit`], and no provider is called without one. Each operation records one audit
+//! event, whether it succeeds, is denied, fails or is cancelled.
 
 mod authorize;
 mod check;
@@ -42,10 +42,10 @@ use crate::resource::{Resource, ResourceGuard};
 use crate::settings::Settings;
 use crate::shared_answer::SharedAnswer;
 
-/// How far back events are shown to a subscriber who comes back after a break.
-const LONGEST_BREAK: Duration = Duration::from_secs(120);
+/// The maximum age of the events replayed to a reconnecting subscriber.
+const MAX_REPLAY_AGE: Duration = Duration::from_secs(120);
 
-/// Checks callers, and carries out what they may do.
+/// Authorises callers and executes their operations.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -61,7 +61,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     settings: Settings,
     clients: BTreeMap<Provider, Arc<Client<H>>>,
     providers: Providers,
-    /// Speaks with the issuer and the PDP, whose certificates have other roots than OpenBao's.
+    /// Sends requests to the issuer and the PDP, which use different root CAs from OpenBao.
     host: H,
     guard: ResourceGuard,
     mounts: Mounts,
@@ -69,7 +69,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     readiness: SharedAnswer<Result<()>>,
     bearer: Bearer,
     pdp: Option<Pdp>,
-    /// Without the rules of `SECRETS_POLICY`, nobody may do anything.
+    /// `None` if no rules are configured. If `SECRETS_POLICY` is set, this starts out empty and denies everything.
     rules: RwLock<Option<Rules>>,
     grants: Grants,
     store: S,
@@ -77,16 +77,16 @@ pub struct Enforcer<H, S = MemoryStore> {
     audit: Audit,
 }
 
-/// What is to be permitted.
+/// The access to authorise.
 #[derive(Debug)]
 struct Access {
     purpose: Purpose,
     resource: Resource,
-    /// Whether another provider is asked if this one can't be reached.
+    /// Whether there is another provider to try if this one is unreachable.
     has_fallbacks: bool,
 }
 
-/// A decision that lets one operation pass.
+/// Authorisation for a single operation.
 #[derive(Debug)]
 #[must_use]
 pub struct Permit {
@@ -96,23 +96,23 @@ pub struct Permit {
 }
 
 impl<H: Host> Enforcer<H> {
-    /// An enforcer for the secrets of this client. `host` sends the requests to the issuer and the PDP.
+    /// Creates an enforcer for the secrets of `client`. `host` sends the requests to the issuer and the PDP.
     pub fn new(client: Arc<Client<H>>, host: H, settings: Settings) -> Self {
         Self::with_store(client, host, settings, MemoryStore::new())
     }
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// An enforcer that keeps permits and used proofs in this store. If the system has no randomness and `TENANT_SALT` is
-    /// not set, references in the audit can be guessed; [`try_with_store`](Self::try_with_store) returns an error then.
+    /// Creates an enforcer that keeps permits and used proofs in `store`. If the system has no randomness source and
+    /// `TENANT_SALT` is unset, audit references are guessable; [`try_with_store`](Self::try_with_store) fails instead.
     pub fn with_store(client: Arc<Client<H>>, host: H, settings: Settings, store: S) -> Self {
         let mut key = [0; 32];
         host.random(&mut key);
         Self::with_key(client, host, settings, store, key)
     }
 
-    /// Like [`with_store`](Self::with_store), but fails on a system without randomness, and where each process would accept
-    /// used tokens again.
+    /// Like [`with_store`](Self::with_store), but fails if the system has no randomness source, or if single-use tokens
+    /// could be replayed against another process.
     ///
     /// # Errors
     /// [`baokit_core::Code::LocalIo`]; [`baokit_core::Code::MissingSetting`] for `SECRETS_STORE`.
@@ -131,7 +131,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     fn with_key(client: Arc<Client<H>>, host: H, mut settings: Settings, store: S, key: [u8; 32]) -> Self {
-        // Whose mounts are guarded is whose events are recorded.
+        // Audit events must name the same tenant as the guard enforces.
         client.settings().tenant().tenant().clone_into(&mut settings.tenant_id);
         let guard = ResourceGuard::new(client.settings(), settings.allowed_files.clone());
         let audit = Audit::new(&settings, key);
@@ -156,7 +156,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
     }
 
-    /// Adds a client of another provider. Its URIs may name the mounts that this client allows.
+    /// Adds a client for another provider. That provider's URIs are limited to the mounts this client allows.
     #[must_use]
     pub fn client(mut self, client: Arc<Client<H>>) -> Self {
         self.guard.add(client.settings());
@@ -174,8 +174,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self
     }
 
-    /// Lets callers do only what these rules permit: a list, which `SECRETS_POLICY` has or names. If that is set, nobody may
-    /// do anything before this call. Add all clients and providers first.
+    /// Restricts callers to what `rules` permit: the list given in `SECRETS_POLICY`, inline or as a file. If that
+    /// setting is present, everything is denied until this is called. Add all clients and providers first.
     ///
     /// ```
     /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -190,52 +190,52 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// ```
     ///
     /// # Errors
-    /// [`baokit_core::Code::InvalidSetting`], which says what is wrong with which rule.
+    /// [`baokit_core::Code::InvalidSetting`], naming the invalid rule and the reason.
     pub fn rules(self, rules: &Value) -> baokit_core::Result<Self> {
         self.replace_rules(rules)?;
         Ok(self)
     }
 
-    /// The same while the enforcer works. If the new rules are refused, the old ones stay.
+    /// Replaces the rules at runtime. If the new rules are invalid, the old ones stay in effect.
     ///
     /// # Errors
-    /// As [`Enforcer::rules`].
+    /// See [`Enforcer::rules`].
     pub fn replace_rules(&self, rules: &Value) -> baokit_core::Result<()> {
         let rules = Rules::read(rules, |text| self.guard.rule(text))?;
         *self.rules.write().unwrap_or_else(PoisonError::into_inner) = Some(rules);
         Ok(())
     }
 
-    /// Sends audit events to this sink too.
+    /// Adds a sink for audit events.
     #[must_use]
     pub fn sink(mut self, sink: impl Sink + 'static) -> Self {
         self.audit = self.audit.with_sink(sink);
         self
     }
 
-    /// Has the signatures of tokens checked by the host's platform.
+    /// Delegates signature verification to the host.
     #[must_use]
     pub fn signatures(mut self, signatures: impl Signatures + 'static) -> Self {
         self.bearer = self.bearer.with_signatures(signatures);
         self
     }
 
-    /// The settings that are enforced.
+    /// Returns the settings.
     #[must_use]
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    /// The recorded audit events, and the metrics.
+    /// Returns the audit log and metrics.
     #[must_use]
     pub fn audit(&self) -> &Audit {
         &self.audit
     }
 
-    /// The value behind a URI or a pointer: [`Operation::Read`].
+    /// Reads the value of a URI or pointer. Shorthand for [`Operation::Read`].
     ///
     /// # Errors
-    /// Those of the checks, in their order, and those of the provider.
+    /// The error from the first failed check, or from the provider.
     pub async fn get_credentials(&self, uri: &str, caller: &Caller) -> Result<SecretValue> {
         let mut who = Who::known(caller.clone());
         let resource = self.admit(&who, uri, &Operation::Read)?;
@@ -245,16 +245,16 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
     }
 
-    /// Parses a URI or pointer and checks that the tenant may use it. For a list or a search, it is a prefix.
+    /// Parses a URI or pointer and checks that the tenant may use it. For a list or search, `text` is a prefix.
     ///
     /// # Errors
-    /// The codes for an illegal URI, `TENANT_MOUNT_MISMATCH`, and [`Code::PolicyDenied`] for a file that is not in
+    /// A URI parsing error, `TENANT_MOUNT_MISMATCH`, or [`Code::PolicyDenied`] for a file that is not in
     /// `FILE_ALLOWED_NAMES`.
     pub fn admit(&self, who: &Who<'_>, text: &str, operation: &Operation) -> Result<Resource> {
         self.admit_with(who, text, operation, None, None)
     }
 
-    /// The same for a URI whose mount or version may be given as parameters of their own.
+    /// Like [`admit`](Self::admit), with the mount and version as optional separate parameters.
     pub(crate) fn admit_with(
         &self,
         who: &Who<'_>,
@@ -273,21 +273,21 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(resource.widened_for(operation).unwrap_or(resource))
     }
 
-    /// Admits a secret or a pointer for this purpose.
+    /// Parses and checks a secret URI or pointer, auditing a failure under `purpose`.
     pub(crate) fn secret(&self, who: &Who<'_>, purpose: Purpose, text: &str) -> Result<Resource> {
         self.guard.secret(text, None, None).map_err(|error| self.refuse(who, purpose, None, error))
     }
 
-    /// The tenant itself, for requests that are about no single secret.
+    /// Returns the tenant resource, for requests that don't target a specific secret.
     pub(crate) fn tenant(&self) -> Resource {
         Resource::Tenant(self.guard.tenant_resource())
     }
 
-    /// Checks a caller, and carries out its operation. If the provider of a read can't be reached, the next one of
-    /// `VAULT_FALLBACK_ORDER` is asked, with checks of its own.
+    /// Authorises and executes an operation. If the provider is unreachable, a read falls back to the next one in
+    /// `VAULT_FALLBACK_ORDER`, which is authorised separately.
     ///
     /// # Errors
-    /// Those of the checks, in their order, and those of the provider.
+    /// The error from the first failed check, or from the provider.
     pub async fn run(&self, who: &mut Who<'_>, resource: Resource, operation: Operation) -> Result<Outcome> {
         let resource = resource.widened_for(&operation).unwrap_or(resource);
         let others: Vec<_> = match operation {
@@ -296,10 +296,10 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             }
             _ => Vec::new(),
         };
-        // Boxed, since the compiler follows futures into one another to a limited depth, of which callers need some.
+        // Boxed so that nested future types don't exhaust the compiler's recursion limit in calling crates.
         let mut result = Box::pin(self.run_at(who, resource, operation, !others.is_empty())).await;
         let mut others = others.into_iter();
-        // An answer is final, also a refusal and that there is no such secret.
+        // Any response is final, including a denial or "not found".
         while result.as_ref().is_err_and(is_unreachable)
             && let Some((other, operation)) = others.next()
         {
@@ -320,33 +320,33 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.carry_out(permit, operation).await
     }
 
-    /// Authenticates the caller, unless an earlier operation of this request did.
+    /// Authenticates the caller, unless an earlier operation in this request already did.
     pub(crate) async fn authenticate(&self, who: &mut Who<'_>, purpose: Purpose) -> Result<()> {
         if who.is_identified() {
             return Ok(());
         }
-        // A caller whom the host has named is on record by that name, even if it is refused.
+        // Audit a host-supplied caller under its own name, even if it is rejected.
         let caller = who.shared().clone();
         let seen = who.identify(&self.bearer, &self.host).await.map(drop);
         seen.inspect_err(|error| self.record_refusal(error.code(), purpose, None, &caller, None))
     }
 
-    /// Makes all checks that come before the call to the provider. The mount is checked again, since the resource may
-    /// come from the enforcer of another tenant.
+    /// Runs all checks that precede the provider call. The mount is checked again, since `resource` may come from
+    /// another tenant's enforcer.
     ///
     /// # Errors
-    /// In the order of the checks: `TENANT_MOUNT_MISMATCH`; [`Code::TokenMissing`] and the others of authentication;
+    /// In check order: `TENANT_MOUNT_MISMATCH`; [`Code::TokenMissing`] and other authentication errors;
     /// [`Code::AudienceMismatch`]; [`Code::ScopeMissing`]; [`Code::ProofReplayed`], [`Code::TokenReplayed`],
     /// [`Code::ReplayStoreFull`]; [`Code::SenderKeyMismatch`], [`Code::PdpUnreachable`], [`Code::PolicyDenied`], and
-    /// those of the provider, whose metadata the PDP judges by. [`Code::StoreUnreachable`] may come from the last two
-    /// checks.
+    /// provider errors from fetching metadata for the PDP. The last two checks may also fail with
+    /// [`Code::StoreUnreachable`].
     pub async fn permit(&self, who: &mut Who<'_>, purpose: Purpose, resource: Resource) -> Result<Permit> {
         self.permit_access(who, Access { purpose, resource, has_fallbacks: false }).await
     }
 
     async fn permit_access(&self, who: &mut Who<'_>, access: Access) -> Result<Permit> {
         let started = self.host.now().monotonic;
-        // A caller who hangs up meanwhile leaves an event too, under its name once that is known.
+        // Record an event even if the caller disconnects, under its name if that is known by then.
         let progress = Progress::new(who);
         let event = OpenEvent::new(|completion| self.record_undecided(&completion, &access, &progress));
         let decided = self.decide(who, &access, &progress).await;
@@ -383,13 +383,13 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
     }
 
-    /// The checks that are about the caller alone.
+    /// Runs the checks that don't depend on the resource.
     async fn check_caller(&self, who: &mut Who<'_>, purpose: Purpose, progress: &Progress) -> Result<Arc<Caller>> {
         let caller = who.identify(&self.bearer, &self.host).await?;
         progress.identified(&caller);
         policy::check_audience(&self.settings, &caller)?;
         policy::check_scope(&self.settings, &caller, purpose)?;
-        // The refusal is an event, too: it shows whether the sink works again.
+        // This rejection is audited too, which detects when the sink has recovered.
         if self.settings.audit_required && self.audit.is_failing() {
             return Err(Error::new(Code::AuditFailed));
         }
@@ -397,7 +397,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(caller)
     }
 
-    /// Whether a rule permits it, where there are rules.
+    /// Checks the access rules, if any are configured.
     fn check_rules(&self, caller: &Caller, Access { purpose, resource, .. }: &Access) -> Result<()> {
         let rules = self.rules.read().unwrap_or_else(PoisonError::into_inner);
         rules.as_ref().map_or(Ok(()), |rules| rules.check(caller, *purpose, resource.as_str()))
@@ -408,7 +408,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.rules.read().unwrap_or_else(PoisonError::into_inner).as_ref().map(Rules::to_vec).unwrap_or_default()
     }
 
-    /// Asks the PDP, and keeps its decision.
+    /// Queries the PDP and stores its decision.
     async fn ask(
         &self,
         pdp: &Pdp,
@@ -422,7 +422,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let (tenant_id, purpose, resource) = (self.guard.tenant(), access.purpose, access.resource.as_str());
         let question = Question { tenant_id, caller, purpose, resource, attributes };
         let asked = self.host.now().monotonic;
-        let (decision, refusal) = self.count_answer(asked, pdp.judge(&self.host, &question).await)?;
+        let (decision, refusal) = self.record_pdp_metrics(asked, pdp.judge(&self.host, &question).await)?;
         if let Some(refusal) = refusal {
             progress.denied_by(Basis::of(&decision));
             return Err(refusal);
@@ -430,18 +430,18 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.grants.keep(&self.store, binding, &decision, self.host.now()).await
     }
 
-    /// Counts an answer of the PDP in the metrics.
-    fn count_answer<T>(&self, asked: Duration, answer: Result<T>) -> Result<T> {
+    /// Records the latency of a PDP call, and whether it failed.
+    fn record_pdp_metrics<T>(&self, asked: Duration, answer: Result<T>) -> Result<T> {
         let metrics = self.audit.metrics();
         metrics.pdp_latency(self.host.now().monotonic.saturating_sub(asked));
         answer.inspect_err(|_| metrics.pdp_error())
     }
 
-    /// Carries out a permitted operation.
+    /// Executes a permitted operation.
     ///
     /// # Errors
-    /// Those of the provider; [`Code::OperationNotSupported`] if it does not support the operation;
-    /// [`Code::PolicyDenied`] if the permit is for something else.
+    /// The provider's error; [`Code::OperationNotSupported`] if it does not support the operation;
+    /// [`Code::PolicyDenied`] if the permit doesn't cover the operation.
     pub async fn carry_out(&self, permit: Permit, operation: Operation) -> Result<Outcome> {
         let (name, kind, named) = (operation.name(), operation.event(), operation.versions());
         let began = self.host.now();
@@ -460,47 +460,47 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         result
     }
 
-    /// Records a permit for which no provider is asked: to read the audit, or for a program that acts itself.
+    /// Audits a permit that involves no provider call: for reading the audit log, or from `authorize`.
     pub(crate) fn record_read(&self, permit: Permit) {
         self.record_completion(&permit, Kind::Permit, Completion::default());
     }
 
-    /// The events, for as long as the caller's authentication counts. A subscriber who comes back goes on after the
-    /// last event, but is shown no more of the past than [`LONGEST_BREAK`].
+    /// Subscribes to events until the caller's authentication expires. A reconnecting subscriber resumes after the
+    /// event `after`, but at most [`MAX_REPLAY_AGE`] in the past.
     pub(crate) fn subscribe(&self, who: &Who<'_>, permit: Permit, after: Option<&str>) -> Subscription {
         let now = self.host.now();
         self.record_read(permit);
         let events = self.audit.subscribe(after).lasting(who.valid_for(now));
-        events.not_before(now.wall.saturating_sub(LONGEST_BREAK))
+        events.not_before(now.wall.saturating_sub(MAX_REPLAY_AGE))
     }
 
-    /// Whether secrets can be read: each cluster has a node that is initialised and unsealed, or one cluster has if
-    /// `VAULT_ENABLE_FALLBACK` is on. OpenBao is asked once a second at most, and has 900 ms to answer.
+    /// Checks that each cluster has an initialised, unsealed node. With `VAULT_ENABLE_FALLBACK`, one cluster is enough.
+    /// OpenBao is probed at most once a second, with a 900 ms timeout.
     ///
     /// # Errors
-    /// That of the last node that was asked.
+    /// The error from the last node probed.
     pub async fn ready(&self) -> Result<()> {
         let (clients, any) = (self.clients.values().map(AsRef::as_ref), !self.settings.fallback.is_empty());
         readiness::check(&self.readiness, &self.host, clients, any).await
     }
 
-    /// The monotonic clock.
+    /// Returns the monotonic time.
     pub(crate) fn now(&self) -> Duration {
         self.host.now().monotonic
     }
 
-    /// How the URIs of all allowed KVv2 mounts begin, such as `openbao+kv2://secret`.
+    /// Returns the base URIs of all allowed KVv2 mounts, such as `openbao+kv2://secret`.
     pub(crate) fn places(&self) -> Vec<String> {
         let places = |settings: &baokit_core::Settings| {
-            // The others have their provider before them, such as `azure:vault`.
+            // Skip non-KV mounts, which have a provider prefix such as `azure:vault`.
             let mounts = settings.tenant().mounts().iter().filter(|mount| !mount.wire().contains(':'));
             mounts.map(|mount| format!("{}://{}", settings.provider(), mount.wire())).collect::<Vec<_>>()
         };
         self.clients.values().flat_map(|client| places(client.settings())).collect()
     }
 
-    /// How long a client has for one operation. The host's own providers have as long, and so have the failures of a
-    /// bulk request together.
+    /// Returns the client's per-operation timeout. It also limits calls to host-registered providers, and the total
+    /// time that a bulk request spends on failures.
     pub(crate) fn deadline(&self) -> Duration {
         self.clients.values().next().map_or(Duration::ZERO, |client| client.settings().deadline())
     }

@@ -1,7 +1,7 @@
-//! Other secrets engines of OpenBao: `openbao+database://database/app` is the role `app` of the mount `database`.
+//! Non-KV secrets engines. For example, `openbao+database://database/app` is the role `app` on the mount `database`.
 //!
-//! Each operation is one row here, and one in the table of end points. A mount is allowed for one engine:
-//! `TENANT_ALLOWED_MOUNTS` has `openbao+database:database`.
+//! Each operation has one constant here and one entry in the route table. Mounts are allowed per engine, with a
+//! `TENANT_ALLOWED_MOUNTS` entry such as `openbao+database:database`.
 
 mod leases;
 
@@ -15,29 +15,29 @@ use crate::resource::ForeignUri;
 pub(crate) use leases::Leases;
 use leases::ParentToken;
 
-/// The schemes of their URIs. What follows the plus sign is the type of the mount, as OpenBao calls it.
+/// The engines' URI schemes. The part after `+` is OpenBao's mount type.
 pub(crate) const SCHEMES: [&str; 3] = ["openbao+database", "openbao+transit", "openbao+pki"];
 
-/// An operation of another engine than KVv2.
+/// An operation on a non-KV secrets engine.
 #[derive(Debug)]
 pub struct EngineOperation {
-    /// Its name in metrics.
+    /// The name used in metrics.
     pub(crate) name: &'static str,
     pub(crate) purpose: Purpose,
     scheme: &'static str,
-    /// Where OpenBao has it: between the mount and the name, or in `sys`, for a lease of that name.
+    /// The API path segment between mount and name, or the full `sys/leases/` path for a lease operation.
     path: &'static str,
-    /// The texts in its body; `?` marks what is optional. They go to OpenBao as they are.
+    /// The request's string fields, passed to OpenBao unchanged. A trailing `?` marks an optional field.
     pub(crate) fields: &'static [&'static str],
-    /// What the answer has of OpenBao's. `value` is all of its `data`.
+    /// The fields copied from OpenBao's response. `value` is the whole `data` object.
     pub(crate) answer: &'static [&'static str],
-    /// What the API's description calls body and answer.
+    /// The OpenAPI schema names of the request and the response.
     pub(crate) schemas: [&'static str; 2],
 }
 
 const LEASES: &str = "sys/leases/";
 
-/// Makes credentials that end with their lease.
+/// Generates leased credentials.
 pub(crate) const LEASE: EngineOperation = EngineOperation {
     name: "lease",
     purpose: Purpose::Lease,
@@ -48,7 +48,7 @@ pub(crate) const LEASE: EngineOperation = EngineOperation {
     schemas: ["Role", "Lease"],
 };
 
-/// Lengthens a lease.
+/// Renews a lease.
 pub(crate) const RENEW_LEASE: EngineOperation = EngineOperation {
     name: "renew_lease",
     purpose: Purpose::RenewLease,
@@ -59,7 +59,7 @@ pub(crate) const RENEW_LEASE: EngineOperation = EngineOperation {
     ..LEASE
 };
 
-/// Ends a lease, and the credentials with it.
+/// Revokes a lease and its credentials.
 pub(crate) const REVOKE_LEASE: EngineOperation = EngineOperation {
     name: "revoke_lease",
     purpose: Purpose::RevokeLease,
@@ -70,7 +70,7 @@ pub(crate) const REVOKE_LEASE: EngineOperation = EngineOperation {
     ..LEASE
 };
 
-/// Encrypts with a key that never leaves OpenBao. Plaintexts and inputs are in base64, as OpenBao has them.
+/// Encrypts with a Transit key. Plaintexts and inputs are base64-encoded, as in OpenBao's API.
 pub(crate) const ENCRYPT: EngineOperation = EngineOperation {
     name: "encrypt",
     purpose: Purpose::Encrypt,
@@ -81,7 +81,7 @@ pub(crate) const ENCRYPT: EngineOperation = EngineOperation {
     schemas: ["Plaintext", "Ciphertext"],
 };
 
-/// Decrypts what was encrypted with a key.
+/// Decrypts with a Transit key.
 pub(crate) const DECRYPT: EngineOperation = EngineOperation {
     name: "decrypt",
     purpose: Purpose::Decrypt,
@@ -92,7 +92,7 @@ pub(crate) const DECRYPT: EngineOperation = EngineOperation {
     ..ENCRYPT
 };
 
-/// Signs with a key.
+/// Signs with a Transit key.
 pub(crate) const SIGN: EngineOperation = EngineOperation {
     name: "sign",
     purpose: Purpose::Sign,
@@ -103,7 +103,7 @@ pub(crate) const SIGN: EngineOperation = EngineOperation {
     ..ENCRYPT
 };
 
-/// Checks a signature.
+/// Verifies a signature.
 pub(crate) const VERIFY: EngineOperation = EngineOperation {
     name: "verify",
     purpose: Purpose::Verify,
@@ -126,15 +126,15 @@ pub(crate) const ISSUE: EngineOperation = EngineOperation {
 };
 
 impl EngineOperation {
-    /// Whether a body has the fields that it takes, and no others.
+    /// Returns `true` if `body` has all required fields, no unknown ones, and only string values.
     pub(crate) fn takes(&self, body: &Map<String, Value>) -> bool {
         let is_known = |name: &String| self.fields.iter().any(|field| field.trim_end_matches('?') == name);
-        let is_there = |field: &&str| field.ends_with('?') || body.contains_key(*field);
-        body.iter().all(|(name, value)| is_known(name) && value.is_string()) && self.fields.iter().all(is_there)
+        let is_present = |field: &&str| field.ends_with('?') || body.contains_key(*field);
+        body.iter().all(|(name, value)| is_known(name) && value.is_string()) && self.fields.iter().all(is_present)
     }
 
-    /// The answer for the caller, of OpenBao's.
-    fn answer_of(&self, mut document: SecretValue) -> SecretValue {
+    /// Extracts the caller's response from OpenBao's.
+    fn extract_response(&self, mut document: SecretValue) -> SecretValue {
         let document = document.expose_mut();
         let mut data = document.get_mut("data").map(Value::take).unwrap_or_default();
         let mut answer = Map::new();
@@ -147,7 +147,7 @@ impl EngineOperation {
     }
 }
 
-/// Carries out what was permitted, for the role or key of this URI.
+/// Executes a permitted operation on the role or key that `uri` names.
 pub(crate) async fn carry_out<H: Host>(
     client: &Client<H>,
     leases: &Leases,
@@ -163,17 +163,17 @@ pub(crate) async fn carry_out<H: Host>(
         return refused(CoreCode::VersionNotAllowed);
     }
     if uri.scheme() != operation.scheme {
-        let reason = format!("this needs a URI that begins with {}://", operation.scheme);
+        let reason = format!("this operation requires a URI that starts with {}://", operation.scheme);
         return Err(Error::new(Code::OperationNotSupported).because(reason));
     }
     let (mount, name) = uri.mount_and_name();
     if let Some(lease) = body.expose().get("lease_id").and_then(Value::as_str) {
-        // Its id begins with the path that it was made at. Another role's is for another permit.
+        // A lease ID starts with the path that issued it. The permit doesn't cover another role's leases.
         if !lease.starts_with(&format!("{mount}/{}/{name}/", LEASE.path)) {
             let reason = "the lease belongs to another URI";
             return Err(CoreError::new(CoreCode::NotFound).about(uri.as_str().to_owned()).because(reason).into());
         }
-        if operation.purpose == Purpose::RevokeLease && is_over(client, lease).await? {
+        if operation.purpose == Purpose::RevokeLease && lease_is_gone(client, lease).await? {
             return Ok(Outcome::Unchanged);
         }
     }
@@ -186,7 +186,7 @@ pub(crate) async fn carry_out<H: Host>(
         Purpose::Lease | Purpose::RenewLease => Some(ParentToken::look_up(client).await?),
         _ => None,
     };
-    // If the response is lost, the request is sent once more, unless it creates a credential.
+    // Retry once if the response is lost, unless the request creates a credential.
     let mut may_repeat = !matches!(operation.purpose, Purpose::Lease | Purpose::Issue);
     let mut document = loop {
         match client.request(method, &path, body).await {
@@ -203,11 +203,11 @@ pub(crate) async fn carry_out<H: Host>(
     if *operation.answer == ["changed"] {
         return Ok(Outcome::Done);
     }
-    Ok(Outcome::Answer(operation.answer_of(document)))
+    Ok(Outcome::Answer(operation.extract_response(document)))
 }
 
-/// Whether the lease has ended already. If that can't be found out, it counts as running, and is revoked.
-async fn is_over<H: Host>(client: &Client<H>, lease: &str) -> Result<bool> {
+/// Returns `true` if the lease no longer exists. If that can't be determined, it is assumed live and gets revoked.
+async fn lease_is_gone<H: Host>(client: &Client<H>, lease: &str) -> Result<bool> {
     let body = json!({"lease_id": lease}).into();
     match client.request("POST", "sys/leases/lookup", Some(&body)).await {
         Err(error) if error.code() == CoreCode::NotFound => Ok(true),

@@ -1,6 +1,6 @@
-//! Errors of policy enforcement and the Secrets API: one table of codes, besides those of the client.
+//! Errors and error codes for policy enforcement and the Secrets API, in addition to the client's.
 //!
-//! An error says what was wrong with a request. It never repeats a token, a proof or a secret.
+//! An error never contains a token, a proof or a secret.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -8,49 +8,49 @@ use std::time::Duration;
 
 use baokit_core::Family;
 
-/// The result of every function here that can fail.
+/// A `Result` whose error type defaults to [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 macro_rules! codes {
     ($( $(#[doc = $doc:literal])+ $name:ident = $text:literal, $status:literal, $kind:literal, $advice:literal; )+) => {
-        /// Why a request was refused or failed, as a stable name that programs can compare.
+        /// A stable error code that identifies why a request was rejected or failed.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Code {
             $( $(#[doc = $doc])+ $name, )+
-            /// A code of the client of OpenBao.
+            /// An error code from the OpenBao client.
             Core(baokit_core::Code),
         }
 
         impl Code {
-            /// All codes except those of the client, in the order of the table.
+            /// All codes except the client's, in declaration order.
             pub const ALL: &'static [Self] = &[$( Self::$name, )+];
 
-            /// The stable text, such as `SECRET_AUTHZ_FAILED`.
+            /// Returns the stable name, such as `SECRET_AUTHZ_FAILED`.
             #[must_use]
             pub fn as_str(self) -> &'static str {
                 match self { $( Self::$name => $text, )+ Self::Core(code) => code.as_str() }
             }
 
-            /// The HTTP status of the answer.
+            /// Returns the HTTP response status.
             #[must_use]
             pub fn status(self) -> u16 {
                 match self { $( Self::$name => $status, )+ Self::Core(code) => code.http_status() }
             }
 
-            /// The field `error` of the answer: a name from RFC 6750 or RFC 9449, where they define one.
+            /// Returns the `error` field of the response, using the RFC 6750 or RFC 9449 name if there is one.
             #[must_use]
             pub fn kind(self) -> &'static str {
                 match self { $( Self::$name => $kind, )+ Self::Core(code) => code.family().as_str() }
             }
 
-            /// Whether a check refused the request. Otherwise something failed.
+            /// Returns `true` if an access check rejected the request, as opposed to a failure.
             #[must_use]
             pub fn is_refusal(self) -> bool {
                 matches!(self.status(), 401 | 403) || self == Self::Core(baokit_core::Code::TenantMountMismatch)
             }
 
-            /// Who failed, for a status from 500 on: this `service`, or a `backend`, such as OpenBao, the issuer or the PDP.
+            /// For a 5xx status, returns what failed: this `service`, or a `backend` (OpenBao, the issuer or the PDP).
             #[must_use]
             pub fn failed(self) -> Option<&'static str> {
                 let is_backend = match self {
@@ -61,7 +61,7 @@ macro_rules! codes {
                 (self.status() >= 500).then_some(if is_backend { "backend" } else { "service" })
             }
 
-            /// What to do next.
+            /// Returns advice on how to resolve the error.
             #[must_use]
             pub fn advice(self) -> &'static str {
                 match self { $( Self::$name => $advice, )+ Self::Core(code) => code.advice() }
@@ -71,62 +71,60 @@ macro_rules! codes {
 }
 
 codes! {
-    /// The body, the query or a header of the request is malformed.
-    InvalidRequest = "INVALID_REQUEST", 400, "invalid_request", "compare the request with the description at /openapi.json";
-    /// The service requires an access token, and the request has none.
+    /// The request body, query or a header is malformed.
+    InvalidRequest = "INVALID_REQUEST", 400, "invalid_request", "check the request against /openapi.json";
+    /// The required access token is missing.
     TokenMissing = "TOKEN_MISSING", 401, "unauthorized", "send an access token: Authorization: Bearer …, or DPoP …";
     /// The access token is malformed, not signed by the issuer, of the wrong type, or not valid yet.
     TokenInvalid = "TOKEN_INVALID", 401, "invalid_token", "get an access token from the issuer that the service trusts";
     /// The access token has expired.
     TokenExpired = "TOKEN_EXPIRED", 401, "invalid_token", "get a new access token";
-    /// The access token was used before, and the service accepts each token once (`ANTI_REPLAY_TTL_S`).
+    /// The access token was already used, and tokens are single-use (`ANTI_REPLAY_TTL_S`).
     TokenReplayed = "TOKEN_REPLAYED", 401, "invalid_token", "get a new access token for each request";
-    /// The DPoP proof (RFC 9449) is missing, malformed, too old, or made for another request.
-    ProofInvalid = "DPOP_PROOF_INVALID", 401, "invalid_dpop_proof", "make a new DPoP proof for this request, with the key that the token is bound to";
-    /// The DPoP proof was used before.
-    ProofReplayed = "DPOP_PROOF_REPLAYED", 401, "invalid_dpop_proof", "make a new DPoP proof for each request";
-    /// The request was sent with another DPoP key or client certificate than the one that the token, or an earlier
-    /// permit, is bound to.
+    /// The DPoP proof (RFC 9449) is missing, malformed, too old, or for a different request.
+    ProofInvalid = "DPOP_PROOF_INVALID", 401, "invalid_dpop_proof", "create a new DPoP proof for this request, with the key that the token is bound to";
+    /// The DPoP proof was already used.
+    ProofReplayed = "DPOP_PROOF_REPLAYED", 401, "invalid_dpop_proof", "create a new DPoP proof for each request";
+    /// The DPoP key or client certificate differs from the one that the token, or an earlier permit, is bound to.
     SenderKeyMismatch = "SENDER_KEY_MISMATCH", 401, "invalid_token", "use the DPoP key or the client certificate that the token is bound to";
     /// The access token is for another audience.
     AudienceMismatch = "SECRET_AUTHZ_FAILED", 403, "invalid_audience", "get a token for the audience of this service";
     /// The access token lacks the scope that the operation needs.
-    ScopeMissing = "SECRET_AUTHZ_FAILED", 403, "insufficient_scope", "get a token with the scope that is named";
+    ScopeMissing = "SECRET_AUTHZ_FAILED", 403, "insufficient_scope", "get a token with the required scope";
     /// The policy decision point (PDP) denied the operation, or the file is not in `FILE_ALLOWED_NAMES`.
-    PolicyDenied = "SECRET_AUTHZ_FAILED", 403, "access_denied", "no policy allows this; ask the administrator of the policies for access";
+    PolicyDenied = "SECRET_AUTHZ_FAILED", 403, "access_denied", "no policy allows this; ask the policy administrator for access";
     /// The API has no such path.
-    RouteNotFound = "ROUTE_NOT_FOUND", 404, "not_found", "check the path: /openapi.json lists all end points";
-    /// The end point exists, but not with this method.
-    MethodNotAllowed = "METHOD_NOT_ALLOWED", 405, "method_not_allowed", "use a method that the header Allow names";
+    RouteNotFound = "ROUTE_NOT_FOUND", 404, "not_found", "check the path: /openapi.json lists all endpoints";
+    /// The endpoint does not support this method.
+    MethodNotAllowed = "METHOD_NOT_ALLOWED", 405, "method_not_allowed", "use a method listed in the Allow header";
     /// The request body did not arrive in time.
     BodyTimeout = "BODY_TIMEOUT", 408, "invalid_request", "send the whole body without pauses";
     /// The request body is over the limit.
     BodyTooLarge = "BODY_TOO_LARGE", 413, "invalid_request", "send at most 2 MiB and 10,000 JSON values in one request";
-    /// Authentication is off, and the request's `Host` isn't this machine.
-    HostNotLocal = "HOST_NOT_LOCAL", 421, "invalid_request", "call the service by localhost, or switch authentication on";
-    /// The header `Content-Type` is not `application/json`.
-    UnsupportedMediaType = "UNSUPPORTED_MEDIA_TYPE", 415, "invalid_request", "send JSON, with the header Content-Type: application/json";
-    /// The provider or the end point does not support the operation.
-    OperationNotSupported = "OPERATION_NOT_SUPPORTED", 501, "not_supported", "use an end point and a provider that support the operation";
+    /// Authentication is disabled, and the `Host` header isn't a local address.
+    HostNotLocal = "HOST_NOT_LOCAL", 421, "invalid_request", "call the service through localhost, or enable authentication";
+    /// The `Content-Type` header is not `application/json`.
+    UnsupportedMediaType = "UNSUPPORTED_MEDIA_TYPE", 415, "invalid_request", "send JSON with Content-Type: application/json";
+    /// The provider or endpoint does not support the operation.
+    OperationNotSupported = "OPERATION_NOT_SUPPORTED", 501, "not_supported", "use an endpoint and a provider that support the operation";
     /// A move copied the secret, but could not delete the source.
     MoveIncomplete = "MOVE_INCOMPLETE", 502, "provider_failure", "read the source again before you delete it: it may have changed";
     /// A provider other than OpenBao failed.
     ProviderFailed = "PROVIDER_FAILED", 502, "provider_failure", "check that the file or server behind the provider exists and can be read";
-    /// The service handles as many requests as it may.
+    /// The service has reached its concurrency limit.
     Overloaded = "OVERLOADED", 503, "temporarily_unavailable", "try again in a second";
-    /// The store of used DPoP proofs and tokens is full, so a replay could not be detected.
+    /// The store of used DPoP proofs and tokens is full, so replays can't be detected.
     ReplayStoreFull = "REPLAY_STORE_FULL", 503, "temporarily_unavailable", "try again later, when older entries have expired";
-    /// The store of permits and used DPoP proofs does not answer.
+    /// The store of permits and used DPoP proofs is unavailable.
     StoreUnreachable = "STORE_UNREACHABLE", 503, "temporarily_unavailable", "try again later; the operator should check the store (SECRETS_STORE)";
     /// The issuer's public keys can't be fetched.
     KeysUnreachable = "KEYS_UNREACHABLE", 503, "temporarily_unavailable", "try again later; the operator should check the identity provider (OIDC_ISSUER)";
-    /// The policy decision point (PDP) does not answer with a decision.
+    /// The policy decision point (PDP) did not return a decision.
     PdpUnreachable = "PDP_UNREACHABLE", 503, "temporarily_unavailable", "try again later; the operator should check the PDP (PDP_URL)";
-    /// The audit can't be written, and `AUDIT_REQUIRED` is on.
-    AuditFailed = "AUDIT_FAILED", 503, "temporarily_unavailable", "try again later; the operator should check where the audit is written, such as a full disk";
-    /// The policy decision point (PDP) permits the operation only with an obligation that the service can't fulfil, such as
-    /// a step-up or an approval.
-    ObligationNotSupported = "OBLIGATION_NOT_SUPPORTED", 403, "access_denied", "ask the administrator of the policies for a permit without the obligation that is named";
+    /// The audit log can't be written, and `AUDIT_REQUIRED` is on.
+    AuditFailed = "AUDIT_FAILED", 503, "temporarily_unavailable", "try again later; the operator should check the audit log, for example for a full disk";
+    /// The PDP's permit has an obligation that the service can't fulfil, such as step-up or approval.
+    ObligationNotSupported = "OBLIGATION_NOT_SUPPORTED", 403, "access_denied", "ask the policy administrator for a permit without this obligation";
 }
 
 impl fmt::Display for Code {
@@ -135,11 +133,11 @@ impl fmt::Display for Code {
     }
 }
 
-/// A request that was refused, or failed.
+/// The error for a rejected or failed request.
 #[derive(Clone)]
 pub struct Error {
     inner: Box<Inner>,
-    /// Whether the caller is told only the code.
+    /// Whether the public message is limited to the code and its advice.
     hides_details: bool,
 }
 
@@ -154,14 +152,14 @@ impl Error {
         Self { inner: Box::new(inner), hides_details: false }
     }
 
-    /// Hides everything but the code from the caller, who is not authorised yet.
+    /// Hides the details from a caller that is not authorised yet.
     pub(crate) fn without_details(mut self) -> Self {
         self.hides_details = true;
         self
     }
 
-    /// The text for the caller: without nodes, tries and the words of a server. [`Display`](fmt::Display) has them all,
-    /// for the host's log.
+    /// Returns the message for the caller, which omits nodes, attempts and server messages.
+    /// [`Display`](fmt::Display) includes them, for the host's log.
     pub(crate) fn public_message(&self) -> String {
         let code = self.code();
         let (subject, reason) = match &*self.inner {
@@ -175,7 +173,7 @@ impl Error {
             Inner::Core(error) => match (error.code().family(), error.code()) {
                 (Family::Server | Family::Transport, _) => (None, None),
                 (_, baokit_core::Code::InvalidSetting | baokit_core::Code::MissingSetting) => (None, None),
-                // No server was asked, so the reason is about the request itself.
+                // No server was contacted, so the reason only describes the request.
                 _ if error.node().is_none() => return self.to_string(),
                 (Family::Caller, _) => (error.subject(), error.reason()),
                 _ => (error.subject(), None),
@@ -186,18 +184,18 @@ impl Error {
         format!("{code}: {subject}{reason}{}", code.advice())
     }
 
-    /// The text for a log: without the path of the secret. Next to the id of the request it would say whose path the
-    /// reference is that the audit has for this id.
+    /// Returns the message for logs, with the secret's path redacted. Logged next to the request ID, the path would
+    /// reveal which secret that request's audit reference belongs to.
     #[must_use]
     pub fn without_path(&self) -> String {
         let text = self.to_string();
-        // Nodes and settings are no paths.
+        // The subject can also be a node URL or a setting name, which need no redaction.
         let path =
             self.core().and_then(baokit_core::Error::subject).filter(|it| it.contains('/') && !it.starts_with("http"));
         path.map_or_else(|| text.clone(), |path| text.replace(path, "[path]"))
     }
 
-    /// An error with this code.
+    /// Creates an error with the given code.
     #[must_use]
     pub fn new(code: Code) -> Self {
         match code {
@@ -209,7 +207,7 @@ impl Error {
         }
     }
 
-    /// Adds the reason. Never pass a token, a value, or text that a caller or a server sent.
+    /// Sets the reason. Never pass a token, a secret value, or input from a caller or server.
     #[must_use]
     pub fn because(mut self, because: impl Into<Cow<'static, str>>) -> Self {
         match &mut *self.inner {
@@ -219,7 +217,7 @@ impl Error {
         self
     }
 
-    /// Adds the time after which the same request may succeed.
+    /// Sets how long to wait before retrying.
     #[must_use]
     pub fn with_retry_after(mut self, time: Duration) -> Self {
         if let Inner::Own { retry_after, .. } = &mut *self.inner {
@@ -228,7 +226,7 @@ impl Error {
         self
     }
 
-    /// The stable code.
+    /// Returns the error code.
     #[must_use]
     pub fn code(&self) -> Code {
         match &*self.inner {
@@ -237,7 +235,7 @@ impl Error {
         }
     }
 
-    /// After which time the same request may succeed, if that is known.
+    /// Returns how long to wait before retrying, if known.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         match &*self.inner {
@@ -246,13 +244,13 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed later without any other change.
+    /// Returns `true` if retrying the same request may succeed.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         self.core().map_or_else(|| self.code().status() == 503, baokit_core::Error::is_retryable)
     }
 
-    /// The error of the client of OpenBao, if it is one.
+    /// Returns the underlying OpenBao client error, if any.
     #[must_use]
     pub fn core(&self) -> Option<&baokit_core::Error> {
         match &*self.inner {
@@ -264,7 +262,7 @@ impl Error {
 
 impl From<baokit_core::Error> for Error {
     fn from(error: baokit_core::Error) -> Self {
-        // The client had too much to do itself: the server may be well.
+        // The client hit its own concurrency limit; the server may be healthy.
         const LIMIT: &str = "VAULT_MAX_CONCURRENT_OPERATIONS";
         if error.code() == baokit_core::Code::DeadlineExceeded && error.subject() == Some(LIMIT) {
             return Self::new(Code::Overloaded).because(format!("the limit {LIMIT} is reached"));

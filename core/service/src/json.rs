@@ -1,8 +1,8 @@
-//! JSON objects in which what is not known is left out, instead of being null.
+//! Helpers for JSON objects that omit unknown values.
 
 use serde_json::Value;
 
-/// The object without its members that are null.
+/// Removes the null members of `object`.
 pub(crate) fn without_nulls(mut object: Value) -> Value {
     if let Value::Object(members) = &mut object {
         members.retain(|_, value| !value.is_null());

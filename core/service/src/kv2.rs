@@ -1,4 +1,4 @@
-//! Carries out operations on KVv2 secrets with the client, and stamps a new secret with its creator and owner.
+//! Executes KVv2 operations. New secrets are stamped: their `custom_metadata` records creator, creation time and owner.
 
 mod list;
 mod transfer;
@@ -25,23 +25,22 @@ use crate::providers::{Changed, Found, VersionEntry, VersionList};
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
-/// After these errors a secret is written without a stamp.
-const UNSTAMPED: [CoreCode; 3] = [CoreCode::CasConflict, CoreCode::PermissionDenied, CoreCode::NotSupported];
+/// The stamping errors after which the secret is written anyway.
+const IGNORED_STAMP_ERRORS: [CoreCode; 3] = [CoreCode::CasConflict, CoreCode::PermissionDenied, CoreCode::NotSupported];
 
 const CREATED_BY: &str = "created_by";
 const CREATED_AT: &str = "created_at";
 const OWNER: &str = "owner";
-/// Longest value of `custom_metadata` that OpenBao takes, in bytes.
+/// OpenBao's limit for a `custom_metadata` value, in bytes.
 const MAX_METADATA_TEXT: usize = 512;
 
-/// The caller and the time of an operation. A new secret is stamped with them, and a cached read is kept for the
-/// caller.
+/// The caller and time of an operation, used to stamp new secrets and to partition the read cache.
 pub(crate) struct OnBehalfOf<'a> {
     pub caller: &'a Arc<Caller>,
     pub wall: Duration,
 }
 
-/// Carries out what was permitted.
+/// Executes a permitted operation.
 pub(crate) async fn carry_out<H: Host>(
     client: &Client<H>,
     resource: &Resource,
@@ -59,9 +58,9 @@ pub(crate) async fn carry_out<H: Host>(
     let uri = resource.uri()?.uri();
     let text = uri.as_str();
     match operation {
-        Operation::Read => read(client, uri, behalf.reading(client)).await,
+        Operation::Read => read(client, uri, behalf.read_options(client)).await,
         Operation::ReadAtLeast { version, strong } => {
-            let options = behalf.reading(client).min_version(version);
+            let options = behalf.read_options(client).min_version(version);
             read(client, uri, if strong { options.strong() } else { options }).await
         }
         Operation::Write(value) => {
@@ -95,7 +94,7 @@ async fn read<H: Host>(client: &Client<H>, uri: &SecretUri, options: ReadOptions
     Ok(Outcome::Value(Found::new(secret.into_value()).with_version(version)))
 }
 
-/// There was no version before the first.
+/// Builds an [`Outcome::Changed`]. An `old` version of 0 means that this was the first write.
 pub(crate) fn changed(old: u64, new: u64) -> Outcome {
     Outcome::Changed(Changed::new((old > 0).then_some(old), Some(new)))
 }
@@ -128,7 +127,7 @@ fn detail(metadata: &Metadata) -> Value {
     })
 }
 
-/// The value for the URI. With a fragment, an object of that key alone stands for the key's value.
+/// Returns the value to write. If the URI names a key, an object with only that key is unwrapped to its value.
 fn value_of_fragment(uri: &SecretUri, mut value: SecretValue) -> Result<SecretValue> {
     if uri.version().is_some() {
         return Err(CoreError::new(CoreCode::VersionNotAllowed).about(uri.to_string()).into());
@@ -140,8 +139,8 @@ fn value_of_fragment(uri: &SecretUri, mut value: SecretValue) -> Result<SecretVa
     Ok(wrapped.map_or(value, SecretValue::from))
 }
 
-/// Checks the value, and stamps a new secret. In this order: a secret that is stamped and whose value is then refused
-/// would be left without a version.
+/// Validates the value, then stamps the secret if it is new. In the other order, an invalid value would leave behind
+/// metadata without a version.
 async fn prepare_write<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
@@ -163,11 +162,11 @@ fn require_whole_secret(uri: &SecretUri) -> Result<()> {
     Err(CoreError::new(code).about(uri.to_string()).into())
 }
 
-/// Stamps a secret that was never written. The metadata is written first, since only one of several writers can create
-/// it.
+/// Stamps a secret that has no versions yet. The metadata is written before the value, since only one of several
+/// concurrent writers can create it.
 ///
-/// The secret is written without a stamp if the token has no right to its metadata, or the server doesn't tell the
-/// metadata's version (HashiCorp's).
+/// Stamping is skipped if the token can't access the metadata, or if the server doesn't report the metadata version
+/// (HashiCorp Vault).
 async fn stamp_first<H: Host>(client: &Client<H>, uri: &SecretUri, behalf: &OnBehalfOf<'_>) -> Result<()> {
     let stamped = match client.metadata(uri.whole().as_str()).await {
         Ok(metadata) if metadata.versions().current_version() == 0 => {
@@ -180,12 +179,12 @@ async fn stamp_first<H: Host>(client: &Client<H>, uri: &SecretUri, behalf: &OnBe
         result => result.map(drop),
     };
     match stamped {
-        Err(error) if UNSTAMPED.contains(&error.code()) => Ok(()),
+        Err(error) if IGNORED_STAMP_ERRORS.contains(&error.code()) => Ok(()),
         result => result.map_err(Error::from),
     }
 }
 
-/// Stamps a secret that has metadata, unless it names a creator. An owner that it names stays.
+/// Stamps existing metadata, unless it already has a creator. An existing owner is preserved.
 async fn stamp_existing<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
@@ -201,8 +200,8 @@ async fn stamp_existing<H: Host>(
 }
 
 impl OnBehalfOf<'_> {
-    /// Keeps what is cached apart for each caller, though both may read the secret.
-    fn reading<H: Host>(&self, client: &Client<H>) -> ReadOptions {
+    /// Returns read options that give each caller its own cache partition, even for secrets that several may read.
+    fn read_options<H: Host>(&self, client: &Client<H>) -> ReadOptions {
         let (settings, options) = (client.settings(), ReadOptions::new());
         if settings.cache().is_none() {
             return options;
@@ -221,8 +220,8 @@ impl OnBehalfOf<'_> {
     }
 }
 
-/// A text that `custom_metadata` can hold: cut, and with unprintable characters replaced. Else OpenBao would refuse the
-/// first write because of the caller's name.
+/// Truncates `text` and replaces unprintable characters to fit `custom_metadata`. Otherwise, an unusual subject could
+/// make OpenBao reject the first write.
 fn metadata_text(text: &str) -> String {
     let is_printed = |c: char| c.is_alphanumeric() || c.is_ascii_graphic() || c == ' ';
     let mut marked = String::new();
@@ -235,8 +234,8 @@ fn metadata_text(text: &str) -> String {
     marked
 }
 
-/// The attributes that a PDP is told: three keys of the secret's `custom_metadata`. A secret that doesn't exist has
-/// none, so that a PDP which denies unknown secrets answers the same for both.
+/// Fetches the PDP attributes from the secret's `custom_metadata`. A missing secret yields empty attributes rather than
+/// an error, so that a denial doesn't reveal whether the secret exists.
 pub(crate) async fn attributes<H: Host>(client: &Client<H>, uri: &SecretUri) -> Result<ResourceAttributes> {
     match client.metadata(uri.whole().as_str()).await {
         Ok(metadata) => Ok(ResourceAttributes::of(metadata.custom_metadata())),

@@ -1,23 +1,23 @@
-//! Policy enforcement and the Secrets API, built on [`baokit_core`]. It does no I/O: a host sends the requests, reads the
-//! clock and the settings, and provides randomness. So all hosts enforce the same rules.
+//! Policy enforcement and the Secrets API, built on [`baokit_core`]. This crate does no I/O: the host supplies HTTP,
+//! clocks, settings and randomness, so every host enforces the same rules.
 //!
-//! **By default, callers are not authenticated, and no scope or policy is checked.** The page `docs/secrets-api.md` of
-//! the repository lists the settings that switch these checks on, the end points, and what is checked in which order.
+//! **By default, callers are not authenticated, and no scope or policy is checked.** See `docs/secrets-api.md` in the
+//! repository for the settings that enable these checks, the endpoints, and the order of the checks.
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`settings`] | the settings |
-//! | [`purpose`] | purposes of operations, and their scopes |
+//! | [`settings`] | configuration |
+//! | [`purpose`] | operation purposes and their scopes |
 //! | [`resource`] | secrets, prefixes and pointers that the tenant guard has admitted |
 //! | [`operation`] | operations and their outcomes |
-//! | [`caller`] | who sent a request |
+//! | [`caller`] | caller identity |
 //! | [`bearer`] | access tokens, DPoP proofs and client certificates |
-//! | [`policy`] | the client of the PDP; permits, replay, and their store |
+//! | [`policy`] | the PDP client, grants, replay protection, and their store |
 //! | [`audit`] | audit events and metrics |
-//! | [`enforcer`] | the checks in their order, and the call to the provider |
+//! | [`enforcer`] | runs the checks, then calls the provider |
 //! | [`api`] | the Secrets API, for a host to serve |
 //! | [`providers`] | providers other than OpenBao |
-//! | [`shared`] | bounds for values that cross threads |
+//! | [`shared`] | `Send` and `Sync` bounds |
 //! | [`error`] | errors and their codes |
 
 pub mod api;

@@ -1,6 +1,6 @@
-//! Enums whose values have stable names, which records, metrics and policies are written with.
+//! Enums with stable string names, as used in audit records, metrics and policies.
 
-/// Makes a public enum, the list of its values, and their names as text and in JSON.
+/// Defines a public enum with `ALL`, `as_str` and a `Serialize` implementation.
 macro_rules! named_enum {
     ($(#[$about:meta])* $Type:ident { $( $(#[$doc:meta])* $Value:ident = $name:literal, )+ }) => {
         $(#[$about])*
@@ -9,10 +9,10 @@ macro_rules! named_enum {
         pub enum $Type { $( $(#[$doc])* $Value, )+ }
 
         impl $Type {
-            /// All of them.
+            /// All variants.
             pub const ALL: [Self; [$($name),+].len()] = [$(Self::$Value),+];
 
-            /// The stable name.
+            /// Returns the stable name.
             #[must_use]
             pub const fn as_str(self) -> &'static str {
                 match self { $(Self::$Value => $name),+ }

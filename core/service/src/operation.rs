@@ -11,24 +11,24 @@ use crate::error::Error;
 use crate::providers::{Changed, Found, Listed, VersionList};
 use crate::purpose::Purpose;
 
-/// What a caller asks for.
+/// An operation that a caller requests.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum Operation {
     /// Reads the whole secret, or the one key that the URI names.
     Read,
-    /// The same with demands, so that a process sees what another one wrote.
+    /// Reads with consistency requirements, so that one process sees another's write.
     ReadAtLeast {
-        /// This version or a later one.
+        /// The minimum acceptable version.
         version: u64,
-        /// Whether the leader is to say what is there.
+        /// Whether to read from the leader.
         strong: bool,
     },
-    /// Writes a new version. If the URI names a key, the other keys stay.
+    /// Writes a new version. If the URI names a key, the other keys are preserved.
     Write(SecretValue),
     /// Merges a value into the newest version, or into the key that the URI names (RFC 7396).
     Patch(SecretValue),
-    /// Like a write, but fails if the secret is changed at the same time.
+    /// Writes a new version, but fails if the secret is modified concurrently.
     Rotate(SecretValue),
     /// Deletes the newest version, or the one that the URI names.
     Delete,
@@ -48,25 +48,25 @@ pub enum Operation {
     SetOwner(String),
     /// Lists the names below a prefix.
     List(Window),
-    /// Lists the names below a prefix that follow this one. OpenBao is asked for no others, and nobody counts them.
+    /// Lists the names below a prefix that sort after the given name. Fetches only that page, without a total count.
     ListAfter(String, Window),
-    /// Finds secrets below a prefix by a text in their path or owner.
+    /// Finds secrets below a prefix whose path or owner contains the given string.
     Search(String, Window),
-    /// An operation of another engine, with the fields that OpenBao gets.
+    /// Calls a non-KV secrets engine with the given request fields.
     Engine(&'static EngineOperation, SecretValue),
 }
 
-/// Which part of a list to return.
+/// Pagination parameters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
-    /// How many items to skip.
+    /// The number of items to skip.
     pub offset: usize,
-    /// How many items to return, up to [`Window::MOST`].
+    /// The maximum number of items to return, up to [`Window::MOST`].
     pub limit: usize,
 }
 
 impl Window {
-    /// How many items an answer has at most.
+    /// The maximum page size.
     pub const MOST: usize = 1000;
 }
 
@@ -77,7 +77,6 @@ impl Default for Window {
 }
 
 impl Operation {
-    /// Its name in metrics, and its purpose.
     const fn name_and_purpose(&self) -> (&'static str, Purpose) {
         match self {
             Self::Read | Self::ReadAtLeast { .. } => ("read", Purpose::Execute),
@@ -98,24 +97,24 @@ impl Operation {
         }
     }
 
-    /// Its purpose: the action that the PDP is asked about.
+    /// Returns the purpose, which is sent to the PDP as the action.
     #[must_use]
     pub fn purpose(&self) -> Purpose {
         self.name_and_purpose().1
     }
 
-    /// Its name in metrics.
+    /// Returns the name used in metrics.
     #[must_use]
     pub fn name(&self) -> &'static str {
         self.name_and_purpose().0
     }
 
-    /// The event of its success.
+    /// Returns the kind of audit event recorded on success.
     pub(crate) fn event(&self) -> Kind {
         if matches!(self, Self::DestroyAll) { Kind::Destroyed } else { Kind::of(self.purpose()) }
     }
 
-    /// Which part of a list to return, if it is a list or a search. Then it is about a prefix, not a secret.
+    /// Returns the pagination parameters of a list or search. These operations apply to a prefix, not a secret.
     #[must_use]
     pub fn window(&self) -> Option<Window> {
         match self {
@@ -124,7 +123,7 @@ impl Operation {
         }
     }
 
-    /// The versions that it names itself.
+    /// Returns the versions that the operation explicitly targets.
     pub(crate) fn versions(&self) -> Option<KvVersion> {
         match self {
             Self::Undelete(versions) | Self::Destroy(versions) => Some(KvVersion::Several(versions.clone())),
@@ -141,24 +140,24 @@ pub enum Outcome {
     Value(Found),
     /// A new version was written.
     Changed(Changed),
-    /// It succeeded, and returns nothing.
+    /// The operation succeeded and has no result.
     Done,
     /// There was nothing to delete, restore or destroy.
     Unchanged,
-    /// The versions there are.
+    /// The secret's versions.
     Versions(VersionList),
     /// The metadata of the secret, as a JSON object.
     Metadata(Value),
-    /// A part of a list.
+    /// A page of a list.
     Items(Listed),
-    /// A part of a list that follows a name. `total` counts only this part, and `complete` says whether it is the last.
+    /// A page that starts after a name. `total` counts only this page, and `complete` is `true` on the last page.
     Page(Listed),
-    /// What another engine has answered: an object.
+    /// The response object from a non-KV secrets engine.
     Answer(SecretValue),
 }
 
 impl Outcome {
-    /// The outcome of a change that returns nothing.
+    /// Maps a unit result to [`Outcome::Done`].
     pub(crate) fn done<E: Into<Error>>(result: Result<(), E>) -> Result<Self, Error> {
         result.map(|()| Self::Done).map_err(Into::into)
     }

@@ -1,15 +1,15 @@
-//! Decisions about a caller: audience, scope, replay, the PDP, and grants. A grant is a permit of the PDP that is stored
-//! for further requests.
+//! Authorisation: audience, scope, replay, the PDP, and grants. A grant is a PDP permit that is stored for reuse by
+//! later requests.
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`pdp`] | the request to a policy decision point, and its answer |
+//! | [`pdp`] | the policy decision point (PDP) client |
 //! | [`grant`] | stored permits and denials |
-//! | [`replay`] | proofs and tokens that can be used once |
-//! | [`store`] | stores for the last two: in memory, or in OpenBao for several processes |
+//! | [`replay`] | single-use proofs and tokens |
+//! | [`store`] | storage for both, in memory or shared through OpenBao |
 //!
-//! In the order of the checks: [`check_audience`], [`check_scope`], [`replay`], then [`Grants::find`] and, where
-//! nothing is known, [`Pdp::evaluate`] and [`Grants::keep`].
+//! The checks run in this order: [`check_audience`], [`check_scope`], [`replay`], [`Grants::find`] and, on a miss,
+//! [`Pdp::evaluate`] and [`Grants::keep`].
 
 pub mod grant;
 pub mod pdp;
@@ -28,8 +28,8 @@ use crate::error::{Code, Error, Result};
 use crate::purpose::Purpose;
 use crate::settings::Settings;
 
-/// Refuses a token for another audience: if it has `aud` (RFC 7519, section 4.1.3), one of `SECRETS_AUDIENCE` must be in it,
-/// byte for byte.
+/// Checks the token's audience. If it has an `aud` claim (RFC 7519, section 4.1.3), that must contain an exact match
+/// for an entry of `SECRETS_AUDIENCE`.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -46,22 +46,22 @@ use crate::settings::Settings;
 /// ```
 ///
 /// # Errors
-/// [`Code::AudienceMismatch`], which says what is in the token.
+/// [`Code::AudienceMismatch`], listing the token's audience.
 pub fn check_audience(settings: &Settings, caller: &Caller) -> Result<()> {
     if caller.audience.is_empty() || settings.audiences().any(|ours| caller.audience.iter().any(|there| there == ours))
     {
         return Ok(());
     }
-    let (there, ours) = (shown(&mut caller.audience.iter().map(String::as_str)), shown(&mut settings.audiences()));
-    Err(Error::new(Code::AudienceMismatch).because(format!("the token's aud is {there}, and SECRETS_AUDIENCE {ours}")))
+    let (there, ours) = (format_names(&mut caller.audience.iter().map(String::as_str)), format_names(&mut settings.audiences()));
+    Err(Error::new(Code::AudienceMismatch).because(format!("the token's aud is {there}, but SECRETS_AUDIENCE is {ours}")))
 }
 
-/// Refuses a token without the scope of the purpose, if `SECRETS_ENFORCE_SCOPES` is on. A caller without a token has no
-/// scopes. The audience may stand before a scope, as Amazon Cognito writes it: `crud.secrets/secrets.read`. Other names count as
-/// `SECRETS_SCOPE_MAP` says.
+/// Checks that the token has the scope for `purpose`, if `SECRETS_ENFORCE_SCOPES` is on. A caller without a token has
+/// no scopes. A scope may be prefixed with the audience, as in Amazon Cognito's `crud.secrets/secrets.read`.
+/// `SECRETS_SCOPE_MAP` defines aliases.
 ///
 /// # Errors
-/// [`Code::ScopeMissing`], which names the scope and those that the token has.
+/// [`Code::ScopeMissing`], listing the required scope and the token's scopes.
 pub fn check_scope(settings: &Settings, caller: &Caller, purpose: Purpose) -> Result<()> {
     let scope = purpose.scope();
     let is_it = |there: &String| {
@@ -73,14 +73,14 @@ pub fn check_scope(settings: &Settings, caller: &Caller, purpose: Purpose) -> Re
     if !settings.enforce_scopes || caller.scopes.iter().any(is_it) {
         return Ok(());
     }
-    let there = shown(&mut caller.scopes.iter().map(String::as_str));
+    let there = format_names(&mut caller.scopes.iter().map(String::as_str));
     let claims = settings.scope_claims.join(", ");
     let reason = format!("the token lacks the scope {scope}; in SECRETS_SCOPE_CLAIMS ({claims}) it has {there}");
     Err(Error::new(Code::ScopeMissing).because(reason))
 }
 
-/// Names that an issuer has signed, for an error: without control characters, and not too many.
-fn shown(names: &mut dyn Iterator<Item = &str>) -> String {
+/// Formats claim values for an error message, truncating the list and removing control characters.
+fn format_names(names: &mut dyn Iterator<Item = &str>) -> String {
     let text = names.take(20).collect::<Vec<_>>().join(", ");
     if text.is_empty() { "none".to_owned() } else { text.chars().filter(|c| !c.is_control()).take(500).collect() }
 }

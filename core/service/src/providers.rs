@@ -1,5 +1,5 @@
 //! Providers other than OpenBao, such as `azure`, `db`, `yaml` and files. A host registers each as a [`Strategy`]. The
-//! enforcer makes the same checks for them.
+//! enforcer applies the same checks to them.
 //!
 //! Callers see the errors of a strategy, so they must contain neither a value nor a credential.
 
@@ -20,7 +20,7 @@ use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::shared::Shared;
 
-/// Longest name of a provider, in bytes.
+/// The maximum length of a provider name, in bytes.
 pub const MAX_NAME: usize = 32;
 
 /// A value that a strategy has read.
@@ -34,13 +34,13 @@ pub struct Found {
 }
 
 impl Found {
-    /// A value without a version.
+    /// Creates an unversioned value.
     #[must_use]
     pub fn new(value: impl Into<SecretValue>) -> Self {
         Self { value: value.into(), version: None }
     }
 
-    /// Adds the version.
+    /// Sets the version.
     #[must_use]
     pub fn with_version(mut self, version: u64) -> Self {
         self.version = Some(version);
@@ -52,14 +52,14 @@ impl Found {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Changed {
-    /// The version before; none for the first version.
+    /// The previous version, or `None` for the first write.
     pub old_version: Option<u64>,
     /// The new version.
     pub new_version: Option<u64>,
 }
 
 impl Changed {
-    /// A change from one version to another.
+    /// Creates a change from `old_version` to `new_version`.
     #[must_use]
     pub fn new(old_version: Option<u64>, new_version: Option<u64>) -> Self {
         Self { old_version, new_version }
@@ -70,56 +70,56 @@ impl Changed {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct VersionList {
-    /// The newest.
+    /// The latest version.
     pub current_version: Option<u64>,
-    /// All of them, in ascending order.
+    /// All versions, in ascending order.
     pub versions: Vec<VersionEntry>,
 }
 
 impl VersionList {
-    /// These versions, in ascending order.
+    /// Creates a list from `versions`, which must be in ascending order.
     #[must_use]
     pub fn new(versions: Vec<VersionEntry>) -> Self {
         Self { current_version: versions.last().map(|entry| entry.version), versions }
     }
 }
 
-/// One version.
+/// Metadata for one version of a secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct VersionEntry {
-    /// Its number, counted from 1.
+    /// The version number, starting at 1.
     pub version: u64,
-    /// When it was written: RFC 3339 in UTC.
+    /// The creation time, in RFC 3339 format (UTC).
     pub created_time: Option<String>,
-    /// When it was deleted, or will be.
+    /// The time of deletion, which may be in the future.
     pub deletion_time: Option<String>,
     /// Whether it was destroyed.
     pub destroyed: bool,
 }
 
 impl VersionEntry {
-    /// A version that exists. Fill in the other fields as far as they are known.
+    /// Creates an entry for a live version. Set the other fields if they are known.
     #[must_use]
     pub fn new(version: u64) -> Self {
         Self { version, ..Self::default() }
     }
 }
 
-/// A part of a list.
+/// A page of a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Listed {
-    /// Names below the prefix. The name of a folder ends in a slash.
+    /// Names below the prefix. Folder names end in a slash.
     pub items: Vec<String>,
-    /// How many names were found altogether.
+    /// The total number of names found.
     pub total: usize,
-    /// Whether all names were found. It is false if there were too many, or some could not be listed.
+    /// `false` if there were too many names, or some could not be listed.
     pub complete: bool,
 }
 
 impl Listed {
-    /// These items of a complete list with `total` names.
+    /// Creates a page of a complete list of `total` names.
     #[must_use]
     pub fn new(items: Vec<String>, total: usize) -> Self {
         Self { items, total, complete: true }
@@ -130,7 +130,7 @@ impl Listed {
 /// [`Code::OperationNotSupported`] (501).
 ///
 /// `reference` is the canonical URI without the version. `version` is the requested version in the provider's own
-/// syntax, which the strategy checks; only a read has one. Only a read, write or rotation has a `#key` in its reference.
+/// syntax, which the strategy must validate; only reads have one. Only reads, writes and rotations can have a `#key`.
 /// A `reference` of `yaml://` may end in `?version=N`.
 ///
 /// ```
@@ -159,13 +159,13 @@ impl Listed {
 /// # }
 /// ```
 ///
-/// A call that takes longer than the client's `VAULT_TIMEOUT` is cancelled. The error of a change is `INDETERMINATE` then.
+/// A call that exceeds the client's `VAULT_TIMEOUT` is cancelled. A cancelled change fails with `INDETERMINATE`.
 ///
-/// Callers may name only what `TENANT_ALLOWED_MOUNTS` allows: `azure:vault` for `azure://vault/…`, and `db:credentials` for
-/// the pointers of `db`.
+/// Callers can only access what `TENANT_ALLOWED_MOUNTS` lists: `azure:vault` for `azure://vault/…`, and
+/// `db:credentials` for `db` pointers.
 pub trait Strategy: Shared {
-    /// The strategy that serves this caller of this tenant, if that is another one: whose rows a database shows may depend on
-    /// both. The PDP has not decided yet.
+    /// Returns a strategy specific to this tenant and caller, for example for row-level security, or `None` to use
+    /// `self`. This is called before the PDP has decided.
     fn on_behalf_of(&self, _tenant_id: &str, _caller: &Caller) -> Option<Arc<dyn Strategy>> {
         None
     }
@@ -193,12 +193,12 @@ pub trait Strategy: Shared {
         unsupported()
     }
 
-    /// Destroys versions for good.
+    /// Permanently destroys versions.
     fn destroy_versions<'a>(&'a self, _reference: &'a str, _versions: &'a [u64]) -> BoxFuture<'a, Result<()>> {
         unsupported()
     }
 
-    /// Destroys all versions and the metadata for good.
+    /// Permanently destroys all versions and the metadata.
     fn destroy<'a>(&'a self, _reference: &'a str) -> BoxFuture<'a, Result<()>> {
         unsupported()
     }
@@ -208,7 +208,7 @@ pub trait Strategy: Shared {
         unsupported()
     }
 
-    /// Reads the metadata of the secret. Callers with the scope `secrets.read_metadata` see it.
+    /// Reads the secret's metadata, which is visible to callers with the `secrets.read_metadata` scope.
     fn metadata<'a>(&'a self, _reference: &'a str) -> BoxFuture<'a, Result<serde_json::Value>> {
         unsupported()
     }
@@ -228,7 +228,7 @@ pub trait Strategy: Shared {
         unsupported()
     }
 
-    /// Finds secrets below a prefix, at any depth, by a text in their name.
+    /// Recursively finds secrets below a prefix whose name contains the search string.
     fn search<'a>(
         &'a self,
         _prefix: &'a str,
@@ -239,7 +239,7 @@ pub trait Strategy: Shared {
         unsupported()
     }
 
-    /// Attributes of the secret for the PDP, such as its owner. The caller never sees them. None by default.
+    /// Returns attributes for the PDP, such as the owner. The caller never sees them. Defaults to `None`.
     fn attributes<'a>(&'a self, _reference: &'a str) -> BoxFuture<'a, Result<Option<BTreeMap<String, String>>>> {
         Box::pin(ready(Ok(None)))
     }
@@ -249,21 +249,21 @@ fn unsupported<'a, T: Shared + 'a>() -> BoxFuture<'a, Result<T>> {
     Box::pin(ready(Err(Error::new(Code::OperationNotSupported))))
 }
 
-/// The strategies of a host, by the names of their providers.
+/// The host's strategies, keyed by provider name.
 #[derive(Clone, Default)]
 pub struct Providers(BTreeMap<Box<str>, Arc<dyn Strategy>>);
 
 impl Providers {
-    /// Registers a strategy for references that begin with `provider` and a colon. The name has 1 to [`MAX_NAME`]
-    /// lower-case ASCII letters and digits. A second strategy for a provider replaces the first.
+    /// Registers a strategy for references that start with `provider` and a colon, replacing any existing one. The name
+    /// must be 1 to [`MAX_NAME`] lower-case ASCII letters and digits.
     ///
     /// # Errors
-    /// [`baokit_core::Code::InvalidSetting`] for an illegal name, and for `openbao` and `hashicorp`, which are built in.
+    /// [`baokit_core::Code::InvalidSetting`] if the name is invalid, or is the built-in `openbao` or `hashicorp`.
     pub fn with(mut self, provider: &str, strategy: Arc<dyn Strategy>) -> baokit_core::Result<Self> {
         let legal = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         let invalid = |reason| baokit_core::Error::new(baokit_core::Code::InvalidSetting).because(reason);
         if !(1..=MAX_NAME).contains(&provider.len()) || !provider.bytes().all(legal) {
-            return Err(invalid("a provider's name has 1 to 32 lower-case letters and digits"));
+            return Err(invalid("a provider name must be 1 to 32 lower-case letters and digits"));
         }
         if matches!(provider, "openbao" | "hashicorp") {
             return Err(invalid("openbao and hashicorp are built in: add a client for them"));
@@ -272,13 +272,13 @@ impl Providers {
         Ok(self)
     }
 
-    /// The strategy for a canonical reference or prefix.
+    /// Returns the strategy for a canonical reference or prefix.
     #[must_use]
     pub fn find(&self, reference: &str) -> Option<&Arc<dyn Strategy>> {
         self.0.get(reference.split(':').next().unwrap_or_default())
     }
 
-    /// The names of the providers, for [`Metrics::new`](crate::audit::Metrics::new).
+    /// Returns the provider names, for [`Metrics::new`](crate::audit::Metrics::new).
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(|name| &**name)
     }

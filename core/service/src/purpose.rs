@@ -1,52 +1,52 @@
-//! What a caller wants to do with a secret, and the scope that it needs.
+//! Operation purposes and the scopes they require.
 
 use std::fmt;
 
 use crate::names::named_enum;
 
 named_enum! {
-    /// What a caller wants to do. A PDP gets it as the name of the action.
+    /// The purpose of an operation. It is sent to the PDP as the action name.
     #[derive(PartialOrd, Ord)]
     Purpose {
-        /// To read a value.
+        /// Read a value.
         Execute = "execute",
-        /// To read a value in order to copy or move it.
+        /// Read a value in order to copy or move it.
         Read = "read",
-        /// To write a new version.
+        /// Write a new version.
         Write = "write",
-        /// To replace a value.
+        /// Replace a value.
         Rotate = "rotate",
-        /// To delete a version, which can be undeleted.
+        /// Soft-delete a version.
         Delete = "delete",
-        /// To restore deleted versions.
+        /// Restore deleted versions.
         Undelete = "undelete",
-        /// To destroy versions for good.
+        /// Permanently destroy versions.
         DestroyVersions = "destroy_versions",
-        /// To read versions, metadata, names and audit events.
+        /// Read versions, metadata, names and audit events.
         ReadMetadata = "read_metadata",
-        /// To set the owner of a secret.
+        /// Set the owner of a secret.
         OwnerUpdate = "owner_update",
-        /// To get credentials that end with their lease.
+        /// Generate leased credentials.
         Lease = "lease",
-        /// To lengthen a lease.
+        /// Renew a lease.
         RenewLease = "renew_lease",
-        /// To end a lease, and the credentials with it.
+        /// Revoke a lease and its credentials.
         RevokeLease = "revoke_lease",
-        /// To encrypt with a key of OpenBao's.
+        /// Encrypt with a Transit key.
         Encrypt = "encrypt",
-        /// To decrypt with it.
+        /// Decrypt with a Transit key.
         Decrypt = "decrypt",
-        /// To sign with it.
+        /// Sign with a Transit key.
         Sign = "sign",
-        /// To check a signature.
+        /// Verify a signature.
         Verify = "verify",
-        /// To get a certificate.
+        /// Issue a certificate.
         Issue = "issue",
     }
 }
 
 impl Purpose {
-    /// The scope that an access token needs for it.
+    /// Returns the access token scope that this purpose requires.
     #[must_use]
     pub const fn scope(self) -> &'static str {
         match self {

@@ -18,7 +18,7 @@ use crate::operation::Operation;
 use crate::policy::pdp::parts;
 use crate::providers::AllowedFiles;
 
-/// What an operation reads or changes.
+/// The target of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Resource {
@@ -28,15 +28,15 @@ pub enum Resource {
     Prefix(TenantPrefix),
     /// A `file:` or `db:` pointer.
     Pointer(SecretPointer),
-    /// A secret of a provider that the host has registered, or of another engine of OpenBao.
+    /// A secret in a host-registered provider or a non-KV OpenBao engine.
     Foreign(ForeignUri),
-    /// The tenant, for requests that concern no single secret.
+    /// The tenant, for requests that don't target a specific secret.
     Tenant(String),
 }
 
 impl Resource {
-    /// The whole secret, if the operation is about it although the URI names a part: versions and metadata are those of
-    /// the whole secret, so that is what must be permitted.
+    /// Returns the whole secret if the URI names only part of it but `operation` lists versions or reads metadata.
+    /// Those belong to the whole secret, so access to all of it must be authorised.
     pub(crate) fn widened_for(&self, operation: &Operation) -> Option<Self> {
         if !matches!(operation, Operation::Versions | Operation::Metadata) {
             return None;
@@ -50,21 +50,21 @@ impl Resource {
     }
 }
 
-/// The rows of a database, as `TENANT_ALLOWED_MOUNTS` has them.
-const ROWS: &str = "db:credentials";
+/// The `TENANT_ALLOWED_MOUNTS` entry that allows `db:` pointers.
+const DB_MOUNT: &str = "db:credentials";
 
-/// Admits resources: by the tenant's mounts, the allowed files, and the providers that the host has registered.
+/// Validates resources against the tenant's mounts, the file allowlist and the host-registered providers.
 ///
-/// A mount is allowed for one provider: each client has a list of its own, and in that of the first one, `azure:vault` is
-/// a mount of a provider that the host has registered.
+/// Mounts are allowed per provider: each client has its own list. The first client's list also holds the mounts of
+/// host-registered providers, such as `azure:vault`.
 #[derive(Clone, Debug)]
 pub(crate) struct ResourceGuard {
-    /// That of the first client, whose tenant is served.
+    /// The guard of the first client, which determines the tenant.
     guard: TenantGuard,
     others: BTreeMap<Provider, TenantGuard>,
     files: AllowedFiles,
     accept_legacy: bool,
-    /// Those of the host, and OpenBao's other engines.
+    /// The schemes of host-registered providers and non-KV OpenBao engines.
     providers: Vec<String>,
 }
 
@@ -74,7 +74,7 @@ impl ResourceGuard {
         Self { guard, others: BTreeMap::new(), files, accept_legacy, providers: SCHEMES.map(str::to_owned).to_vec() }
     }
 
-    /// Judges the URIs of this client's provider by the client's own mounts.
+    /// Registers a client, so that its provider's URIs are checked against its own mounts.
     pub fn add(&mut self, client: &baokit_core::Settings) {
         self.others.insert(client.provider(), client.tenant().clone());
     }
@@ -83,7 +83,7 @@ impl ResourceGuard {
         self.others.get(&provider).unwrap_or(&self.guard)
     }
 
-    /// Admits the URIs of the host's providers too.
+    /// Adds the schemes of host-registered providers.
     pub fn set_providers(&mut self, providers: Vec<String>) {
         self.providers.extend(providers);
     }
@@ -92,7 +92,7 @@ impl ResourceGuard {
         self.guard.tenant()
     }
 
-    /// Admits a secret or a pointer. Its mount and version may be given as parameters, unless the URI has them.
+    /// Parses and checks a secret URI or pointer. `mount` and `version` may be given only if the URI lacks them.
     pub fn secret(&self, text: &str, mount: Option<&str>, version: Option<&str>) -> Result<Resource> {
         if let Some(foreign) = ForeignUri::parse(text, &self.providers, version)? {
             return self.foreign(foreign, mount);
@@ -109,7 +109,7 @@ impl ResourceGuard {
         }
     }
 
-    /// Admits a prefix: a URI that may end in a slash, or a mount and a path below it.
+    /// Parses and checks a prefix: either a URI with an optional trailing slash, or a path below `mount`.
     pub fn prefix(&self, provider: Provider, prefix: &str, mount: Option<&str>) -> Result<Resource> {
         if let Some(foreign) = ForeignUri::parse_prefix(prefix, &self.providers)? {
             return self.foreign(foreign, mount);
@@ -120,7 +120,7 @@ impl ResourceGuard {
                 let mount = Mount::parse(mount)?;
                 self.of(provider).check_mount(&mount)?;
                 let path = SecretPath::parse(prefix.strip_suffix('/').unwrap_or(prefix));
-                // A text that is no path may still be the root, or a spelling that the parser accepts.
+                // An invalid path may still be the root, or another form that the URI parser accepts.
                 let path = path.as_ref().map_or(prefix, SecretPath::wire);
                 spelled = format!("{provider}://{}/{path}", mount.wire());
                 (spelled.as_str(), None)
@@ -131,7 +131,7 @@ impl ResourceGuard {
         Ok(Resource::Prefix(self.of(prefix.provider()).admit_prefix(prefix)?))
     }
 
-    /// Admits what a rule names: a whole secret, a prefix, which ends in a slash, or the tenant.
+    /// Parses and checks the target of a rule: a whole secret, a prefix (with a trailing slash), or the tenant.
     pub fn rule(&self, text: &str) -> Result<Resource> {
         let tenant = self.tenant_resource();
         if text == tenant {
@@ -149,26 +149,26 @@ impl ResourceGuard {
         Err(CoreError::new(code).into())
     }
 
-    /// Checks a resource again: it may come from the guard of another tenant.
+    /// Re-checks a resource, which may have been admitted by another tenant's guard.
     pub fn check(&self, resource: &Resource) -> Result<()> {
         match resource {
             Resource::Secret(uri) => Ok(self.of(uri.provider()).check(uri.mount_wire())?),
             Resource::Prefix(prefix) => Ok(self.of(prefix.provider()).check(prefix.mount_wire())?),
-            // A role or key has one name below its mount. `pki/issuer/default/web` would be the role `pki/web` once more.
+            // Require an exact mount match: `pki/issuer/default/web` would be an alias of the role `pki/web`.
             Resource::Foreign(uri) if SCHEMES.contains(&uri.scheme()) => {
                 Ok(self.guard.check(&format!("{}:{}", uri.scheme(), uri.mount_and_name().0))?)
             }
             Resource::Foreign(uri) => Ok(self.guard.check_below(&format!("{}:{}", uri.scheme(), uri.names()))?),
             Resource::Pointer(pointer) => match pointer.target() {
                 PointerTarget::File { .. } => self.files.admit(pointer),
-                _ => Ok(self.guard.check(ROWS)?),
+                _ => Ok(self.guard.check(DB_MOUNT)?),
             },
             Resource::Tenant(text) if *text == self.tenant_resource() => Ok(()),
             Resource::Tenant(_) => Err(CoreError::new(CoreCode::TenantMountMismatch).into()),
         }
     }
 
-    /// The name of the tenant as a resource.
+    /// Returns the tenant's resource name.
     pub fn tenant_resource(&self) -> String {
         format!("tenant:{}", self.tenant())
     }
@@ -188,7 +188,7 @@ impl ResourceGuard {
     }
 }
 
-/// The URI with the version that is given as a parameter.
+/// Pins `uri` to the `version` parameter, if given.
 fn pinned(uri: SecretUri, version: Option<&str>) -> Result<SecretUri> {
     let Some(version) = version else { return Ok(uri) };
     if uri.version().is_some() {
@@ -202,7 +202,7 @@ fn pinned(uri: SecretUri, version: Option<&str>) -> Result<SecretUri> {
 }
 
 impl Resource {
-    /// The canonical text. The PDP gets it without key and version as the resource's id, and the audit records its hash.
+    /// Returns the canonical form. Its hash is audited, and without key and version it is the PDP's resource ID.
     #[must_use]
     pub fn as_str(&self) -> &str {
         match self {
@@ -214,7 +214,7 @@ impl Resource {
         }
     }
 
-    /// The provider, as metrics and strategies name it.
+    /// Returns the provider name used for metrics and strategy lookup.
     #[must_use]
     pub fn provider(&self) -> &str {
         match self {
@@ -229,7 +229,7 @@ impl Resource {
         }
     }
 
-    /// The reference and the version that a strategy is called with.
+    /// Returns the reference and version to pass to a strategy.
     pub(crate) fn reference(&self) -> (&str, Option<&str>) {
         match self {
             Self::Foreign(uri) => (uri.reference(), uri.version()),
@@ -237,7 +237,7 @@ impl Resource {
         }
     }
 
-    /// Whether it is one key of a secret.
+    /// Returns `true` if the resource is a single key of a secret.
     pub(crate) fn has_fragment(&self) -> bool {
         match self {
             Self::Secret(uri) => uri.fragment().is_some(),
@@ -246,10 +246,10 @@ impl Resource {
         }
     }
 
-    /// The secret, where it is one of a mount.
+    /// Returns the URI of a [`Resource::Secret`].
     ///
     /// # Errors
-    /// [`Code::OperationNotSupported`] where it is something else.
+    /// [`Code::OperationNotSupported`] for any other kind of resource.
     pub(crate) fn uri(&self) -> Result<&TenantUri> {
         match self {
             Self::Secret(uri) => Ok(uri),

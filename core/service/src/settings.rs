@@ -1,8 +1,8 @@
-//! The settings of policy enforcement. Unsafe combinations are refused. The page `docs/settings.md` of the repository lists
-//! all keys with their defaults and limits.
+//! Policy enforcement settings. Unsafe combinations are rejected. See `docs/settings.md` in the repository for all
+//! keys, defaults and limits.
 //!
-//! A text that is set but empty counts as unset; an empty boolean or number is an error. Every error names its key and
-//! repeats no value.
+//! An empty string is treated as unset, but an empty boolean or number is an error. Errors name the key and never
+//! include its value.
 
 mod endpoint;
 mod lookup;
@@ -22,18 +22,18 @@ use baokit_core::config::{Origin, Scheme};
 
 use crate::providers::AllowedFiles;
 
-/// How long an issuer's keys are valid while it is reachable, and the minimum of `AUTH_JWKS_TTL_S`.
+/// How long an issuer's keys are valid while it is reachable. Also the minimum for `AUTH_JWKS_TTL_S`.
 pub(crate) const KEYS_MAX_AGE: Duration = Duration::from_secs(60);
 
-/// What the service enforces.
+/// The service's configuration.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Settings {
-    /// Where the service runs.
+    /// The deployment environment: `ENVIRONMENT`.
     pub environment: String,
     /// The tenant: `TENANT_ID`.
     pub tenant_id: String,
-    /// The key of the hashes that stand for URIs in the audit.
+    /// The key for hashing URIs in the audit log.
     pub salt: Option<SecretString>,
     /// Whether every caller must be authenticated.
     pub require_auth: bool,
@@ -41,76 +41,76 @@ pub struct Settings {
     pub enforce_scopes: bool,
     /// The audience of access tokens; see [`audiences`](Self::audiences).
     pub audience: String,
-    /// Its other names.
+    /// Additional accepted audiences.
     pub more_audiences: Vec<String>,
     /// The issuer of access tokens; see [`issuers`](Self::issuers).
     pub issuer: Option<String>,
-    /// Further issuers.
+    /// Additional accepted issuers.
     pub more_issuers: Vec<String>,
-    /// Where the issuer's keys are, if not found by discovery.
+    /// The URL of the issuer's keys, overriding discovery.
     pub jwks_url: Option<Endpoint>,
-    /// How long the last known keys of an issuer count while newer ones can't be fetched.
+    /// How long an issuer's last known keys stay valid while refreshes fail.
     pub keys_ttl: Duration,
     /// The claims whose values are scopes.
     pub scope_claims: Vec<String>,
-    /// Other names of scopes, each with the scope that it stands for.
+    /// Scope aliases, as pairs of alias and scope.
     pub scope_map: Vec<(String, String)>,
-    /// Whether the issuers and the PDP may be called over http on other machines.
+    /// Whether remote issuers and PDPs may use plain HTTP.
     pub allow_http: bool,
-    /// What an access token must be bound to.
+    /// The required access token binding.
     pub inbound: InboundAuth,
     /// The header in which a proxy forwards the client's certificate, in lower case.
     pub certificate_header: Option<String>,
     /// The proxies from which this header is accepted.
     pub trusted_proxies: Vec<Network>,
-    /// The address that DPoP proofs name.
+    /// The service's external URL, which DPoP proofs must match.
     pub public_url: Option<Endpoint>,
-    /// Further ones.
+    /// Additional external URLs.
     pub more_public_urls: Vec<Endpoint>,
-    /// The origins of the web pages that may call the API.
+    /// The origins allowed by CORS.
     pub allowed_origins: Vec<Origin>,
     /// The PDP, if `ENABLE_AUTHORIZATION` is on.
     pub pdp: Option<PdpSettings>,
-    /// The rules that need no PDP, as JSON, or the file that has them. The host reads it, and passes the rules to
+    /// The local access rules, as JSON or a file path. The host loads them and passes them to
     /// [`Enforcer::rules`](crate::Enforcer::rules).
     pub policy: Option<String>,
-    /// How long a permit lasts if the PDP does not say it.
+    /// How long a permit lasts if the PDP sets no limit.
     pub grant_ttl: Duration,
-    /// How often a permit can be used if the PDP does not say it.
+    /// How many times a permit can be used if the PDP sets no limit.
     pub grant_max_uses: u32,
-    /// How long a denial is stored; zero for not at all.
+    /// How long a denial is cached. Zero disables caching.
     pub negative_ttl: Duration,
-    /// For how long an access token can't be used a second time; zero if it can.
+    /// How long a used access token is blocked from reuse. Zero allows reuse.
     pub anti_replay_ttl: Duration,
-    /// Of the uses of stored permits, every Nth is recorded.
+    /// Only one in this many uses of stored permits is audited.
     pub sample_cache_hits: u32,
-    /// Whether requests are refused while a sink of the audit fails.
+    /// Whether requests are rejected while an audit sink is failing.
     pub audit_required: bool,
-    /// The folder of `file:` pointers.
+    /// The base directory for `file:` pointers.
     pub file_folder: String,
     /// The files that may be read.
     pub allowed_files: AllowedFiles,
-    /// The file behind `yaml://`.
+    /// The file that backs `yaml://` URIs.
     pub yaml_file: Option<String>,
-    /// The providers tried in turn on transport errors, as a URI names them: `hashicorp+kv2`.
+    /// The providers to try in order after a transport error, as URI schemes such as `hashicorp+kv2`.
     pub fallback: Vec<String>,
 }
 
-/// The PDP and the credential for it.
+/// The PDP connection settings.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct PdpSettings {
-    /// Its base URL.
+    /// The PDP's base URL.
     pub url: Endpoint,
     /// The credential.
     pub credential: Option<PdpCredential>,
-    /// The scope of the token that the client credentials grant gives.
+    /// The scope to request in the client credentials grant.
     pub token_scope: Option<String>,
-    /// Its audience.
+    /// The audience to request in the client credentials grant.
     pub token_audience: Option<String>,
-    /// The claims of the caller's token that the PDP gets.
+    /// The claims from the caller's token to send to the PDP.
     pub subject_claims: Vec<String>,
-    /// Whether the PDP gets hashes as the ids of secrets, instead of URIs.
+    /// Whether resource IDs sent to the PDP are hashes instead of URIs.
     pub has_opaque_ids: bool,
 }
 
@@ -118,24 +118,24 @@ pub struct PdpSettings {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub enum PdpCredential {
-    /// A bearer token, or the whole value of the header `Authorization`: `Basic …`.
+    /// A bearer token, or a complete `Authorization` header value such as `Basic …`.
     Token(SecretString),
     /// The client credentials grant (RFC 6749, section 4.4).
     Client {
-        /// The client.
+        /// The client ID.
         id: String,
-        /// Its secret.
+        /// The client secret.
         secret: SecretString,
-        /// The issuer's token end point.
+        /// The issuer's token endpoint.
         token_url: Endpoint,
     },
 }
 
-/// What an access token must be bound to: `INBOUND_AUTH_MODE`. The binding of a token is checked in every mode.
+/// The required access token binding: `INBOUND_AUTH_MODE`. If a token is bound, that is verified in every mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum InboundAuth {
-    /// Nothing: `bearer`.
+    /// No binding: `bearer`.
     #[default]
     Bearer,
     /// A DPoP key: `dpop`.
@@ -147,7 +147,7 @@ pub enum InboundAuth {
 }
 
 impl Settings {
-    /// Reads the settings from a function that gives the value of a key, where one is set.
+    /// Reads the settings through `lookup`, which returns a key's value if it is set.
     ///
     /// ```
     /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -165,8 +165,7 @@ impl Settings {
         lookup::read(&lookup)
     }
 
-    /// The servers that the service calls besides its providers: the issuer, the PDP, and the source of the PDP's
-    /// tokens.
+    /// Returns the origins that the service calls besides its providers: the issuers, the PDP and its token endpoint.
     #[must_use]
     pub fn origins(&self) -> Vec<Origin> {
         let issuers = self.issuers().filter_map(|issuer| self.endpoint(issuer).ok());
@@ -180,59 +179,59 @@ impl Settings {
         endpoints.iter().map(|endpoint| endpoint.origin().clone()).collect()
     }
 
-    /// The issuers of access tokens.
+    /// Returns all accepted issuers.
     pub fn issuers(&self) -> impl Iterator<Item = &str> {
         self.issuer.iter().chain(&self.more_issuers).map(String::as_str)
     }
 
-    /// The names of this service, one of which must be in the audience of an access token.
+    /// Returns all accepted audiences. An access token's audience must include one of them.
     pub fn audiences(&self) -> impl Iterator<Item = &str> {
         std::iter::once(&self.audience).chain(&self.more_audiences).map(String::as_str)
     }
 
-    /// The address of an issuer.
+    /// Parses an issuer's URL.
     pub(crate) fn endpoint(&self, issuer: &str) -> Result<Endpoint> {
         Endpoint::read(issuer, self.allow_http)
     }
 
-    /// Whether this peer is one of the trusted proxies.
+    /// Returns `true` if `peer` is a trusted proxy.
     #[must_use]
     pub fn trusts(&self, peer: Option<IpAddr>) -> bool {
         peer.is_some_and(|peer| self.trusted_proxies.iter().any(|network| network.contains(peer)))
     }
 
-    /// Warnings for the log about checks that are off, one sentence each.
+    /// Returns one-line warnings about disabled checks, for the host to log.
     #[must_use]
     pub fn warnings(&self) -> Vec<&'static str> {
         let mut warnings = Vec::new();
         if !self.require_auth {
             warnings
-                .push("SECRETS_API_REQUIRE_AUTH is off: everybody who reaches the service is served without a token");
+                .push("SECRETS_API_REQUIRE_AUTH is off: anyone who can reach the service can use it without a token");
         }
         if !self.enforce_scopes {
             warnings.push("SECRETS_ENFORCE_SCOPES is off: access tokens need no scope");
         } else if !self.require_auth {
             warnings.push(
-                "SECRETS_ENFORCE_SCOPES is on and SECRETS_API_REQUIRE_AUTH is off: requests without a token have no scope and are refused",
+                "SECRETS_ENFORCE_SCOPES is on and SECRETS_API_REQUIRE_AUTH is off: requests without a token have no scope and are rejected",
             );
         }
         if self.issuer.is_none() && self.jwks_url.is_some() {
-            warnings.push("AUTH_JWKS_URL is set and OIDC_ISSUER is not: the claim iss of access tokens is not checked");
+            warnings.push("AUTH_JWKS_URL is set and OIDC_ISSUER is not: the iss claim of access tokens is not checked");
         }
         if self.origins().iter().any(|origin| origin.scheme() == Scheme::Http && !origin.is_loopback()) {
             warnings
-                .push("an issuer or the PDP is called without TLS: others on the network can make tokens and permits");
+                .push("an issuer or the PDP is called without TLS: others on the network can forge tokens and permits");
         }
         if self.pdp.is_none() {
-            warnings.push("ENABLE_AUTHORIZATION is off: no PDP is asked, even if PDP_URL is set");
+            warnings.push("ENABLE_AUTHORIZATION is off: no PDP is queried, even if PDP_URL is set");
         }
         if self.salt.is_none() {
-            warnings.push("TENANT_SALT is not set: a secret has another resource_ref in the audit after each restart");
+            warnings.push("TENANT_SALT is not set: a secret's resource_ref in the audit log changes on each restart");
         }
         warnings
     }
 
-    /// Whether `ENVIRONMENT` is `dev` or `test`.
+    /// Returns `true` if `ENVIRONMENT` is `dev` or `test`.
     #[must_use]
     pub fn is_development(&self) -> bool {
         matches!(self.environment.as_str(), "dev" | "test")

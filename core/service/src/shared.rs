@@ -1,25 +1,23 @@
-//! Bounds for values that cross threads. On wasm there is one thread, and the host's objects are bound to it, so there
-//! the bounds are empty.
+//! `Send` and `Sync` bounds. They are empty on wasm, which is single-threaded and whose host objects aren't `Send`.
 
 use std::pin::Pin;
 
-/// What several threads may use at once, on hosts that have threads; anything elsewhere. Every type that qualifies
-/// has it.
+/// An alias for `Send + Sync`, except on wasm, where every type implements it.
 #[cfg(not(target_family = "wasm"))]
 pub trait Shared: Send + Sync {}
 #[cfg(not(target_family = "wasm"))]
 impl<T: Send + Sync + ?Sized> Shared for T {}
 
-/// What several threads may use at once, on hosts that have threads; anything elsewhere. Every type has it here.
+/// An alias for `Send + Sync`, except on wasm, where every type implements it.
 #[cfg(target_family = "wasm")]
 pub trait Shared {}
 #[cfg(target_family = "wasm")]
 impl<T: ?Sized> Shared for T {}
 
-/// A future behind a pointer, which may move to another thread where there are threads.
+/// A boxed future, which is `Send` except on wasm.
 #[cfg(not(target_family = "wasm"))]
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A future behind a pointer.
+/// A boxed future.
 #[cfg(target_family = "wasm")]
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;

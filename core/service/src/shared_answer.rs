@@ -1,11 +1,11 @@
-//! An answer that one caller gets for all who want it, and that counts for a while.
+//! A single-flight cache for one value.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baokit_core::{Host, LEASE, SharedRequest};
 
-/// The last answer, until when it counts, and the request for the next one.
+/// A cached result with its expiry time, and the in-flight request that refreshes it.
 pub(crate) struct SharedAnswer<T>(Mutex<State<T>>);
 
 struct State<T> {
@@ -20,8 +20,8 @@ impl<T> Default for SharedAnswer<T> {
 }
 
 impl<T: Clone> SharedAnswer<T> {
-    /// The answer, and until when it counts on the monotonic clock, as `work` says. Only one caller does the work at a
-    /// time; the others wait for it, but no longer than `limit`.
+    /// Returns the result and its monotonic expiry time, running `work` if nothing valid is cached. Only one caller
+    /// runs `work` at a time; the others wait up to `limit`, then get `None`.
     pub async fn get<H: Host>(
         &self,
         host: &H,
@@ -48,7 +48,7 @@ impl<T: Clone> SharedAnswer<T> {
         };
         let answer = work.await;
         let mut state = self.lock();
-        // The answer of a caller who was held up, while another took over, is older than the other's.
+        // If this caller stalled and another took over, don't overwrite the newer result.
         if state.request.finish(&requester, None) {
             state.last = Some(answer.clone());
         }
@@ -56,13 +56,13 @@ impl<T: Clone> SharedAnswer<T> {
         Some(answer)
     }
 
-    /// Forgets the answer that counts until then, unless there is another one by now.
+    /// Invalidates the result that expires at `until`, unless it has already been replaced.
     pub fn forget(&self, until: Duration) {
         self.lock().last.take_if(|(_, own)| *own == until);
     }
 
     fn lock(&self) -> MutexGuard<'_, State<T>> {
-        // Each change leaves it valid, so what a panic left behind is, too.
+        // Every update leaves the state consistent, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,4 +1,4 @@
-//! Carries out operations with the strategies of the host.
+//! Executes operations through host-registered strategies.
 
 use baokit_core::{Code as CoreCode, Error as CoreError};
 
@@ -8,12 +8,12 @@ use crate::policy::pdp::ResourceAttributes;
 use crate::providers::{Listed, Strategy};
 use crate::resource::Resource;
 
-/// Carries out what was permitted.
+/// Executes a permitted operation.
 pub(crate) async fn carry_out(strategy: &dyn Strategy, resource: &Resource, operation: Operation) -> Result<Outcome> {
     let (reference, version) = resource.reference();
     let is_read = matches!(operation, Operation::Read | Operation::ReadAtLeast { .. });
     if version.is_some() && !is_read {
-        // Only a read passes the version on. The strategy would take the newest one instead.
+        // Only reads pass the version to the strategy. Anything else would act on the latest version instead.
         return Err(CoreError::new(CoreCode::VersionNotAllowed).about(resource.as_str().to_owned()).into());
     }
     let takes_fragment = is_read || matches!(operation, Operation::Write(_) | Operation::Rotate(_));
@@ -26,7 +26,7 @@ pub(crate) async fn carry_out(strategy: &dyn Strategy, resource: &Resource, oper
         Operation::ReadAtLeast { version: least, .. } => {
             let found = strategy.read(reference, version).await?;
             match found.version {
-                // A version that the URI names is the one that was asked for.
+                // A version pinned in the URI takes precedence over the minimum.
                 Some(newest) if version.is_none() && newest < least => {
                     return Err(CoreError::new(CoreCode::StaleRead).about(resource.as_str().to_owned()).into());
                 }
@@ -57,7 +57,7 @@ pub(crate) async fn carry_out(strategy: &dyn Strategy, resource: &Resource, oper
     })
 }
 
-/// The attributes that a PDP is told. A secret that doesn't exist has none.
+/// Fetches the attributes to send to the PDP. They are empty if the secret doesn't exist.
 pub(crate) async fn attributes(strategy: &dyn Strategy, resource: &Resource) -> Result<ResourceAttributes> {
     let (reference, _) = resource.reference();
     match strategy.attributes(reference).await {

@@ -1,4 +1,4 @@
-//! Makes an HTTP-shaped answer of each outcome and each error.
+//! Converts outcomes and errors into HTTP responses.
 
 use std::time::Duration;
 
@@ -15,26 +15,26 @@ use crate::json::without_nulls;
 use crate::operation::{Outcome, Window};
 use crate::providers::{Changed, Listed, VersionList};
 
-/// An answer, for the host to send.
+/// An HTTP response for the host to send.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Response {
-    /// The status.
+    /// The status code.
     pub status: u16,
-    /// The headers, their names in lower case.
+    /// The headers, with lower-case names.
     pub headers: Vec<(&'static str, String)>,
     /// The body.
     pub body: Body,
-    /// Why the request failed, with all details, for the host's log. The body tells the caller less.
+    /// The full error, for the host's log. The body contains fewer details.
     pub failure: Option<Error>,
 }
 
-/// The body of an answer.
+/// A response body.
 #[non_exhaustive]
 pub enum Body {
-    /// Bytes, which are wiped when they are dropped.
+    /// A buffer that is zeroized on drop.
     Bytes(Zeroizing<Vec<u8>>),
-    /// Server-sent events (`text/event-stream`). The host must end the answer after [`Subscription::lasts`]. The caller
+    /// Server-sent events (`text/event-stream`). The host must close it after [`Subscription::lasts`]. The caller
     /// then reconnects with `Last-Event-ID`, and is authenticated again.
     Events(Subscription),
 }
@@ -62,7 +62,7 @@ impl Response {
     }
 
     pub(crate) fn events(subscription: Subscription) -> Self {
-        // Without this header, nginx holds events back until its buffer is full.
+        // Without this header, nginx would buffer the events.
         let answer = Self::new(200, "text/event-stream", Zeroizing::default()).with("x-accel-buffering", "no");
         Self { body: Body::Events(subscription), ..answer }
     }
@@ -72,7 +72,7 @@ impl Response {
         self
     }
 
-    /// The answer that says why a request was refused.
+    /// Builds an error response. `dpop` adds a DPoP challenge to `WWW-Authenticate`.
     pub(crate) fn error(error: &Error, dpop: bool) -> Self {
         let code = error.code();
         let mut answer = Self::json(code.status(), &problem(error));
@@ -92,7 +92,7 @@ impl Response {
     }
 }
 
-/// The body of an error: `{"error", "code", "message"}`, and who has `failed` if it is no fault of the caller's.
+/// Builds an error body: `{"error", "code", "message"}`, plus `failed` for a 5xx status.
 fn problem(error: &Error) -> Value {
     let code = error.code();
     without_nulls(json!({
@@ -100,8 +100,8 @@ fn problem(error: &Error) -> Value {
     }))
 }
 
-/// The header `WWW-Authenticate` (RFC 6750, section 3; RFC 9449, section 7.1). If there was no token, it names no
-/// error.
+/// Builds the `WWW-Authenticate` header (RFC 6750, section 3; RFC 9449, section 7.1). It has no `error` parameter if
+/// the request had no token.
 fn challenge(code: Code, dpop: bool) -> String {
     let schemes: &[&str] = if dpop { &["DPoP", "Bearer"] } else { &["Bearer"] };
     let challenges = schemes.iter().map(|scheme| {
@@ -112,17 +112,17 @@ fn challenge(code: Code, dpop: bool) -> String {
     challenges.collect::<Vec<_>>().join(", ")
 }
 
-/// The answer to an operation on this URI.
+/// Builds the response for a successful operation on `uri`.
 pub(crate) fn outcome(uri: &str, references: &References, outcome: &Outcome, window: Option<Window>) -> Response {
     match outcome {
         Outcome::Value(found) => {
             #[derive(Serialize)]
-            struct Answer<'a> {
+            struct Payload<'a> {
                 uri: &'a str,
                 value: &'a Value,
                 version: Option<u64>,
             }
-            Response::json(200, &Answer { uri, value: found.value.expose(), version: found.version })
+            Response::json(200, &Payload { uri, value: found.value.expose(), version: found.version })
         }
         Outcome::Changed(Changed { old_version, new_version, .. }) => Response::json(
             200,
@@ -134,12 +134,12 @@ pub(crate) fn outcome(uri: &str, references: &References, outcome: &Outcome, win
         Outcome::Unchanged => Response::json(200, &json!({"uri": uri, "changed": false})),
         Outcome::Answer(answer) => {
             #[derive(Serialize)]
-            struct Answer<'a> {
+            struct Payload<'a> {
                 uri: &'a str,
                 #[serde(flatten)]
                 rest: &'a Value,
             }
-            Response::json(200, &Answer { uri, rest: answer.expose() })
+            Response::json(200, &Payload { uri, rest: answer.expose() })
         }
         Outcome::Versions(there) => {
             let VersionList { current_version, versions, .. } = there;
@@ -169,8 +169,8 @@ pub(crate) fn outcome(uri: &str, references: &References, outcome: &Outcome, win
     }
 }
 
-/// The URIs of what was listed at this one: names below a prefix, or keys of a secret. Null stands for a name that no URI can
-/// have.
+/// Returns the URI of each item listed at `of`: names below a prefix, or keys of a secret. A name that can't be
+/// expressed as a URI yields `None`.
 fn uris(of: &str, items: &[String], are_keys: bool) -> Vec<Option<String>> {
     let uri = |item: &String| {
         if are_keys {

@@ -1,4 +1,4 @@
-//! The bodies of requests, as types. A body that doesn't fit is refused, and the error repeats nothing of it.
+//! Parses request bodies. Errors never quote the body.
 
 use baokit_core::SecretValue;
 use serde::de::{DeserializeOwned, Error as _};
@@ -8,16 +8,16 @@ use serde_json::Value;
 use crate::error::{Code, Error, Result};
 use crate::operation::Operation;
 
-/// How many operations a bulk request may have.
+/// The maximum number of operations in a bulk request.
 pub const MAX_BULK: usize = 100;
-/// How many values a body may have; a list or an object counts as two. In memory, the smallest values take hundreds of
-/// times the size of their text.
+/// The maximum number of JSON values in a body, counting lists and objects twice. Once parsed, a small value can take
+/// hundreds of times its encoded size.
 const MAX_VALUES: usize = 10_000;
-const WRONG_FIELDS: &str = "a field of the body is missing, unknown or of the wrong type";
+const WRONG_FIELDS: &str = "a body field is missing, unknown or of the wrong type";
 const HAS_NULL: &str =
-    "the value contains null, perhaps of a variable that isn't set; to store it, send allowNull: true";
+    "the value contains null, possibly from an unset variable; to store it, send allowNull: true";
 
-/// A change: the body of an end point, or one of a bulk request, which then has its name in `op`.
+/// The body of a mutating request, or one entry of a bulk request, in which case `op` names the operation.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Change {
@@ -26,7 +26,7 @@ pub(crate) struct Change {
     uri: String,
     #[serde(default, deserialize_with = "some")]
     value: Option<SecretValue>,
-    #[serde(default, deserialize_with = "whole_numbers")]
+    #[serde(default, deserialize_with = "integers")]
     versions: Option<Vec<u64>>,
     #[serde(default, deserialize_with = "some")]
     owner: Option<String>,
@@ -34,28 +34,27 @@ pub(crate) struct Change {
     allow_null: Option<bool>,
 }
 
-/// Reads a field that is there, so that a null is a value like any other, and not an absent field.
+/// Deserialises a present field as `Some`, so that an explicit null isn't mistaken for a missing field.
 fn some<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
 }
 
-/// Reads whole numbers up to 2^63. Some programs write 3 as 3.0, which is the same number in JSON.
-fn whole_numbers<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Option<Vec<u64>>, D::Error> {
-    #[allow(clippy::cast_possible_truncation, reason = "it is whole, and small enough")]
+/// Deserialises non-negative integers below 2^63. Accepts `3.0` for `3`, as they are the same number in JSON.
+fn integers<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Option<Vec<u64>>, D::Error> {
+    #[allow(clippy::cast_possible_truncation, reason = "checked to be an integer in range")]
     let of_float = |float: f64| (float.fract() == 0.0 && float.abs() < 2_f64.powi(63)).then_some(float as i64);
     let whole = |number: Value| {
         let number = number.as_i64().or_else(|| number.as_f64().and_then(of_float));
         number.and_then(|number| u64::try_from(number).ok())
     };
     let numbers = Vec::<Value>::deserialize(deserializer)?.into_iter().map(whole).collect::<Option<_>>();
-    numbers.map(Some).ok_or_else(|| D::Error::custom("a version is a whole number"))
+    numbers.map(Some).ok_or_else(|| D::Error::custom("a version must be an integer"))
 }
 
 impl Change {
-    /// The URI, and the operation of this name, where the body has the fields that it takes and no others.
+    /// Returns the URI and the operation called `name`, if the body has exactly the fields that it takes.
     ///
-    /// What destroys everything has a name of its own: it must not be what is left of a request that lacks its
-    /// versions.
+    /// `destroy-all` is a separate operation, so that omitting `versions` can't destroy everything by accident.
     pub fn operation(self, name: &str) -> Result<(String, Operation)> {
         let operation = match (name, self.op, self.value, self.versions, self.owner, self.allow_null) {
             ("set" | "rotate", None, Some(value), None, None, allow_null) => {
@@ -75,12 +74,12 @@ impl Change {
         Ok((self.uri, operation))
     }
 
-    /// The same of the change at this place of a bulk request, which has its name itself; and that name.
+    /// Like `operation`, for entry `index` of a bulk request. Takes the name from `op` and also returns it.
     pub fn named_operation(mut self, index: usize) -> Result<(String, String, Operation)> {
         let name = self.op.take().unwrap_or_default();
         let (uri, operation) = self.operation(&name).map_err(|error| {
             let reason = match error.code() {
-                Code::InvalidRequest => "its op is unknown, or a field is missing or not for this op",
+                Code::InvalidRequest => "its op is unknown, or a field is missing or not valid for this op",
                 _ => HAS_NULL,
             };
             error.because(format!("operations[{index}]: {reason}"))
@@ -89,7 +88,7 @@ impl Change {
     }
 }
 
-/// Whether there is a null anywhere in it.
+/// Returns `true` if `value` contains a null at any depth.
 fn has_null(value: &Value) -> bool {
     match value {
         Value::Array(items) => items.iter().any(has_null),
@@ -117,7 +116,7 @@ pub(crate) struct Bulk {
     pub continue_on_error: bool,
 }
 
-/// Reads a body.
+/// Validates and deserialises a JSON body.
 pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8]) -> Result<T> {
     let kind = content_type.unwrap_or_default().split(';').next().unwrap_or_default().trim();
     if !kind.eq_ignore_ascii_case("application/json") {
@@ -131,7 +130,7 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
     if std::str::from_utf8(body).is_err() {
         return Err(Error::new(Code::InvalidRequest).because("the body isn't UTF-8: send it as UTF-8"));
     }
-    // A value begins after each bracket and each comma.
+    // Each opening bracket and each comma starts a value.
     if outside_strings(body).filter(|byte| b",[{".contains(byte)).count() >= MAX_VALUES {
         return Err(
             Error::new(Code::BodyTooLarge).because("the body has too many values; a list or an object counts as two")
@@ -142,14 +141,14 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
         return Err(baokit_core::Error::new(baokit_core::Code::InvalidValue).because(reason).into());
     }
     serde_json::from_slice(body).map_err(|error| {
-        // serde's own text may quote the value.
+        // serde's own message may quote the value.
         let (line, column) = (error.line(), error.column());
         let what = if error.is_data() { WRONG_FIELDS } else { "the body is not valid JSON" };
         Error::new(Code::InvalidRequest).because(format!("{what} (line {line}, column {column})"))
     })
 }
 
-/// The bytes of a JSON text outside its strings.
+/// Iterates over the bytes of a JSON document that aren't inside strings.
 fn outside_strings(json: &[u8]) -> impl Iterator<Item = u8> {
     let (mut is_quoted, mut is_escaped) = (false, false);
     json.iter().copied().filter(move |byte| {
@@ -163,12 +162,12 @@ fn outside_strings(json: &[u8]) -> impl Iterator<Item = u8> {
     })
 }
 
-/// Whether one of the integers has more than 64 bits: it would be read, and stored, as the nearest float.
+/// Returns `true` if any integer exceeds 64 bits, since it would be parsed and stored as the nearest float.
 fn has_long_integer(json: &[u8]) -> bool {
     const LOWEST: u64 = i64::MIN.unsigned_abs();
-    // None if it is too large.
+    // `number` is `None` after an overflow.
     let (mut number, mut is_integer, mut is_negative) = (Some(0_u64), true, false);
-    // The space ends a number at the end of the text.
+    // The extra space terminates a number at the end of the input.
     outside_strings(json).chain([b' ']).any(|byte| {
         match byte {
             b'0'..=b'9' => {
@@ -191,18 +190,18 @@ mod tests {
 
     const JSON: Option<&str> = Some("application/json; charset=utf-8");
 
-    /// What becomes of this body of a change.
+    /// Parses `body` as the operation `name`.
     fn change(name: &str, body: &str) -> Result<(String, Operation)> {
         read::<Change>(JSON, body.as_bytes())?.operation(name)
     }
 
-    fn refusal(name: &str, body: &str) -> (Code, String) {
+    fn rejection(name: &str, body: &str) -> (Code, String) {
         let error = change(name, body).unwrap_err();
         (error.code(), error.to_string())
     }
 
     #[test]
-    fn what_does_not_fit_is_refused_without_a_word_of_what_it_held() {
+    fn invalid_body_is_rejected_without_quoting_it() {
         for body in [
             "",
             "[]",
@@ -213,7 +212,7 @@ mod tests {
             "{\"uri\":\"a\",\"value\":\"canary\"} trailing",
             "{\"uri\":\"a\",\"value\":canary}",
         ] {
-            let (code, text) = refusal("set", body);
+            let (code, text) = rejection("set", body);
             assert_eq!(code, Code::InvalidRequest, "{body}");
             assert!(!text.contains("canary") && !text.contains('7'), "{text}");
         }
@@ -223,26 +222,26 @@ mod tests {
             "{\"uri\":\"a\"}",
             "{\"uri\":\"a\",\"versions\":null}",
         ] {
-            assert_eq!(refusal("destroy", body).0, Code::InvalidRequest, "{body}");
+            assert_eq!(rejection("destroy", body).0, Code::InvalidRequest, "{body}");
         }
         assert!(change("destroy", "{\"uri\":\"a\",\"versions\":[1,2.0]}").is_ok());
-        let (code, text) = refusal("set", "{\"op\":\"canary\",\"uri\":\"a\",\"value\":1}");
+        let (code, text) = rejection("set", "{\"op\":\"canary\",\"uri\":\"a\",\"value\":1}");
         assert!(code == Code::InvalidRequest && !text.contains("canary"), "{text}");
     }
 
     #[test]
-    fn what_would_take_much_more_room_than_its_text_is_refused_and_a_long_text_is_not() {
+    fn value_limit_ignores_string_contents() {
         for part in ["[]", "{}", "0", "{\"\":0}", "\"\""] {
             let body = format!(r#"{{"uri":"a","value":[{}0]}}"#, format!("{part},").repeat(MAX_VALUES));
-            assert_eq!(refusal("set", &body).0, Code::BodyTooLarge, "{part}");
+            assert_eq!(rejection("set", &body).0, Code::BodyTooLarge, "{part}");
         }
         let text = r#"{\"a\": [1, 2]}, "#.repeat(MAX_VALUES);
         let body = format!(r#"{{"uri":"a","value":"{text}","more":1}}"#);
-        assert_eq!(refusal("set", &body).0, Code::InvalidRequest, "it is read as far as the field that is none");
+        assert_eq!(rejection("set", &body).0, Code::InvalidRequest, "parsing should reach the unknown field");
     }
 
     #[test]
-    fn an_integer_that_would_be_rounded_is_refused_and_no_float_or_text() {
+    fn only_integers_over_64_bits_are_rejected() {
         let code = |number: &str| {
             let body = format!(r#"{{"uri":"a","value":{{"\"1":[1e5,{number}]}}}}"#);
             change("set", &body).err().map(|error| error.code())
@@ -262,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_is_skipped_and_other_encodings_are_named() {
+    fn utf8_bom_is_skipped_and_other_encodings_are_reported() {
         let text = "{\"uri\":\"a\",\"value\":\"canary-ä\"}";
         assert!(change("set", &format!("\u{feff}{text}")).is_ok());
         let message = |body: &[u8]| read::<Change>(JSON, body).err().unwrap().to_string();
@@ -276,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn only_json_is_read() {
+    fn non_json_content_type_is_rejected() {
         let read = |kind| read::<Change>(kind, br#"{"uri":"a","value":null}"#);
         assert_eq!(read(None).err().unwrap().code(), Code::UnsupportedMediaType);
         assert_eq!(read(Some("text/plain")).err().unwrap().code(), Code::UnsupportedMediaType);

@@ -1,4 +1,4 @@
-//! Bulk requests: several operations in one request. Each passes all checks and has a result of its own.
+//! Bulk requests. Each operation is checked separately and has its own result.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::operation::{Operation, Outcome};
 use crate::policy::Store;
 use crate::providers::Changed;
 
-/// Why an operation was not attempted: without `continueOnError`, and with it.
-const AFTER_FAILURE: &str = "an earlier operation failed; set continueOnError to go on after failures";
-const AFTER_FAILURES: &str = "earlier operations failed, which took as long as one operation may take";
+/// The messages for a skipped operation, without and with `continueOnError`.
+const AFTER_FAILURE: &str = "an earlier operation failed; set continueOnError to continue after failures";
+const AFTER_FAILURES: &str = "earlier operations failed and used up the operation timeout";
 
 impl<H: Host, S: Store> SecretsApi<H, S> {
-    /// Carries the operations out one after the other, and stops after a failure. With `continue_on_error` it goes on,
-    /// until the failures together took as long as one operation may take: each of the rest could take as long again.
+    /// Executes the operations in order, stopping at the first failure. With `continue_on_error`, it stops only once
+    /// the failures add up to one operation timeout, since each remaining operation could take that long too.
     pub(super) async fn bulk(
         &self,
         who: &mut Who<'_>,
@@ -27,14 +27,14 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         continue_on_error: bool,
     ) -> Result<Response> {
         let mut results = Vec::with_capacity(operations.len());
-        let (mut is_over, mut failure, mut lost) = (false, None, Duration::ZERO);
+        let (mut stopped, mut failure, mut lost) = (false, None, Duration::ZERO);
         let now = || self.enforcer.now();
         for (name, uri, operation) in operations {
             if !results.is_empty() {
                 // Only an authenticated caller may see a list of results.
                 self.enforcer.authenticate(who, operation.purpose()).await?;
             }
-            if is_over {
+            if stopped {
                 let message = if continue_on_error { AFTER_FAILURES } else { AFTER_FAILURE };
                 results
                     .push(json!({"op": name, "uri": uri, "status": 424, "code": "NOT_ATTEMPTED", "message": message}));
@@ -42,19 +42,19 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
             }
             let begun = now();
             let (uri, result) = self.carry_out(who, uri, operation).await;
-            // If the caller itself was refused, nothing was done, and the other operations would be refused too.
+            // If the caller itself was rejected, nothing has run and every other operation would fail too.
             if let Some(error) = who.refusal() {
                 return Err(error.clone());
             }
             if result.is_err() {
                 lost = lost.saturating_add(now().saturating_sub(begun));
-                is_over = !continue_on_error || lost >= self.enforcer.deadline();
+                stopped = !continue_on_error || lost >= self.enforcer.deadline();
             }
             failure = failure.or(result.as_ref().err().cloned());
             results.push(result_of(&name, &uri, &result));
         }
         let mut answer = Response::json(200, &json!({"results": results}));
-        // For the host's log, the first failure will do: all are in the audit.
+        // The host only logs the first failure; the audit log has them all.
         answer.failure = failure;
         Ok(answer)
     }

@@ -1,4 +1,4 @@
-//! Cross-origin requests (CORS): which web pages may call the API. None may, unless `SECRETS_ALLOWED_ORIGINS` names them.
+//! CORS support. Cross-origin requests are allowed only from `SECRETS_ALLOWED_ORIGINS`.
 
 use baokit_core::config::Origin;
 use zeroize::Zeroizing;
@@ -6,14 +6,14 @@ use zeroize::Zeroizing;
 use super::answer::Response;
 use super::request::Request;
 
-/// What a page may send besides the headers that need no permission.
+/// The allowed request headers, in addition to the CORS-safelisted ones.
 const HEADERS: &str = "authorization, content-type, dpop, last-event-id, traceparent, x-correlation-id, x-request-id";
-/// What a page may read besides the headers that every page can.
+/// The exposed response headers, in addition to the CORS-safelisted ones.
 const EXPOSED: &str = "retry-after, www-authenticate";
-/// For how many seconds a browser need not ask again. None keeps an answer longer.
+/// How long a browser may cache a preflight response, in seconds. Chromium allows no more.
 const MAX_AGE: &str = "7200";
 
-/// The answer to the question of a browser whether a page may send its request, if this is one.
+/// Returns the preflight response if `request` is a CORS preflight.
 pub(super) fn preflight(request: &Request<'_>) -> Option<Response> {
     let is_one = request.method == "OPTIONS" && request.header("access-control-request-method").is_some();
     is_one.then(|| {
@@ -24,7 +24,7 @@ pub(super) fn preflight(request: &Request<'_>) -> Option<Response> {
     })
 }
 
-/// Lets the page of this origin read the answer, if it is one of those allowed.
+/// Adds CORS headers to the response if `origin` is allowed.
 pub(super) fn share(answer: Response, origin: Option<&str>, allowed: &[Origin]) -> Response {
     let is_allowed = |origin: &&str| !allowed.is_empty() && Origin::parse(origin).is_ok_and(|it| allowed.contains(&it));
     match origin.filter(is_allowed) {

@@ -1,4 +1,4 @@
-//! What a request asks for, read from its query and body. Neither the tenant guard nor a policy has seen it yet.
+//! Parses a request's query and body. The result hasn't been checked by the tenant guard or any policy yet.
 
 use baokit_core::SecretValue;
 use serde_json::Value;
@@ -10,18 +10,18 @@ use super::route::{Guarded, Route};
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Window};
 
-/// What a request asks for.
+/// A parsed request.
 pub(super) enum Input {
     Operation(Target, Operation),
-    /// Several operations, each with its name and URI; and whether those after a failure are carried out too.
+    /// The operations, each with its name and URI, and the `continueOnError` flag.
     Bulk(Vec<(String, String, Operation)>, bool),
     Transfer(body::Transfer),
     Events,
-    /// The latest events, those with a text.
+    /// A page of recent audit events, with an optional filter.
     Audit(Option<String>, Window),
 }
 
-/// A URI, a pointer or a prefix, and the parameters that belong to it.
+/// A URI, pointer or prefix, with its `mount` and `version` parameters.
 #[derive(Default)]
 pub(super) struct Target {
     pub text: String,
@@ -38,13 +38,13 @@ impl Target {
             (true, None) => query.require("prefix")?,
             (false, _) => query.require("uri")?,
         };
-        Ok(Self { text: with_spaces(text), mount, version })
+        Ok(Self { text: escape_spaces(text), mount, version })
     }
 }
 
-/// The URI with the spaces in its names escaped: in a decoded query, they can't mean anything else. One at the end is left for
-/// the parser to refuse.
-fn with_spaces(uri: &str) -> String {
+/// Escapes spaces in the URI, which are unambiguous in a decoded query. A trailing space is left for the parser to
+/// reject.
+fn escape_spaces(uri: &str) -> String {
     match uri.split_once("://") {
         Some((scheme, names)) if !names.ends_with(' ') => [scheme, "://", &names.replace(' ', "%20")].concat(),
         _ => uri.to_owned(),
@@ -52,7 +52,7 @@ fn with_spaces(uri: &str) -> String {
 }
 
 impl Input {
-    /// Reads a request for this end point.
+    /// Parses a request for `route`.
     pub fn read(route: &Route, action: &Guarded, request: &Request<'_>) -> Result<Self> {
         if request.body.len() > Request::MAX_BODY {
             return Err(Error::new(Code::BodyTooLarge));
@@ -90,7 +90,7 @@ impl Input {
                 };
                 let Some(Value::String(text)) = uri else {
                     let fields: String = operation.fields.iter().flat_map(|field| [", ", field]).collect();
-                    let reason = format!("this end point takes only these texts: uri{fields}");
+                    let reason = format!("this endpoint accepts only these string fields: uri{fields}");
                     return Err(Error::new(Code::InvalidRequest).because(reason));
                 };
                 Self::Operation(Target { text, ..Target::default() }, Operation::Engine(operation, fields))
@@ -98,7 +98,7 @@ impl Input {
             Guarded::Bulk => {
                 let bulk: body::Bulk = body::read(kind, &request.body)?;
                 if !(1..=MAX_BULK).contains(&bulk.operations.len()) {
-                    let reason = format!("a bulk request has 1 to {MAX_BULK} operations");
+                    let reason = format!("a bulk request must have 1 to {MAX_BULK} operations");
                     return Err(Error::new(Code::InvalidRequest).because(reason));
                 }
                 let operations = bulk.operations.into_iter().enumerate();

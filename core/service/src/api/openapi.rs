@@ -1,4 +1,4 @@
-//! The description of the API: OpenAPI 3.1, made from the table of end points.
+//! Generates the OpenAPI 3.1 document from the route table.
 
 use serde_json::{Map, Value, json};
 
@@ -9,7 +9,7 @@ use crate::operation::{EngineOperation, Operation, Window};
 use crate::purpose::Purpose;
 use crate::settings::Endpoint;
 
-/// The whole document; `public_url` is where callers find the service, if that is known.
+/// Builds the document. `public_url` is the service's external URL, if known.
 pub(crate) fn document(public_url: Option<&Endpoint>) -> Value {
     let mut paths = Map::new();
     for route in ROUTES.iter() {
@@ -39,7 +39,7 @@ pub(crate) fn document(public_url: Option<&Endpoint>) -> Value {
 }
 
 fn operation(route: &Route) -> Value {
-    // A URI has its mount itself. The parameter is for old programs, which send a path as prefix, and for a better error.
+    // Leave `mount` undocumented: it exists for legacy clients that send a bare path, and for a better error message.
     let parameters = route.query.iter().filter(|name| **name != "mount").map(|name| parameter(route, name));
     let (body, answer) = schema_names(&route.action);
     let kind = match answer {
@@ -62,13 +62,13 @@ fn operation(route: &Route) -> Value {
             Action::Guarded(action) => Some(action.purposes()),
         },
         "responses": {
-            "200": {"description": "Done", "content": content(kind, answer)},
-            "default": {"description": "Refused, or failed", "content": content("application/json", "Error")},
+            "200": {"description": "Success", "content": content(kind, answer)},
+            "default": {"description": "The request was rejected or failed", "content": content("application/json", "Error")},
         },
     }))
 }
 
-/// The schemas of an end point's body and of its answer.
+/// Returns the names of an endpoint's request and response schemas.
 fn schema_names(action: &Action) -> (Option<&'static str>, &'static str) {
     match action {
         Action::Open(Open::Health | Open::Ready) => (None, "Health"),
@@ -97,7 +97,7 @@ fn schema_names(action: &Action) -> (Option<&'static str>, &'static str) {
 fn security(action: &Guarded) -> Vec<Value> {
     let scopes = action.purposes().into_iter().map(|set| set.into_iter().map(Purpose::scope).collect::<Vec<_>>());
     let tokens = scopes.flat_map(|scopes| [json!({"bearer": scopes}), json!({"dpop": scopes})]);
-    // Nobody has to show a token where SECRETS_API_REQUIRE_AUTH is off.
+    // The empty requirement makes the token optional, as it is when `SECRETS_API_REQUIRE_AUTH` is off.
     tokens.chain([json!({})]).collect()
 }
 
@@ -117,26 +117,26 @@ fn parameter(route: &Route, name: &str) -> Value {
         _ => json!({"type": "string"}),
     };
     let description = match name {
-        // What is no read of a value has no use for a fragment, or refuses it.
+        // Only reads use a fragment. Other operations ignore or reject it.
         "uri" if is_read => "The secret, or one key of it: openbao+kv2://secret/app/api#token",
         "uri" => "The secret, such as openbao+kv2://secret/app/api",
-        "prefix" => "Where to look, such as openbao+kv2://secret/app/",
-        "version" => "The version to read; the newest by default",
+        "prefix" => "The prefix, such as openbao+kv2://secret/app/",
+        "version" => "The version to read; defaults to the latest",
         "minVersion" => {
-            "The version that the newest one must have reached, such as one that another process has written"
+            "The minimum acceptable version, such as one that another process has just written"
         }
         "strong" => {
-            "Whether to read from OpenBao's leader, whose state is the newest; this takes a write to the cluster's log"
+            "Whether to read the latest state from OpenBao's leader; this costs a write to the cluster's log"
         }
-        "destroy" => "Whether to destroy all versions and the metadata; needs the scope secrets.destroy",
-        "q" => "A text in the path or the owner",
-        "filter" => "A text in the event, such as SECRET_DENY",
-        "after" => "Start after this name, the last of the page before; empty for the first page",
-        "offset" => "How many items to skip",
-        _ => "How many items to return",
+        "destroy" => "Whether to destroy all versions and the metadata; requires the secrets.destroy scope",
+        "q" => "A string to find in the path or owner",
+        "filter" => "A string to find in the event, such as SECRET_DENY",
+        "after" => "Start after this name, the last one on the previous page; empty for the first page",
+        "offset" => "The number of items to skip",
+        _ => "The maximum number of items to return",
     };
     let required = matches!(name, "uri" | "prefix" | "q");
-    // An empty one counts as not given.
+    // An empty value is treated as missing.
     let may_be_empty = matches!(name, "offset" | "limit").then_some(true);
     without_nulls(json!({
         "name": name, "in": "query", "required": required, "schema": schema, "description": description,
@@ -148,7 +148,7 @@ fn reference(schema: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{schema}")})
 }
 
-/// The schemas of bodies and answers. What code decides is filled in.
+/// Loads the request and response schemas, and fills in the parts that are defined in code.
 fn schemas() -> Value {
     let mut schemas: Value = serde_json::from_slice(include_bytes!("schemas.json")).unwrap_or_default();
     let filled = [
@@ -163,7 +163,7 @@ fn schemas() -> Value {
     for route in ROUTES.iter() {
         if let (Action::Guarded(Guarded::Engine(engine)), Value::Object(schemas)) = (&route.action, &mut schemas) {
             let [body, answer] = engine.schemas;
-            schemas.entry(body).or_insert_with(|| texts(engine.fields));
+            schemas.entry(body).or_insert_with(|| string_fields(engine.fields));
             schemas.entry(answer).or_insert_with(|| {
                 let required: Vec<_> = ["uri"].iter().chain(engine.answer).collect();
                 json!({"type": "object", "required": required, "properties": {"uri": {"type": "string"}}})
@@ -173,8 +173,8 @@ fn schemas() -> Value {
     schemas
 }
 
-/// The body for another engine: a URI and these texts, of which some are optional.
-fn texts(fields: &[&str]) -> Value {
+/// Builds the request schema for an engine operation: `uri` plus the string `fields`, with `?` marking optional ones.
+fn string_fields(fields: &[&str]) -> Value {
     let required: Vec<_> = ["uri"].iter().chain(fields).filter(|field| !field.ends_with('?')).collect();
     let names = ["uri"].iter().chain(fields).map(|field| field.trim_end_matches('?').to_owned());
     let mut properties = Map::new();
@@ -182,7 +182,7 @@ fn texts(fields: &[&str]) -> Value {
     json!({"type": "object", "required": required, "properties": properties, "additionalProperties": false})
 }
 
-/// An event on record: what is not known is left out.
+/// Builds the schema of an audit event. Unknown fields are omitted from events.
 fn event() -> Value {
     let (text, version) = (json!({"type": "string"}), json!({"type": "integer", "minimum": 1}));
     let replaced = json!({"type": "object", "required": ["old", "new"], "properties": {
@@ -194,7 +194,7 @@ fn event() -> Value {
         "kv_version": {"anyOf": [version, {"type": "array", "items": {"type": "integer"}}, replaced]},
     });
     if let Value::Object(map) = &mut properties {
-        let texts = [
+        let names = [
             "tenant_id",
             "subject",
             "resource_ref",
@@ -211,7 +211,7 @@ fn event() -> Value {
             "mtls_thumbprint",
             "token_jti",
         ];
-        map.extend(texts.map(|name| (name.to_owned(), text.clone())));
+        map.extend(names.map(|name| (name.to_owned(), text.clone())));
     }
     json!({
         "type": "object", "additionalProperties": false, "properties": properties,

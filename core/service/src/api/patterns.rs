@@ -1,19 +1,19 @@
-//! Patterns for the URIs in the description of the API, by which tools such as schemathesis make requests that are legal.
+//! Adds URI patterns to the OpenAPI document, so that tools such as schemathesis can generate valid requests.
 
 use serde_json::{Value, json};
 
-/// A name in a URI, or a key: the usual ones, without those that need escapes.
+/// Matches a path segment or key that needs no escaping.
 const NAME: &str = "[A-Za-z0-9_-][A-Za-z0-9_.-]*";
 
-/// Adds them. `places` are the beginnings of the URIs that the service is for, such as `openbao+kv2://secret`.
+/// Adds the patterns. `places` are the base URIs of the allowed mounts, such as `openbao+kv2://secret`.
 pub(super) fn add(description: &mut Value, places: &[String]) {
     let Some(Value::Object(schemas)) = description.pointer_mut("/components/schemas") else { return };
-    // Of what may stand there, these have a meaning in patterns.
+    // Escape the regex metacharacters that can occur in a base URI.
     let place = places.join("|").replace('+', r"\+").replace('.', r"\.").replace('$', r"\$");
     for (name, rest) in [("Secret", "(/N)+"), ("Key", "(/N)+#N"), ("Uri", "(/N)+(#N)?"), ("Prefix", "(/N)*/?")] {
         let pattern = format!("^({place}){}$", rest.replace('N', NAME));
         schemas.insert(name.to_owned(), json!({"type": "string", "pattern": pattern}));
     }
-    // Only a host's own provider has others.
+    // Only host-registered providers have non-integer versions.
     schemas.insert("Version".to_owned(), json!({"type": "integer", "format": "int64", "minimum": 1}));
 }

@@ -1,4 +1,4 @@
-//! The query of a request: `application/x-www-form-urlencoded`, decoded once, every key known and given once.
+//! Parses `application/x-www-form-urlencoded` queries. Values are decoded once; unknown and repeated keys are errors.
 
 use std::borrow::Cow;
 
@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use crate::error::{Code, Error, Result};
 use crate::operation::Window;
 
-/// Longest query, in bytes: two URIs of 2048 bytes, each of their characters escaped.
+/// The maximum query length, in bytes. It fits two fully escaped 2048-byte URIs.
 const MAX_QUERY: usize = 16 * 1024;
 
 /// A query whose keys are all known.
@@ -17,7 +17,7 @@ const MAX_QUERY: usize = 16 * 1024;
 pub(crate) struct Query(Vec<(&'static str, String)>);
 
 impl Query {
-    /// Reads a query that may have these keys.
+    /// Parses a query that may only contain the `known` keys.
     pub fn parse(raw: &str, known: &[&'static str]) -> Result<Self> {
         if raw.len() > MAX_QUERY {
             return Err(invalid("the query is longer than 16 KiB"));
@@ -27,15 +27,15 @@ impl Query {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
             let key = decoded(key)?;
             let unknown = || match known {
-                [] => ambiguous("this end point has no query parameters"),
-                known => ambiguous(format!("unknown query parameter; this end point has {}", known.join(", "))),
+                [] => ambiguous("this endpoint has no query parameters"),
+                known => ambiguous(format!("unknown query parameter; this endpoint accepts {}", known.join(", "))),
             };
             let key = known.iter().find(|known| **known == key).ok_or_else(unknown)?;
             if pairs.iter().any(|(earlier, _)| earlier == key) {
                 return Err(ambiguous(format!("the query parameter {key} is given twice")));
             }
             let value = decoded(value)?;
-            // If empty counted as absent, the newest version would be taken, or deleted instead of destroyed.
+            // Treating these as missing would silently select the latest version, or delete instead of destroy.
             if value.is_empty() && matches!(*key, "version" | "minVersion" | "strong" | "destroy") {
                 return Err(invalid(format!("the query parameter {key} is empty")));
             }
@@ -44,35 +44,35 @@ impl Query {
         Ok(Self(pairs))
     }
 
-    /// The value of a key, where it is there; it may be empty.
+    /// Returns the value of `key`, which may be empty.
     pub fn given(&self, key: &str) -> Option<&str> {
         self.0.iter().find(|(there, _)| *there == key).map(|(_, value)| value.as_str())
     }
 
-    /// The value of a key, where it is there and not empty.
+    /// Returns the value of `key`, unless it is empty.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.given(key).filter(|value| !value.is_empty())
     }
 
-    /// The value of a key that must be there.
+    /// Returns the value of `key`, or an error if it is missing or empty.
     pub fn require(&self, key: &'static str) -> Result<&str> {
         self.get(key).ok_or_else(|| invalid(format!("the query parameter {key} is missing")))
     }
 
-    /// `true` or `false`, false where it is not there.
+    /// Parses a boolean parameter, which defaults to `false`.
     pub fn flag(&self, key: &'static str) -> Result<bool> {
         self.get(key)
             .map_or(Ok(false), |text| parse::boolean(text).map_err(|reason| invalid(format!("{key}: {reason}"))))
     }
 
-    /// `minVersion`, where it is there.
+    /// Parses `minVersion`.
     pub fn min_version(&self) -> Result<Option<u64>> {
         const KEY: &str = "minVersion";
         let number = |text| parse::whole(text).map_err(|reason| invalid(format!("{KEY}: {reason}")));
         Ok(self.get(KEY).map(number).transpose()?.and_then(|number| u64::try_from(number).ok()))
     }
 
-    /// `offset` and `limit`.
+    /// Parses `offset` and `limit`.
     pub fn window(&self) -> Result<Window> {
         let number = |key: &str, default| {
             let Some(text) = self.get(key) else { return Ok(default) };
@@ -87,8 +87,8 @@ impl Query {
     }
 }
 
-/// Decodes a part of a form once. A `+` is a space, except in a URI whose scheme has one: whoever encodes a form escapes that
-/// one too. Invalid UTF-8 is refused: with replaced characters, it could name another secret.
+/// Decodes a key or value. `+` means a space, unless a literal `+` in a URI scheme shows that the value wasn't
+/// form-encoded. Invalid UTF-8 is rejected, since lossy decoding could yield another secret's name.
 fn decoded(text: &str) -> Result<String> {
     let is_typed = text.split_once("://").is_some_and(|(scheme, _)| scheme.contains('+'));
     let text = if is_typed { Cow::Borrowed(text) } else { text.replace('+', " ").into() };
@@ -111,9 +111,9 @@ mod tests {
     const KEYS: &[&str] = &["uri", "version", "destroy", "offset", "limit"];
 
     #[test]
-    fn a_query_is_decoded_once_and_a_plus_is_a_space_except_in_a_typed_uri() {
+    fn decodes_once_and_keeps_plus_in_unencoded_uri() {
         let query = Query::parse("uri=openbao+kv2://secret/a+b?version=3", KEYS).unwrap();
-        assert_eq!(query.get("uri"), Some("openbao+kv2://secret/a+b?version=3"), "it was typed, not encoded");
+        assert_eq!(query.get("uri"), Some("openbao+kv2://secret/a+b?version=3"), "an unencoded URI keeps its plus signs");
         let query = Query::parse("uri=a+b", KEYS).unwrap();
         assert_eq!(query.get("uri"), Some("a b"));
         let query = Query::parse("uri=openbao%2Bkv2%3A%2F%2Fsecret%2Fa%2520b%23token", KEYS).unwrap();
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_twice_or_unknown_is_refused_and_so_is_what_is_no_text() {
+    fn duplicate_unknown_and_malformed_parameters_are_rejected() {
         let code = |raw| Query::parse(raw, KEYS).unwrap_err().code();
         assert_eq!(code("uri=a&uri=a"), Code::Core(CoreCode::AmbiguousQuery));
         assert_eq!(code("u%72i=a&uri=a"), Code::Core(CoreCode::AmbiguousQuery));
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn a_version_or_a_destruction_that_is_given_says_something() {
+    fn empty_version_or_destroy_is_rejected() {
         for raw in ["uri=a&version=", "uri=a&version", "uri=a&destroy=", "destroy"] {
             assert_eq!(Query::parse(raw, KEYS).unwrap_err().code(), Code::InvalidRequest, "{raw}");
         }
     }
 
     #[test]
-    fn a_window_outside_its_bounds_is_refused() {
+    fn invalid_offset_or_limit_is_rejected() {
         assert_eq!(Query::parse("", KEYS).unwrap().window().unwrap(), Window { offset: 0, limit: 100 });
         for raw in ["limit=0", "limit=1001", "limit=-1", "offset=x", "offset=1e3", "limit=01"] {
             assert_eq!(Query::parse(raw, KEYS).unwrap().window().unwrap_err().code(), Code::InvalidRequest, "{raw}");

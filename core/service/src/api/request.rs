@@ -1,4 +1,4 @@
-//! A request as a host received it.
+//! The HTTP request type.
 
 use std::net::IpAddr;
 
@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 use crate::caller::{Caller, Context};
 use crate::settings::Settings;
 
-/// A request as a host received it, with nothing decoded.
+/// An HTTP request as the host received it, without any decoding.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Request<'a> {
@@ -17,23 +17,23 @@ pub struct Request<'a> {
     pub path: &'a str,
     /// The query without the question mark, not decoded.
     pub query: &'a str,
-    /// The headers, with names in lower case. Leave out values that are not ASCII text.
+    /// The headers, with lower-case names. Omit values that aren't ASCII.
     pub headers: Vec<(&'a str, &'a str)>,
-    /// The body. Refuse one that is longer than [`Request::MAX_BODY`] before it is read.
+    /// The body. Hosts should reject one that exceeds [`Request::MAX_BODY`] before reading it.
     pub body: Zeroizing<Vec<u8>>,
-    /// The IP address of the other end of the connection: the caller, or a proxy.
+    /// The remote IP address, which may be a proxy's.
     pub peer: Option<IpAddr>,
     /// The client certificate of the TLS connection, in DER.
     pub certificate: Option<&'a [u8]>,
-    /// The caller, if the host has authenticated it itself. Then the access token is ignored.
+    /// The caller, if the host has already authenticated it. If set, the access token is ignored.
     pub caller: Option<Caller>,
 }
 
 impl<'a> Request<'a> {
-    /// Longest body, in bytes. A value of 1 MiB, the limit of Raft storage, fits with its escapes.
+    /// The maximum body size, in bytes. It fits an escaped 1 MiB value, which is the limit of Raft storage.
     pub const MAX_BODY: usize = 2 * 1024 * 1024;
 
-    /// A request of this method and path.
+    /// Creates a request without headers or a body.
     #[must_use]
     pub fn new(method: &'a str, path: &'a str, query: &'a str) -> Self {
         Self { method, path, query, ..Self::default() }
@@ -47,15 +47,14 @@ impl<'a> Request<'a> {
         self.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| *value)
     }
 
-    /// The headers that link the request to others.
+    /// Extracts the correlation headers.
     ///
-    /// Workflow, node and system are facts that a PDP decides by, so they count only from a proxy of
-    /// `TRUSTED_PROXY_CIDRS`: anybody else could claim them. Correlation and trace say nothing about the caller, and
-    /// count from everybody.
+    /// The workflow, node and system IDs affect PDP decisions and could be spoofed, so they are accepted only from
+    /// `TRUSTED_PROXY_CIDRS`. The correlation and trace IDs don't identify the caller, so they are always accepted.
     pub(crate) fn context(&self, settings: &Settings) -> Context {
         let text = |name: &str| self.header(name).map(bounded).filter(|text| !text.is_empty());
         let is_trusted = settings.trusts(self.peer);
-        // If it is there twice, the proxy has passed on a caller's own header.
+        // A repeated header means that the proxy forwarded the caller's own value.
         let fact = |name: &str| text(name).filter(|_| is_trusted && self.all(name).len() == 1);
         Context {
             correlation_id: text("x-correlation-id").or_else(|| text("x-request-id")),
@@ -68,7 +67,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Keeps at most 128 printable ASCII characters, since the text goes into every log.
+/// Keeps at most 128 printable ASCII characters, since the value ends up in logs.
 fn bounded(text: &str) -> String {
     text.chars().filter(char::is_ascii_graphic).take(128).collect()
 }

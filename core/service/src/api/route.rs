@@ -1,26 +1,26 @@
-//! The end points: one table, which requests are dispatched by and the OpenAPI document is made from.
+//! The route table, which drives both request dispatch and the OpenAPI document.
 
 use crate::engines::{DECRYPT, ENCRYPT, ISSUE, LEASE, RENEW_LEASE, REVOKE_LEASE, SIGN, VERIFY};
 use crate::operation::{EngineOperation, Operation, Window};
 use crate::purpose::Purpose;
 
-/// An end point. What its operation says, such as what must be permitted, is derived from that.
+/// An endpoint. Its required purposes are derived from `action`.
 pub(crate) struct Route {
     /// The `operationId` of the OpenAPI document.
     pub name: &'static str,
     pub method: &'static str,
     pub path: &'static str,
     pub action: Action,
-    /// The keys that its query may have.
+    /// The allowed query parameters.
     pub query: &'static [&'static str],
     pub summary: &'static str,
 }
 
-/// What an end point does.
+/// The handler for an endpoint.
 pub(crate) enum Action {
-    /// Answers anybody.
+    /// Unauthenticated.
     Open(Open),
-    /// Everything else is behind all checks.
+    /// Subject to all access checks.
     Guarded(Guarded),
 }
 
@@ -32,26 +32,25 @@ pub(crate) enum Open {
 }
 
 pub(crate) enum Guarded {
-    /// An operation on the URI or prefix in the query, which has the operation's own fields too.
+    /// An operation whose target and arguments are in the query.
     Query(Operation),
-    /// A change, by its name in bulk requests. Its fields are in the body.
+    /// A mutation, identified by its bulk `op` name. Its arguments are in the body.
     Change(&'static str, Purpose),
-    /// An operation of another engine than KVv2.
+    /// An operation on a non-KV engine.
     Engine(&'static EngineOperation),
     /// Several changes.
     Bulk,
     Copy,
     Move,
-    /// The audit's events as they come.
+    /// A live stream of audit events.
     Events,
-    /// Its latest events.
+    /// Recent audit events.
     Audit,
 }
 
 const URI: &[&str] = &["uri", "mount"];
 const ANY: Window = Window { offset: 0, limit: 0 };
 
-/// All end points.
 pub(crate) static ROUTES: [Route; 31] = {
     use Guarded::{Audit, Bulk, Change, Copy, Engine, Events, Move, Query};
     [
@@ -60,7 +59,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "/api/secrets",
             Query(Operation::Read),
             URI,
-            "Reads a secret of yaml://, where ENVIRONMENT is dev or test",
+            "Reads a yaml:// secret, if ENVIRONMENT is dev or test",
         ),
         post(
             "write",
@@ -74,7 +73,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "/api/secrets",
             Query(Operation::Delete),
             &["uri", "mount", "destroy"],
-            "Deletes the newest version, or the one in the URI; with destroy=true, all versions and the metadata for good",
+            "Deletes the latest version, or the one in the URI; destroy=true permanently removes all versions and metadata",
         ),
         get(
             "value",
@@ -87,20 +86,20 @@ pub(crate) static ROUTES: [Route; 31] = {
             "patch",
             "/api/secrets/patch",
             Change("patch", Purpose::Write),
-            "Merges a value into the newest version (RFC 7396): null removes a key, an object is merged into the one that is there",
+            "Merges a value into the latest version (RFC 7396): null removes a key, and objects merge recursively",
         ),
         post(
             "rotate",
             "/api/secrets/rotate",
             Change("rotate", Purpose::Rotate),
-            "Replaces a value; fails with 409 CAS_CONFLICT if the secret is changed at the same time",
+            "Replaces a value; fails with 409 CAS_CONFLICT if the secret is modified concurrently",
         ),
         get(
             "detail",
             "/api/secrets/metadata/detail",
             Query(Operation::Metadata),
             URI,
-            "Shows the versions, settings and custom_metadata of a secret",
+            "Returns the versions, settings and custom_metadata of a secret",
         ),
         get("versions", "/api/secrets/versions", Query(Operation::Versions), URI, "Lists the versions of a secret"),
         get(
@@ -116,14 +115,14 @@ pub(crate) static ROUTES: [Route; 31] = {
             "/api/secrets/search",
             Query(Operation::Search(String::new(), ANY)),
             &["q", "prefix", "mount", "offset", "limit"],
-            "Finds secrets below a prefix by a text in their path or owner",
+            "Finds secrets below a prefix whose path or owner contains a string",
         ),
         post("undelete", "/api/secrets/undelete", Change("undelete", Purpose::Undelete), "Restores deleted versions"),
         post(
             "destroy",
             "/api/secrets/destroy-versions",
             Change("destroy", Purpose::DestroyVersions),
-            "Destroys versions for good",
+            "Permanently destroys versions",
         ),
         post(
             "owner",
@@ -131,7 +130,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             Change("owner", Purpose::OwnerUpdate),
             "Sets the owner of a secret",
         ),
-        post("bulk", "/api/secrets/bulk", Bulk, "Carries out several changes, one after the other"),
+        post("bulk", "/api/secrets/bulk", Bulk, "Applies several changes in order"),
         post("copy", "/api/secrets/copy", Copy, "Copies a secret"),
         post(
             "move",
@@ -143,19 +142,19 @@ pub(crate) static ROUTES: [Route; 31] = {
             "lease",
             "/api/secrets/lease",
             Engine(&LEASE),
-            "Makes credentials of a role: a database user that lives as long as its lease",
+            "Generates credentials for a role: a database user that expires with its lease",
         ),
-        post("renew_lease", "/api/secrets/lease/renew", Engine(&RENEW_LEASE), "Lengthens a lease"),
+        post("renew_lease", "/api/secrets/lease/renew", Engine(&RENEW_LEASE), "Renews a lease"),
         post(
             "revoke_lease",
             "/api/secrets/lease/revoke",
             Engine(&REVOKE_LEASE),
-            "Ends a lease, and the credentials with it",
+            "Revokes a lease and its credentials",
         ),
         post("encrypt", "/api/secrets/encrypt", Engine(&ENCRYPT), "Encrypts with a key that never leaves OpenBao"),
-        post("decrypt", "/api/secrets/decrypt", Engine(&DECRYPT), "Decrypts what was encrypted with a key"),
+        post("decrypt", "/api/secrets/decrypt", Engine(&DECRYPT), "Decrypts with a key"),
         post("sign", "/api/secrets/sign", Engine(&SIGN), "Signs with a key"),
-        post("verify", "/api/secrets/verify", Engine(&VERIFY), "Checks a signature"),
+        post("verify", "/api/secrets/verify", Engine(&VERIFY), "Verifies a signature"),
         post("issue", "/api/secrets/issue", Engine(&ISSUE), "Issues a certificate with a new private key"),
         get("events", "/api/secrets/events", Events, &[], "Streams audit events as they happen"),
         get(
@@ -163,21 +162,21 @@ pub(crate) static ROUTES: [Route; 31] = {
             "/api/secrets/audit",
             Audit,
             &["filter", "offset", "limit"],
-            "Shows the newest audit events, where ENVIRONMENT is dev or test",
+            "Returns the latest audit events, if ENVIRONMENT is dev or test",
         ),
-        open("health", "/healthz", Open::Health, "Answers 200 while the service runs"),
+        open("health", "/healthz", Open::Health, "Returns 200 while the service is running"),
         open(
             "ready",
             "/readyz",
             Open::Ready,
-            "Answers 200 if OpenBao has an unsealed node; does not check the log-in, the issuer or the PDP",
+            "Returns 200 if OpenBao has an unsealed node; does not check the login, the issuer or the PDP",
         ),
-        open("metrics", "/metrics", Open::Metrics, "Shows metrics in the text format of Prometheus"),
+        open("metrics", "/metrics", Open::Metrics, "Returns metrics in the Prometheus text format"),
         open("description", "/openapi.json", Open::Description, "Describes the API in OpenAPI 3.1"),
     ]
 };
 
-/// An end point for everybody.
+/// Defines an unauthenticated endpoint.
 const fn open(name: &'static str, path: &'static str, open: Open, summary: &'static str) -> Route {
     Route { name, method: "GET", path, action: Action::Open(open), query: &[], summary }
 }
@@ -208,8 +207,8 @@ const fn route(
 }
 
 impl Guarded {
-    /// What must be permitted: all of one of these sets. The empty one of bulk requests stands for what each of their
-    /// operations takes.
+    /// Returns alternative sets of required purposes. The set for bulk requests is empty, since it depends on their
+    /// operations.
     pub fn purposes(&self) -> Vec<Vec<Purpose>> {
         match self {
             Self::Query(Operation::Delete) => vec![vec![Purpose::Delete], vec![Purpose::DestroyVersions]],
@@ -223,14 +222,14 @@ impl Guarded {
         }
     }
 
-    /// The purpose on record where the request can't be read; that of bulk requests is to write.
+    /// Returns the purpose to audit for a malformed request. Bulk requests use `Write`.
     pub fn purpose(&self) -> Purpose {
         self.purposes().first().and_then(|set| set.last()).copied().unwrap_or(Purpose::Write)
     }
 }
 
-/// Finds an end point, else the methods that the path has: none where there is no such path. `HEAD` is answered as
-/// `GET`; its body is for the host to leave out.
+/// Finds the route, or else returns the methods allowed for `path` (empty if it is unknown). `HEAD` is routed as
+/// `GET`, and the host must drop the body.
 pub(crate) fn find(method: &str, path: &str) -> Result<&'static Route, Vec<&'static str>> {
     let method = if method == "HEAD" { "GET" } else { method };
     let there = || ROUTES.iter().filter(|route| route.path == path);

@@ -1,4 +1,4 @@
-//! One audit event: who asked for what, what was decided, and how it ended.
+//! The audit event type, which records the caller, the request, the decision and the outcome.
 
 use serde::Serialize;
 use serde_json::Value;
@@ -6,42 +6,41 @@ use serde_json::Value;
 use crate::names::named_enum;
 use crate::purpose::Purpose;
 
-/// Longest text of an event, in bytes: a longer one is cut and ends in `…`.
+/// The maximum length of a string field, in bytes. Longer values are truncated and end in `…`.
 pub const MAX_TEXT: usize = 256;
-/// The most versions that one event names.
+/// The maximum number of versions listed in an event.
 pub const MAX_VERSIONS: usize = 100;
 
 named_enum! {
-    /// What happened. Server-sent events have the same names.
+    /// The event type, which is also the name of the server-sent event.
     Kind {
-        /// A value, metadata or names were read, or a program was permitted to do what `purpose` says.
+        /// A value, metadata or names were read, or an application was authorised for `purpose`.
         Permit = "SECRET_PERMIT",
-        /// The request was refused, and nothing was done.
+        /// The request was denied and had no effect.
         Deny = "SECRET_DENY",
         /// A new version was written.
         Written = "SECRET_WRITTEN",
         /// A value was replaced. `kv_version` has the old and the new version.
         Rotated = "SECRET_ROTATED",
-        /// A version was deleted. It can be undeleted.
+        /// A version was soft-deleted.
         VersionDeleted = "SECRET_VERSION_DELETED",
         /// Deleted versions were restored.
         VersionsUndeleted = "SECRET_VERSIONS_UNDELETED",
-        /// Versions were destroyed for good.
+        /// Versions were permanently destroyed.
         VersionsDestroyed = "SECRET_VERSIONS_DESTROYED",
-        /// All versions and the metadata were destroyed for good.
+        /// All versions and the metadata were permanently destroyed.
         Destroyed = "SECRET_DESTROYED",
         /// The owner was set.
         OwnerChanged = "SECRET_OWNER_CHANGED",
-        /// The operation failed, or could not be decided. `code` says why, and `effect` whether it was permitted.
+        /// The operation or its authorisation failed. `code` gives the cause, and `effect` the decision.
         Error = "SECRET_ERROR",
-        /// There was nothing to delete, restore or destroy. `purpose` says which, and `kv_version` what was named.
+        /// There was nothing to delete, restore or destroy. `purpose` and `kv_version` describe the request.
         Unchanged = "SECRET_UNCHANGED",
     }
 }
 
 impl Kind {
-    /// The event of a successful operation with this purpose. If it destroys the whole secret, the event is
-    /// [`Kind::Destroyed`] instead.
+    /// Returns the event type for a successful operation with `purpose`. Destroying a whole secret uses
     #[must_use]
     pub const fn of(purpose: Purpose) -> Self {
         match purpose {
@@ -57,45 +56,45 @@ impl Kind {
 }
 
 named_enum! {
-    /// What was decided.
+    /// The access decision.
     Effect {
         /// The operation was permitted. It may have failed afterwards.
         Permit = "permit",
-        /// It was refused.
+        /// The operation was denied.
         Deny = "deny",
-        /// Nothing was decided, for example because the PDP could not be reached. Nothing was done.
+        /// No decision was reached, for example because the PDP was unreachable. The operation did not run.
         Error = "error",
     }
 }
 
-/// The versions that an event concerns.
+/// The versions that an event refers to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 #[non_exhaustive]
 pub enum KvVersion {
-    /// One version: a number.
+    /// A single version, serialised as a number.
     One(u64),
-    /// Several, at most [`MAX_VERSIONS`]: a list of numbers.
+    /// Up to [`MAX_VERSIONS`] versions, serialised as a list.
     Several(Vec<u64>),
-    /// An old version and the new one that replaced it: an object.
+    /// A version and its replacement, serialised as an object.
     Replaced {
-        /// The version before; null for the first version.
+        /// The previous version, or null for the first write.
         old: Option<u64>,
         /// The new version.
         new: u64,
     },
 }
 
-/// One event. Its JSON object has the names of these fields, without those that are not known.
+/// An audit event. It serialises to a JSON object with the same field names, omitting unknown values.
 ///
-/// It holds no value, no token and no URI. Texts that a caller sent are cut to [`MAX_TEXT`] bytes, and characters
-/// that control a terminal or end a line are replaced, before a sink sees them.
+/// It never contains a secret value, a token or a URI. Before an event reaches a sink, its strings are truncated to
+/// [`MAX_TEXT`] bytes, and control characters and line breaks are replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Event {
-    /// What happened.
+    /// The event type.
     pub event: Kind,
-    /// When it happened: RFC 3339 in UTC, with milliseconds.
+    /// The timestamp, in RFC 3339 format (UTC) with milliseconds.
     pub ts: String,
     /// The tenant: `TENANT_ID`.
     pub tenant_id: String,
@@ -105,12 +104,12 @@ pub struct Event {
     pub purpose: Purpose,
     /// The decision: `permit`, `deny`, or `error` if there was none.
     pub effect: Effect,
-    /// A keyed hash of the canonical URI. Absent if the URI was illegal.
+    /// A keyed hash of the canonical URI. Absent if the URI was invalid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resource_ref: Option<String>,
-    /// Identifies the `TENANT_SALT` that the hash was made with.
+    /// Identifies the `TENANT_SALT` used for the hash.
     pub salt_id: String,
-    /// The PDP's id of its decision.
+    /// The PDP's decision ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub decision_id: Option<String>,
     /// The version of the PDP's policy.
@@ -119,22 +118,22 @@ pub struct Event {
     /// The version that was read or changed: a number, a list, or an object with `old` and `new`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kv_version: Option<KvVersion>,
-    /// Why it was refused or failed, such as `SECRET_AUTHZ_FAILED`.
+    /// The error code of a denial or failure, such as `SECRET_AUTHZ_FAILED`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<&'static str>,
-    /// The id of the calling system.
+    /// The ID of the calling system.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
-    /// The id of the workflow's run.
+    /// The workflow run ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workflow_run_id: Option<String>,
-    /// The id of the node in the workflow.
+    /// The workflow node ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_id: Option<String>,
-    /// The id of the request.
+    /// The request ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub correlation_id: Option<String>,
-    /// The id of the trace (W3C Trace Context).
+    /// The trace ID (W3C Trace Context).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub trace_id: Option<String>,
     /// The thumbprint of the caller's DPoP key.
@@ -143,15 +142,15 @@ pub struct Event {
     /// The thumbprint of the caller's client certificate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mtls_thumbprint: Option<String>,
-    /// The id of the access token.
+    /// The access token's ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token_jti: Option<String>,
-    /// How many operations the event stands for: 1, or `AUDIT_SAMPLE_CACHE_HIT_N` if a stored permit was used.
+    /// How many operations the event represents: 1, or `AUDIT_SAMPLE_CACHE_HIT_N` if a stored permit was used.
     pub sampled: u32,
 }
 
 impl Event {
-    /// Bounds and cleans every text, so that no caller can fill a disk or forge a line.
+    /// Truncates and sanitises all strings, so that a caller can't fill the disk or forge log lines.
     pub(super) fn bounded(mut self) -> Self {
         let always = [&mut self.ts, &mut self.tenant_id, &mut self.subject, &mut self.salt_id];
         let known = [
@@ -170,13 +169,13 @@ impl Event {
         always.into_iter().chain(known.into_iter().flatten()).for_each(bound);
         if let Some(KvVersion::Several(versions)) = &mut self.kv_version {
             versions.truncate(MAX_VERSIONS);
-            // Else the event would keep the memory of all versions.
+            // `truncate` alone would keep the full allocation.
             versions.shrink_to_fit();
         }
         self
     }
 
-    /// Whether one of its texts contains this one. The time and the salt's id are no texts to look for.
+    /// Returns `true` if any string field other than `ts` and `salt_id` contains `text`.
     pub(super) fn mentions(&self, text: &str) -> bool {
         let Ok(Value::Object(fields)) = serde_json::to_value(self) else { return false };
         let mut texts = fields.iter().filter(|(name, _)| !matches!(name.as_str(), "ts" | "salt_id"));
@@ -184,7 +183,7 @@ impl Event {
     }
 }
 
-const CUT: char = '…';
+const ELLIPSIS: char = '…';
 
 fn bound(text: &mut String) {
     if text.len() <= MAX_TEXT && !text.chars().any(is_unsafe) {
@@ -193,14 +192,14 @@ fn bound(text: &mut String) {
     let clean: String = text.chars().map(|c| if is_unsafe(c) { char::REPLACEMENT_CHARACTER } else { c }).collect();
     *text = clean;
     if text.len() > MAX_TEXT {
-        let end = (0..=MAX_TEXT - CUT.len_utf8()).rev().find(|end| text.is_char_boundary(*end));
+        let end = (0..=MAX_TEXT - ELLIPSIS.len_utf8()).rev().find(|end| text.is_char_boundary(*end));
         text.truncate(end.unwrap_or_default());
-        text.push(CUT);
+        text.push(ELLIPSIS);
         text.shrink_to_fit();
     }
 }
 
-/// Characters that control a terminal, end a line for some readers, or reverse the direction of the text.
+/// Matches control characters, Unicode line separators and bidirectional overrides.
 fn is_unsafe(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

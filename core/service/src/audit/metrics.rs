@@ -1,8 +1,8 @@
-//! What is counted and timed, as text that Prometheus reads. The names are the contract; every label has a bounded
-//! set of values, so that no caller can make series.
+//! Prometheus metrics. The names are stable, and every label has a bounded set of values, so callers can't create new
+//! series.
 //!
-//! The text is written here because the libraries would change it: `prometheus-client` writes only OpenMetrics, with other
-//! `TYPE` lines and `le` labels, and `prometheus` reorders metrics and labels.
+//! The output is rendered here because the libraries would change it: `prometheus-client` only writes OpenMetrics,
+//! with different `TYPE` lines and `le` labels, and `prometheus` reorders metrics and labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,59 +11,59 @@ use std::time::Duration;
 
 use super::event::Effect;
 
-/// The upper bounds of a provider's latencies, in seconds.
+/// The histogram bucket bounds for provider latency, in seconds.
 pub const SECONDS: [f64; 14] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0];
-/// The upper bounds of the latencies of enforcement and of the PDP, in milliseconds.
+/// The histogram bucket bounds for enforcement and PDP latency, in milliseconds.
 pub const MILLISECONDS: [f64; 13] = [0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0, 500.0, 5000.0];
 
-/// The providers that the service knows of itself.
+/// The providers that always have their own label.
 const PROVIDERS: [&str; 6] = ["azure", "db", "file", "hashicorp", "openbao", "yaml"];
-/// The label of a provider that nobody registered.
+/// The label for unregistered providers.
 const OTHER: &str = "other";
 
-/// Something that is counted or, where it has bounds, timed.
+/// A counter or, if it has `bounds`, a histogram.
 struct Metric {
     name: &'static str,
     help: &'static str,
     labels: &'static [&'static str],
-    /// The upper bounds of a histogram's buckets, without the last one, which has none.
+    /// The upper bounds of the histogram's buckets, excluding `+Inf`.
     bounds: &'static [f64],
 }
 
 const DECISIONS: Metric = counter("secrets_decisions_total", &["effect"], "Decisions by effect");
 const PROVIDER_LATENCY: Metric = Metric {
     name: "provider_request_latency_seconds",
-    help: "Time of an operation at its provider, in seconds",
+    help: "Provider latency per operation, in seconds",
     labels: &["provider", "op"],
     bounds: &SECONDS,
 };
-const ERRORS: Metric = counter("secrets_errors_total", &["code"], "Refusals and failures by code");
+const ERRORS: Metric = counter("secrets_errors_total", &["code"], "Denials and failures by code");
 const TENANT_VIOLATIONS: Metric =
     counter("tenant_mount_violation_total", &[], "Requests for a mount that is not in TENANT_ALLOWED_MOUNTS");
 const PEP_LATENCY: Metric = Metric {
     name: "pep_latency_ms",
-    help: "Time of all checks before an operation, in milliseconds",
+    help: "Duration of all checks before an operation, in milliseconds",
     labels: &["hit"],
     bounds: &MILLISECONDS,
 };
 const GRANT_HITS: Metric = counter("grant_hit_total", &[], "Operations allowed by a stored permit");
 const GRANT_MISSES: Metric = counter("grant_miss_total", &[], "Operations without a stored decision");
 const GRANT_NEGATIVE_HITS: Metric =
-    counter("grant_negative_cache_hit_total", &[], "Operations refused by a stored denial");
+    counter("grant_negative_cache_hit_total", &[], "Operations rejected by a stored denial");
 const PDP_LATENCY: Metric = Metric {
     name: "pdp_latency_ms",
-    help: "Time of a request to the PDP, in milliseconds",
+    help: "PDP request latency, in milliseconds",
     labels: &[],
     bounds: &MILLISECONDS,
 };
-const PDP_ERRORS: Metric = counter("pdp_error_total", &[], "Requests that the PDP did not answer with a decision");
+const PDP_ERRORS: Metric = counter("pdp_error_total", &[], "PDP requests that returned no decision");
 const CIRCUITS_OPEN: Metric =
     counter("provider_circuit_open_total", &["provider"], "Operations that could not reach their provider");
-const REPLAYS: Metric = counter("anti_replay_total", &[], "Requests with a used DPoP proof or access token");
+const REPLAYS: Metric = counter("anti_replay_total", &[], "Requests with a replayed DPoP proof or access token");
 const SINKS_FAILED: Metric =
-    counter("audit_sink_failed_total", &[], "Audit events that a sink could not record, or not yet");
+    counter("audit_sink_failed_total", &[], "Audit events that a sink failed to record or delayed");
 
-/// In the order in which they are shown.
+/// All metrics, in output order.
 static ALL: [Metric; 13] = [
     DECISIONS,
     PROVIDER_LATENCY,
@@ -84,10 +84,10 @@ const fn counter(name: &'static str, labels: &'static [&'static str], help: &'st
     Metric { name, help, labels, bounds: &[] }
 }
 
-/// What was recorded with the same labels.
+/// The samples for one set of label values.
 #[derive(Default)]
 struct Series {
-    /// How many values were up to each bound, and last how many there were.
+    /// Cumulative bucket counts. The last one is the total.
     counts: Vec<u64>,
     sum: f64,
 }
@@ -104,7 +104,7 @@ struct Series {
 /// ```
 pub struct Metrics {
     providers: BTreeSet<String>,
-    /// By the name of the metric, and the labels as they are shown.
+    /// Keyed by metric name and rendered labels.
     series: Mutex<BTreeMap<(&'static str, String), Series>>,
 }
 
@@ -118,13 +118,13 @@ impl Metrics {
     /// The `Content-Type` of [`Metrics::render`].
     pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
-    /// Metrics with labels for these providers and for `openbao`, `hashicorp`, `yaml`, `file`, `db` and `azure`. Every other
-    /// provider counts as `other`.
+    /// Creates metrics with labels for `providers` and for `openbao`, `hashicorp`, `yaml`, `file`, `db` and `azure`.
+    /// Any other provider is labelled `other`.
     #[must_use]
     pub fn new(providers: &[&str]) -> Self {
         let providers = PROVIDERS.iter().chain(providers).map(|name| (*name).to_owned()).collect();
         let metrics = Self { providers, series: Mutex::default() };
-        // Series that begin at zero, so that the first event already is a rise that an alert can see.
+        // Initialise the series to zero, so that alerts see the first event as an increase.
         for metric in ALL.iter().filter(|metric| metric.labels.is_empty()) {
             metrics.record(metric, &[], None);
         }
@@ -142,12 +142,12 @@ impl Metrics {
         self.count(&DECISIONS, &[effect.as_str()]);
     }
 
-    /// Records how long an operation took at its provider. An engine in the name is ignored: `openbao+kv2`.
+    /// Records a provider's latency for an operation. An engine suffix, as in `openbao+kv2`, is ignored.
     pub fn provider_latency(&self, provider: &str, op: &'static str, time: Duration) {
         self.record(&PROVIDER_LATENCY, &[self.provider(provider), op], Some(time.as_secs_f64()));
     }
 
-    /// Counts a refusal or failure with the text of this [`Code`](crate::Code).
+    /// Counts a denial or failure by the name of its [`Code`](crate::Code).
     pub fn error(&self, code: &'static str) {
         self.count(&ERRORS, &[code]);
     }
@@ -157,12 +157,12 @@ impl Metrics {
         self.count(&TENANT_VIOLATIONS, &[]);
     }
 
-    /// Records how long the checks took. `hit` says whether a stored permit was used.
+    /// Records how long the checks took. `hit` is `true` if a stored permit was used.
     pub fn pep_latency(&self, hit: bool, time: Duration) {
         self.record(&PEP_LATENCY, &[if hit { "true" } else { "false" }], Some(milliseconds(time)));
     }
 
-    /// Counts an operation that a stored permit allowed.
+    /// Counts an operation allowed by a stored permit.
     pub fn grant_hit(&self) {
         self.count(&GRANT_HITS, &[]);
     }
@@ -172,7 +172,7 @@ impl Metrics {
         self.count(&GRANT_MISSES, &[]);
     }
 
-    /// Counts an operation that a stored denial refused.
+    /// Counts an operation rejected by a stored denial.
     pub fn grant_negative_hit(&self) {
         self.count(&GRANT_NEGATIVE_HITS, &[]);
     }
@@ -182,7 +182,7 @@ impl Metrics {
         self.record(&PDP_LATENCY, &[], Some(milliseconds(time)));
     }
 
-    /// Counts a request that the PDP did not answer with a decision.
+    /// Counts a PDP request that returned no decision.
     pub fn pdp_error(&self) {
         self.count(&PDP_ERRORS, &[]);
     }
@@ -192,7 +192,7 @@ impl Metrics {
         self.count(&CIRCUITS_OPEN, &[self.provider(provider)]);
     }
 
-    /// Counts a request with a used proof or token.
+    /// Counts a request with a replayed proof or token.
     pub fn anti_replay(&self) {
         self.count(&REPLAYS, &[]);
     }
@@ -202,7 +202,7 @@ impl Metrics {
         self.count(&SINKS_FAILED, &[]);
     }
 
-    /// All metrics in the text format of Prometheus, version 0.0.4.
+    /// Renders all metrics in the Prometheus text format, version 0.0.4.
     #[must_use]
     pub fn render(&self) -> String {
         let (mut text, all) = (String::new(), self.lock());
@@ -236,7 +236,7 @@ impl Metrics {
         self.record(metric, labels, Some(1.0));
     }
 
-    /// Records a value in the series with these values of the metric's labels. Without one, the series begins at zero.
+    /// Records `value` in the series for `labels`. `None` only initialises the series.
     fn record(&self, metric: &Metric, labels: &[&str], value: Option<f64>) {
         let labels = metric.labels.iter().zip(labels).map(|(name, value)| format!("{name}=\"{value}\""));
         let labels = labels.collect::<Vec<_>>().join(",");
@@ -261,7 +261,7 @@ impl Metrics {
     }
 }
 
-/// One line: the value of a series.
+/// Formats one sample line.
 fn line(name: &str, labels: &str, value: impl fmt::Display) -> String {
     if labels.is_empty() { format!("{name} {value}\n") } else { format!("{name}{{{labels}}} {value}\n") }
 }

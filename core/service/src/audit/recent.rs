@@ -1,4 +1,4 @@
-//! Keeps the newest events in memory, for subscribers and for the audit's page in development.
+//! A ring buffer of recent events, for subscribers and the development audit endpoint.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,18 +12,18 @@ use super::time::rfc3339;
 /// How many events are kept in memory.
 pub const RECENT_EVENTS: usize = 1000;
 
-/// An event and its number, counted from 1 since the process began.
+/// An event with its sequence number.
 #[derive(Debug, Serialize)]
 #[non_exhaustive]
 pub struct Recorded {
-    /// Its number in this process, without gaps.
+    /// The per-process sequence number, which starts at 1 and has no gaps.
     pub sequence: u64,
     /// The event.
     #[serde(flatten)]
     pub event: Event,
 }
 
-/// Some of the newest events.
+/// A page of recent events.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Page {
@@ -32,7 +32,7 @@ pub struct Page {
     pub items: Vec<Arc<Recorded>>,
     /// How many events were skipped.
     pub offset: usize,
-    /// The most events on the page.
+    /// The maximum page size.
     pub limit: usize,
     /// How many events match.
     pub total: usize,
@@ -43,7 +43,7 @@ fn items<S: Serializer>(items: &[Arc<Recorded>], serializer: S) -> Result<S::Ok,
 }
 
 pub(super) struct Recent {
-    /// The process, as a part of each event's id: every process counts from 1.
+    /// Identifies this process in event IDs, since every process counts from 1.
     origin: String,
     state: Mutex<State>,
     changed: event_listener::Event,
@@ -60,18 +60,18 @@ impl Recent {
         Self { origin, state: Mutex::default(), changed: event_listener::Event::new() }
     }
 
-    /// The id of an event, by which a subscriber can go on after it.
+    /// Formats an event ID, which a subscriber can use to resume.
     fn id(&self, sequence: u64) -> String {
         format!("{}-{sequence}", self.origin)
     }
 
-    /// The number in an id; none if it comes from another process.
+    /// Parses the sequence number from an event ID. Returns `None` if the ID is from another process.
     fn number(&self, id: &str) -> Option<u64> {
         let number = id.strip_prefix(self.origin.as_str())?.strip_prefix('-')?.parse().ok()?;
         (number <= self.last()).then_some(number)
     }
 
-    /// The last event that is older than this, by its `ts`.
+    /// Returns the sequence number of the last event older than `ts`.
     fn before(&self, ts: &str) -> u64 {
         let state = self.lock();
         let newer = state.events.iter().rev().take_while(|recorded| recorded.event.ts.as_str() >= ts).count();
@@ -89,13 +89,13 @@ impl Recent {
             state.events.push_back(Arc::clone(&recorded));
             recorded
         };
-        // Outside the lock, since it may run wakers.
+        // Notify outside the lock, since this may run wakers.
         self.changed.notify(usize::MAX);
         recorded
     }
 
     pub(super) fn page(&self, filter: Option<&str>, offset: usize, limit: usize) -> Page {
-        // Copied, since the lock holds up every request that records an event.
+        // Filter a copy, since holding the lock blocks every request that records an event.
         let mut events: Vec<_> = self.lock().events.iter().rev().cloned().collect();
         events.retain(|recorded| filter.is_none_or(|text| recorded.event.mentions(text)));
         let total = events.len();
@@ -106,7 +106,7 @@ impl Recent {
         self.lock().last
     }
 
-    /// The event after this one, or the oldest there is.
+    /// Returns the first event after `sequence` that is still in the buffer.
     fn after(&self, sequence: u64) -> Option<Arc<Recorded>> {
         let state = self.lock();
         let oldest = state.events.front()?.sequence;
@@ -119,8 +119,8 @@ impl Recent {
     }
 }
 
-/// A subscription to audit events. A subscriber who is more than [`RECENT_EVENTS`] behind loses the oldest, and gets their
-/// number.
+/// A subscription to audit events. A subscriber that lags by more than [`RECENT_EVENTS`] loses the oldest events, and
+/// is told how many.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -128,27 +128,27 @@ impl Recent {
 /// use baokit::service::{caller::Caller, purpose::Purpose, settings::Settings};
 ///
 /// let audit = Audit::new(&Settings::from_lookup(|_| None).unwrap(), [7; 32]);
-/// let now = std::time::Duration::ZERO; // the time since 1970
+/// let now = std::time::Duration::ZERO; // since the Unix epoch
 /// let mut subscription = audit.subscribe(None);
 /// audit.record(audit.event(Kind::Deny, Effect::Deny, Purpose::Write, &Caller::anonymous(), None, now));
 /// // A server awaits `next()` instead.
 /// let delivery = subscription.try_next().unwrap();
 /// assert!(delivery.to_server_sent_event().contains("\nevent: SECRET_DENY\ndata: {"));
-/// // After a lost connection, a subscriber goes on where it was.
+/// // After reconnecting, resume where the last subscription left off.
 /// let later = audit.subscribe(Some(&delivery.id));
 /// # drop(later);
 /// ```
 pub struct Subscription {
     recent: Arc<Recent>,
     seen: u64,
-    /// The last event that is too old to be shown.
+    /// The sequence number of the last event that is too old to deliver.
     oldest: u64,
     lasts: Option<Duration>,
 }
 
 impl Subscription {
     pub(super) fn new(recent: Arc<Recent>, after: Option<&str>) -> Self {
-        // After an id of another process, all events of this one may be new.
+        // If the ID is from another process, the subscriber may not have seen any of our events.
         let seen = after.map_or_else(|| recent.last(), |id| recent.number(id).unwrap_or_default());
         Self { recent, seen, oldest: 0, lasts: None }
     }
@@ -158,34 +158,34 @@ impl Subscription {
         self
     }
 
-    /// Leaves out what is older than this moment of the wall clock.
+    /// Skips events older than the wall-clock time `wall`.
     pub(crate) fn not_before(mut self, wall: Duration) -> Self {
         self.oldest = self.recent.before(&rfc3339(wall));
-        // A subscriber who has seen nothing of this process is not told how many events it missed.
+        // Don't report the skipped events as missed to a subscriber that is new to this process.
         self.seen = if self.seen == 0 { self.oldest } else { self.seen };
         self
     }
 
-    /// The first part of a stream of server-sent events. It has the id after which the stream begins.
+    /// Returns the first message of a server-sent event stream, which carries the ID that the stream starts after.
     #[must_use]
     pub fn to_server_sent_event(&self) -> String {
         format!("id: {}\n\n", self.recent.id(self.seen))
     }
 
-    /// How long the subscription may be read, if there is a limit. The reader must stop then.
+    /// Returns the subscription's maximum duration, if any. The reader is responsible for enforcing it.
     #[must_use]
     pub fn lasts(&self) -> Option<Duration> {
         self.lasts
     }
 
-    /// Waits for the next event. Dropping the future loses nothing.
+    /// Waits for the next event. This method is cancel safe.
     pub async fn next(&mut self) -> Delivery {
         loop {
             if let Some(delivery) = self.try_next() {
                 return delivery;
             }
             let changed = self.recent.changed.listen();
-            // An event may have come before the listener was there.
+            // An event may have arrived before the listener was registered.
             if let Some(delivery) = self.try_next() {
                 return delivery;
             }
@@ -193,7 +193,7 @@ impl Subscription {
         }
     }
 
-    /// The next event if there is one, without waiting.
+    /// Returns the next event, if any, without waiting.
     pub fn try_next(&mut self) -> Option<Delivery> {
         let recorded = self.recent.after(self.seen.max(self.oldest))?;
         let missed = recorded.sequence.saturating_sub(self.seen).saturating_sub(1);
@@ -202,21 +202,21 @@ impl Subscription {
     }
 }
 
-/// An event for a subscriber.
+/// An event delivered to a subscriber.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Delivery {
     /// How many events before this one were lost.
     pub missed: u64,
-    /// The id of the event. A later subscription can begin after it.
+    /// The event ID, which a later subscription can resume from.
     pub id: String,
-    /// The event and its number.
+    /// The event and its sequence number.
     pub recorded: Arc<Recorded>,
 }
 
 impl Delivery {
-    /// The text of a server-sent event: its name is the kind of the event, its data the event as JSON. If events were lost,
-    /// an event named `EVENTS_MISSED` with `{"missed": n}` comes first.
+    /// Formats a server-sent event, with the kind as its name and the JSON as its data. If events were lost, an
+    /// `EVENTS_MISSED` event with `{"missed": n}` precedes it.
     #[must_use]
     pub fn to_server_sent_event(&self) -> String {
         let event = &self.recorded.event;
@@ -224,7 +224,7 @@ impl Delivery {
         if self.missed > 0 {
             text = format!("event: EVENTS_MISSED\ndata: {{\"missed\":{}}}\n\n", self.missed);
         }
-        // An event has only texts and numbers, so it can always be written.
+        // Serialising can't fail, since events contain only strings and numbers.
         let data = serde_json::to_string(event).unwrap_or_default();
         text + &format!("id: {}\nevent: {}\ndata: {data}\n\n", self.id, event.event.as_str())
     }

@@ -1,4 +1,4 @@
-//! Keyed hashes that stand for URIs in the audit. They show that two events concern the same secret, but not which.
+//! Keyed hashes that replace URIs in the audit log. They correlate events for a secret without revealing its name.
 
 use std::fmt;
 
@@ -8,13 +8,13 @@ use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 use zeroize::{Zeroize, Zeroizing};
 
-/// What the salt's id is the hash of. No canonical URI is equal to it, since each has a colon.
+/// The input that is hashed to derive the salt ID. It can't collide with a canonical URI, which always has a colon.
 const SALT_ID: &str = "salt_id";
-/// Length of a salt's id: 48 bits tell a tenant's salts apart.
+/// The length of a salt ID. 48 bits are enough to distinguish a tenant's salts.
 const SALT_ID_LENGTH: usize = 8;
 
-/// Makes the `resource_ref` of a URI: the HMAC-SHA256 of the canonical URI with `TENANT_SALT` as key, in base64url without
-/// padding. To find the events of a URI, compute its reference:
+/// Computes `resource_ref` values: the HMAC-SHA256 of the canonical URI, keyed with `TENANT_SALT`, in unpadded
+/// base64url. To find the events for a URI, compute its reference:
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -25,13 +25,13 @@ const SALT_ID_LENGTH: usize = 8;
 /// assert_eq!(reference, "0Mdte39B7Bra3dUbTpiQYanz1Y6OJ2VkqtVsCAOhLv0");
 /// ```
 pub struct References {
-    /// Has read the key, which is half the work of a short text's hash, and wipes what it made of it.
+    /// The pre-keyed state, which halves the cost of hashing a short input. It is zeroized on drop.
     keyed: Hmac<Sha256>,
     salt_id: String,
 }
 
 impl References {
-    /// With the tenant's salt. Without one, `random` is the key, and the references change with each process.
+    /// Creates a hasher keyed with `salt`. Without one, `random` is the key, so references differ between processes.
     #[must_use]
     pub fn new(salt: Option<&SecretString>, mut random: [u8; 32]) -> Self {
         let key = block(salt.map_or(random.as_slice(), |salt| salt.expose_secret().as_bytes()));
@@ -41,7 +41,7 @@ impl References {
         references
     }
 
-    /// The reference of a canonical URI.
+    /// Returns the reference for a canonical URI.
     #[must_use]
     pub fn of(&self, canonical: &str) -> String {
         let mut mac = self.keyed.clone();
@@ -49,7 +49,7 @@ impl References {
         Base64UrlUnpadded::encode_string(&mac.finalize().into_bytes())
     }
 
-    /// Identifies the salt without revealing it, in 8 characters.
+    /// Returns an 8-character ID that identifies the salt without revealing it.
     #[must_use]
     pub fn salt_id(&self) -> &str {
         &self.salt_id
@@ -62,7 +62,7 @@ impl fmt::Debug for References {
     }
 }
 
-/// A block of the hash function, as RFC 2104 makes it of a key of any length.
+/// Pads or hashes `key` to the SHA-256 block size, as specified in RFC 2104.
 fn block(key: &[u8]) -> Zeroizing<[u8; 64]> {
     let mut block = Zeroizing::new([0; 64]);
     if key.len() > block.len() {

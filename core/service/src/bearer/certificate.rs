@@ -1,7 +1,7 @@
-//! Client certificates (RFC 8705): finds the one of a request, sent directly or through a proxy that terminates TLS.
+//! Extracts a request's client certificate (RFC 8705), sent directly or through a TLS-terminating proxy.
 //!
-//! The certificate itself is not parsed: the end of the TLS connection has checked that the client holds its key, and a
-//! token names it by the hash of all its bytes.
+//! The certificate is not parsed: the TLS handshake has proved that the client holds its key, and tokens identify it
+//! by its hash.
 
 use std::net::IpAddr;
 
@@ -15,22 +15,22 @@ use crate::caller::SenderKey;
 use crate::settings::Settings;
 use crate::{Code, Error, Result};
 
-/// Longest value of the header, in bytes.
+/// The maximum header length, in bytes.
 const MAX_HEADER: usize = 32 * 1024;
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
 
-/// The thumbprint of the client certificate.
+/// Returns the thumbprint of the client certificate.
 ///
-/// `direct` is the certificate of the TLS connection in DER, `peer` the address at its other end, and `headers` are all
-/// values of `FORWARDED_CLIENT_CERT_HEADER`.
+/// `direct` is the TLS connection's certificate in DER, `peer` is the remote address, and `headers` are all values of
+/// `FORWARDED_CLIENT_CERT_HEADER`.
 ///
-/// If the peer is in `TRUSTED_PROXY_CIDRS`, the certificate comes from the header alone, since that of the connection is
-/// the proxy's own. From any other peer the header is ignored. The proxy must replace a header that a client has sent.
+/// If the peer is in `TRUSTED_PROXY_CIDRS`, only the header is used, since the connection's certificate belongs to the
+/// proxy. For any other peer, the header is ignored. The proxy must overwrite a header sent by the client.
 ///
-/// The header has the form of RFC 9440 (`:…:`), PEM or URL-encoded PEM (nginx, Apache, AWS), the base64 of DER (HAProxy,
-/// Traefik), or the hash of the certificate (`X-Forwarded-Client-Cert` of Envoy and Istio). In a chain, the first
-/// certificate is the client's. Empty, `::` and `(null)` mean that there is none.
+/// The supported formats are RFC 9440 (`:…:`), PEM or URL-encoded PEM (nginx, Apache, AWS), base64 DER (HAProxy,
+/// Traefik), and the certificate's hash (`X-Forwarded-Client-Cert` from Envoy and Istio). In a chain, the first
+/// certificate is the client's. An empty value, `::` and `(null)` mean no certificate.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -50,8 +50,8 @@ const END: &str = "-----END CERTIFICATE-----";
 /// ```
 ///
 /// # Errors
-/// [`Code::InvalidRequest`] if a trusted proxy sends the header more than once, longer than 32 KiB or in another form, or
-/// if `direct` is not in DER.
+/// [`Code::InvalidRequest`] if a trusted proxy's header is repeated, longer than 32 KiB or in an unsupported format, or
+/// if `direct` is not DER.
 pub fn of_request(
     settings: &Settings,
     direct: Option<&[u8]>,
@@ -67,52 +67,52 @@ pub fn of_request(
             Some((_, rest)) => hash_of_envoy(rest).map(Some),
             None => forwarded(header.trim_ascii())?.as_deref().map(thumbprint).transpose(),
         },
-        _ => Err(refused("the header was sent more than once")),
+        _ => Err(unreadable("the header was sent more than once")),
     }
 }
 
 fn thumbprint(der: &[u8]) -> Result<SenderKey> {
     let is_one = is_der(der).then(|| SenderKey::CertificateThumbprint(encode(&Sha256::digest(der))));
-    is_one.ok_or_else(|| refused("it is not in DER"))
+    is_one.ok_or_else(|| unreadable("it is not DER"))
 }
 
-/// The thumbprint that Envoy writes: `By=…;Hash=…;Subject="…"`. `rest` is what stands behind the first `Hash=`.
+/// Parses the thumbprint in Envoy's `By=…;Hash=…;Subject="…"`. `rest` is everything after the first `Hash=`.
 ///
-/// A second one is refused. It can come from the caller, since some proxies add to what they receive, or from the names in
-/// the caller's certificate, which Envoy does not escape.
+/// A second `Hash=` is rejected. The caller could have injected it, either through a proxy that appends to the header
+/// or through the names in its certificate, which Envoy does not escape.
 fn hash_of_envoy(rest: &str) -> Result<SenderKey> {
     if rest.contains("Hash=") {
-        return Err(refused(
-            "the header has several hashes: let only the proxy at which callers arrive write it (SANITIZE_SET)",
+        return Err(unreadable(
+            "the header has several hashes: only the edge proxy may set it (SANITIZE_SET)",
         ));
     }
     match mixed::decode_vec(rest.split([';', ',']).next().unwrap_or_default()) {
         Ok(hash) if hash.len() == 32 => Ok(SenderKey::CertificateThumbprint(encode(&hash))),
-        _ => Err(refused("its Hash is not a SHA-256 in hexadecimal")),
+        _ => Err(unreadable("its Hash is not a hex-encoded SHA-256 hash")),
     }
 }
 
-fn refused(reason: &'static str) -> Error {
+fn unreadable(reason: &'static str) -> Error {
     Error::new(Code::InvalidRequest).because(format!("the client certificate can't be read: {reason}"))
 }
 
-/// The first certificate in the header, in DER.
+/// Decodes the first certificate in the header to DER.
 fn forwarded(header: &str) -> Result<Option<Vec<u8>>> {
     if header.len() > MAX_HEADER {
-        return Err(refused("the header is longer than 32 KiB"));
+        return Err(unreadable("the header is longer than 32 KiB"));
     }
     if header.is_empty() || header == "::" || header == "(null)" {
         return Ok(None);
     }
     if let Some(rest) = header.strip_prefix(':') {
-        let bytes = rest.strip_suffix(':').ok_or_else(|| refused("the colon at its end is missing"))?;
+        let bytes = rest.strip_suffix(':').ok_or_else(|| unreadable("the closing colon is missing"))?;
         return base64(bytes).map(Some);
     }
-    // A plus sign is one of base64's own.
-    let text = percent_decode_str(header).decode_utf8().map_err(|_| refused("it is not UTF-8"))?;
+    // Don't decode `+` as a space: it is part of the base64 alphabet.
+    let text = percent_decode_str(header).decode_utf8().map_err(|_| unreadable("it is not UTF-8"))?;
     let body = match text.trim_ascii_start().strip_prefix(BEGIN) {
         Some(rest) => {
-            rest.split_once(END).map(|(body, _)| body).ok_or_else(|| refused("the last line of the PEM is missing"))?
+            rest.split_once(END).map(|(body, _)| body).ok_or_else(|| unreadable("the last line of the PEM is missing"))?
         }
         None => text.split(',').next().unwrap_or_default(),
     };
@@ -121,10 +121,10 @@ fn forwarded(header: &str) -> Result<Option<Vec<u8>>> {
 }
 
 fn base64(text: &str) -> Result<Vec<u8>> {
-    Base64::decode_vec(text).map_err(|_| refused("it is not valid base64"))
+    Base64::decode_vec(text).map_err(|_| unreadable("it is not valid base64"))
 }
 
-/// Whether it is one SEQUENCE and nothing behind it (X.690, section 8.1.3).
+/// Returns `true` if `bytes` is a single SEQUENCE with no trailing data (X.690, section 8.1.3).
 fn is_der(bytes: &[u8]) -> bool {
     let [0x30, first, rest @ ..] = bytes else { return false };
     let (size, content) = match usize::from(*first) {

@@ -1,5 +1,5 @@
-//! Reads the claims of an access token (RFC 9068, section 2.2) strictly: a claim of the wrong type is an error, and
-//! doesn't count as absent.
+//! Strict parsing of access token claims (RFC 9068, section 2.2). A claim of the wrong type is an error rather than
+//! being treated as missing.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use super::{LEEWAY, check_end, invalid, json};
 use crate::Result;
 use crate::caller::Caller;
 
-/// Longest text of a claim, in bytes.
+/// The maximum length of a string claim, in bytes.
 const MAX_TEXT: usize = 2048;
-/// Claims that an ID token has and an access token has not (OpenID Connect Core, section 3.3.2.11).
-const OF_ID_TOKENS: [&str; 3] = ["at_hash", "c_hash", "s_hash"];
-/// Claims that name the client. Okta has `cid`, and Entra ID 1.0 `appid`.
-const CLIENTS: [&str; 4] = ["client_id", "azp", "cid", "appid"];
+/// Claims that only ID tokens have (OpenID Connect Core, section 3.3.2.11).
+const ID_TOKEN_CLAIMS: [&str; 3] = ["at_hash", "c_hash", "s_hash"];
+/// Claims that identify the client. Okta uses `cid`, and Entra ID 1.0 uses `appid`.
+const CLIENT_ID_CLAIMS: [&str; 4] = ["client_id", "azp", "cid", "appid"];
 
 /// The claims of a token.
 #[derive(Clone, Debug)]
 pub(super) struct Claims {
-    /// Without the sender key, which the request proves and not the token.
+    /// The caller, without the sender key, which is proved by the request rather than the token.
     pub caller: Caller,
     /// `cnf.jkt`
     pub jkt: Option<String>,
@@ -31,20 +31,20 @@ pub(super) struct Claims {
 }
 
 impl Claims {
-    /// Reads the claims, whoever has signed them. The first of these have its scopes, and the others are kept for the PDP.
+    /// Parses the claims without verifying the signature. `scope_claims` hold scopes; `subject_claims` go to the PDP.
     pub fn read(jws: &Jws<'_>, scope_claims: &[String], subject_claims: &[String]) -> Result<Self> {
         let claims = json::object(&jws.payload).map_err(|reason| invalid(format!("the token's payload {reason}")))?;
         let kind = jws.kind().map_err(|reason| invalid(format!("the token {reason}")))?;
         let mut caller = Caller::anonymous();
-        // Some issuers write null for a client that is not known.
-        let client = CLIENTS.iter().find(|name| claims.get(**name).is_some_and(|client| !client.is_null()));
+        // Some issuers use null for an unknown client.
+        let client = CLIENT_ID_CLAIMS.iter().find(|name| claims.get(**name).is_some_and(|client| !client.is_null()));
         caller.client_id = client.map_or(Ok(None), |name| text(&claims, name))?;
         caller.audience = audience(&claims)?;
         if !matches!(kind.as_str(), "at+jwt" | "application/at+jwt") {
             check_kind(&kind, &claims, &caller)?;
         } else if caller.audience.is_empty() {
             // RFC 9068, section 4.
-            return Err(invalid("the token has no aud, which a token of the type at+jwt needs"));
+            return Err(invalid("the token has no aud, which at+jwt tokens require"));
         }
         caller.issuer = text(&claims, "iss")?;
         let expires = seconds(&claims, "exp")?.ok_or_else(|| invalid("the token has no exp"))?;
@@ -58,13 +58,13 @@ impl Claims {
         let kept = subject_claims.iter().filter_map(|name| Some((name.clone(), find(&claims, name)?.clone())));
         caller.claims = kept.collect();
         caller.token_jti = text(&claims, "jti")?;
-        // Without the signature: an ECDSA signature can be rewritten into another valid one.
+        // Exclude the signature, because ECDSA signatures are malleable.
         caller.token_hash = Some(Sha256::digest(jws.signed()).into());
         caller.expires = Some(expires);
         Ok(Self { caller, jkt, certificate, not_before })
     }
 
-    /// Whether the token is valid now: neither past its end nor before its beginning by [`LEEWAY`] or more.
+    /// Checks that the token is within its validity period, allowing for [`LEEWAY`].
     pub fn check_time(&self, wall: Duration) -> Result<()> {
         check_end(&self.caller, wall)?;
         if self.not_before > wall.saturating_add(LEEWAY).as_secs() {
@@ -74,34 +74,34 @@ impl Claims {
     }
 }
 
-/// Whether it is an access token although its type is not `at+jwt`. Keycloak, Auth0 and Entra ID write `JWT` or nothing; from
-/// those the marks of other tokens are refused.
+/// Checks that a token whose type isn't `at+jwt` is still an access token. Keycloak, Auth0 and Entra ID use `JWT` or no
+/// type, so this looks for claims that indicate another kind of token.
 fn check_kind(kind: &str, claims: &Map<String, Value>, caller: &Caller) -> Result<()> {
     if !matches!(kind, "jwt" | "application/jwt" | "") {
         return Err(invalid("the token is not an access token: its typ is neither at+jwt nor JWT"));
     }
     // A logout token (OpenID Connect Back-Channel Logout, section 2.4), or another security event (RFC 8417).
     if claims.contains_key("events") {
-        return Err(invalid("the token is not an access token: it has the claim events"));
+        return Err(invalid("the token is not an access token: it has an events claim"));
     }
-    // Cognito's ID tokens may have none of the marks below.
+    // Cognito's ID tokens may have none of the claims checked below.
     if text(claims, "token_use")?.is_some_and(|what| what != "access") {
         return Err(invalid("the token is not an access token: its token_use is not access"));
     }
-    // Keycloak says in a claim what a token is for: Bearer, DPoP, ID, Refresh, Offline, Logout.
+    // Keycloak puts the token type in a claim: Bearer, DPoP, ID, Refresh, Offline or Logout.
     match text(claims, "typ")? {
         Some(kind) if kind.eq_ignore_ascii_case("bearer") || kind.eq_ignore_ascii_case("dpop") => Ok(()),
-        Some(_) => Err(invalid("the token is not an access token: its claim typ is neither Bearer nor DPoP")),
-        None if OF_ID_TOKENS.iter().any(|name| claims.contains_key(*name)) => {
+        Some(_) => Err(invalid("the token is not an access token: its typ claim is neither Bearer nor DPoP")),
+        None if ID_TOKEN_CLAIMS.iter().any(|name| claims.contains_key(*name)) => {
             Err(invalid("the token is an ID token: it has at_hash, c_hash or s_hash"))
         }
-        // Azure AD B2C and authentik put the nonce of the log-in into access tokens too. Those have a scope, or are for others
-        // than their client.
+        // Azure AD B2C and authentik also put the login nonce in access tokens. Those have a scope, or an audience
+        // other than their client.
         None if claims.contains_key("nonce")
             && caller.client_id.as_ref().is_none_or(|client| caller.audience.contains(client))
             && !["scope", "scp"].iter().any(|it| claims.contains_key(*it)) =>
         {
-            Err(invalid("the token is an ID token: it has a nonce and no scope, and is for its client itself"))
+            Err(invalid("the token is an ID token: it has a nonce and no scope, and its audience is its own client"))
         }
         None => Ok(()),
     }
@@ -118,20 +118,20 @@ fn text(claims: &Map<String, Value>, name: &str) -> Result<Option<String>> {
     }
 }
 
-/// A NumericDate (RFC 7519, section 2) in whole seconds: a fraction is cut off.
+/// Parses a NumericDate (RFC 7519, section 2), truncated to whole seconds.
 fn seconds(claims: &Map<String, Value>, name: &str) -> Result<Option<u64>> {
     let Some(value) = claims.get(name) else { return Ok(None) };
-    let whole = value.as_u64().or_else(|| value.as_f64().and_then(cut));
+    let whole = value.as_u64().or_else(|| value.as_f64().and_then(truncate));
     whole.map(Some).ok_or_else(|| invalid(format!("the token's {name} is not a number of seconds since 1970")))
 }
 
-/// Cuts the fraction off, where what remains is exact.
-pub(super) fn cut(number: f64) -> Option<u64> {
+/// Truncates to an integer, or returns `None` outside the range that `f64` represents exactly.
+pub(super) fn truncate(number: f64) -> Option<u64> {
     const EXACT: f64 = 9_007_199_254_740_992.0;
     (0.0..EXACT).contains(&number).then(|| Duration::from_secs_f64(number).as_secs())
 }
 
-/// `aud`: one text or a list. An empty list counts as absent, since Hydra writes one where a token has no audience.
+/// Parses `aud`, a string or a list. An empty list, which Hydra emits for no audience, is treated as missing.
 fn audience(claims: &Map<String, Value>) -> Result<Vec<String>> {
     match claims.get("aud") {
         Some(Value::Array(list)) => strings(list, "aud"),
@@ -139,7 +139,7 @@ fn audience(claims: &Map<String, Value>) -> Result<Vec<String>> {
     }
 }
 
-/// The scopes of one claim: a text with spaces between them, a list, or an object with their names, as Zitadel has its roles.
+/// Parses a scope claim: a space-separated string, a list, or an object keyed by name (Zitadel's roles).
 fn scopes(claims: &Map<String, Value>, name: &str) -> Result<Vec<String>> {
     match find(claims, name) {
         None => Ok(Vec::new()),
@@ -152,10 +152,10 @@ fn scopes(claims: &Map<String, Value>, name: &str) -> Result<Vec<String>> {
 
 fn strings(list: &[Value], name: &str) -> Result<Vec<String>> {
     let texts = list.iter().map(|entry| entry.as_str().map(str::to_owned)).collect::<Option<_>>();
-    texts.ok_or_else(|| invalid(format!("the token's {name} is a list with something else than strings")))
+    texts.ok_or_else(|| invalid(format!("the token's {name} is a list with non-string entries")))
 }
 
-/// A claim by its name; or by the names of the objects around it and its own, with dots between them: `realm_access.roles`.
+/// Looks up a claim by name, or by a dotted path such as `realm_access.roles`.
 fn find<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
     let inner = |(dot, _)| {
         let (object, rest) = path.split_at_checked(dot)?;
@@ -164,19 +164,19 @@ fn find<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
     claims.get(path).or_else(|| path.match_indices('.').find_map(inner))
 }
 
-/// `cnf` (RFC 7800): `jkt` and `x5t#S256`. Where it has neither, the token is bound in a way that can't be checked
-/// here, and so can't be used.
+/// Parses `jkt` and `x5t#S256` from `cnf` (RFC 7800). A `cnf` with neither is rejected, since its binding can't be
+/// verified.
 fn confirmation(claims: &Map<String, Value>) -> Result<(Option<String>, Option<String>)> {
     let Some(cnf) = claims.get("cnf") else { return Ok((None, None)) };
     let cnf = cnf.as_object().ok_or_else(|| invalid("the token's cnf is not an object"))?;
-    // Bits at the end that do not count are let pass, since the example of RFC 8705 has some; such a thumbprint is
-    // compared as a text, and no key has it.
+    // Allow non-zero trailing bits, which the example in RFC 8705 has. Thumbprints are compared as strings, so such a
+    // value matches no key.
     let fits =
         |text: &str| text.len() == 43 && text.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
     let thumbprint = |name: &str| match cnf.get(name) {
         None => Ok(None),
         Some(Value::String(text)) if fits(text) => Ok(Some(text.clone())),
-        Some(_) => Err(invalid(format!("the token's cnf.{name} is not a SHA-256 in base64url"))),
+        Some(_) => Err(invalid(format!("the token's cnf.{name} is not a base64url-encoded SHA-256 hash"))),
     };
     match (thumbprint("jkt")?, thumbprint("x5t#S256")?) {
         (None, None) => {

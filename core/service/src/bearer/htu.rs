@@ -1,16 +1,16 @@
-//! Addresses in the form in which DPoP compares them: without query and fragment, and normalised by syntax and
-//! scheme (RFC 9449, section 4.3; RFC 3986, sections 6.2.2 and 6.2.3).
+//! URL normalisation for comparing a DPoP proof's `htu`: drops query and fragment, then applies syntax-based and
+//! scheme-based normalisation (RFC 9449, section 4.3; RFC 3986, sections 6.2.2 and 6.2.3).
 
 use baokit_core::config::Origin;
 
 use crate::settings::Endpoint;
 
-/// The address of a request below the public URL, or `None` where its path can't stand in a URL.
+/// Returns the normalised URL of a request, or `None` if `path` is not a valid URL path.
 pub(super) fn of_request(public: &Endpoint, path: &str) -> Option<String> {
     Some(format!("{}{}", public.origin(), normalized(&public.join(without_query(path)))?))
 }
 
-/// The address that a proof names, or `None` where it is no http or https URL.
+/// Normalises a proof's `htu`. Returns `None` unless it is an HTTP or HTTPS URL.
 pub(super) fn of_proof(htu: &str) -> Option<String> {
     let (origin, path) = Origin::of_location(without_query(htu))?;
     Some(format!("{origin}{}", normalized(path)?))
@@ -20,7 +20,7 @@ fn without_query(url: &str) -> &str {
     url.split(['?', '#']).next().unwrap_or_default()
 }
 
-/// A path with upper-case escapes, without those that are not needed, without dot segments, and never empty.
+/// Upper-cases escapes, decodes unnecessary ones and removes dot segments. The result is never empty.
 fn normalized(path: &str) -> Option<String> {
     let path = unescaped(path)?;
     let mut segments: Vec<&str> = Vec::new();
@@ -31,7 +31,7 @@ fn normalized(path: &str) -> Option<String> {
                 if segment == ".." {
                     segments.pop();
                 }
-                // What ends in a dot segment names a folder: a slash stays.
+                // A final dot segment refers to a directory, so keep the trailing slash.
                 if rest.peek().is_none() {
                     segments.push("");
                 }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_that_mean_the_same_are_the_same() {
+    fn equivalent_urls_compare_equal() {
         let public = Endpoint::parse("https://api.example/crud/").unwrap();
         let expected = of_request(&public, "/api/secrets~x?uri=a#b").unwrap();
         assert_eq!(expected, "https://api.example:443/crud/api/secrets~x");
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_are_normal_forms() {
+    fn paths_are_normalized() {
         for (path, expected) in [
             ("", "/"),
             ("/", "/"),

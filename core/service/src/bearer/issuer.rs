@@ -1,8 +1,8 @@
-//! Fetches the issuer's keys: its discovery document (OpenID Connect Discovery, section 4; RFC 8414), and its key
-//! set (RFC 7517, section 5).
+//! Fetches an issuer's discovery document (OpenID Connect Discovery, section 4; RFC 8414) and its key set (RFC 7517,
+//! section 5).
 //!
-//! Only the configured issuers are asked, and the one address that each one's document names: over https, or over http
-//! where the issuer is configured so. Redirects are not followed.
+//! Requests go only to the configured issuers and their `jwks_uri`. They use HTTPS unless the issuer is configured
+//! with HTTP. Redirects are not followed.
 
 use baokit_core::Host;
 use baokit_core::config::{Origin, Scheme};
@@ -10,30 +10,30 @@ use baokit_core::http::{Failure, FailureKind, Method, Request};
 use serde_json::Value;
 
 use super::jwk::{self, Key};
-use super::keys::{Listed, keys_error};
+use super::keys::{KeyEntry, keys_error};
 use super::{displayable, json};
 use crate::settings::{Endpoint, Settings};
 use crate::{Error, Result};
 
-/// Longest document, in bytes.
+/// The maximum document size, in bytes.
 const MAX_DOCUMENT: usize = 256 * 1024;
-/// Most keys of a set.
+/// The maximum number of keys in a set.
 const MAX_KEYS: usize = 100;
 
 /// Where the keys come from.
 #[derive(Debug)]
 pub(super) enum Source {
-    /// From a configured address.
-    At(Location),
-    /// From the address that the issuer's document names.
-    Of {
-        /// As its tokens and its document name it.
+    /// A configured JWKS URL.
+    Url(Location),
+    /// The JWKS URL in the issuer's discovery document.
+    Discovery {
+        /// The issuer, exactly as it appears in its tokens and its document.
         issuer: String,
         document: Location,
     },
 }
 
-/// An address to fetch from: path and query go onto the wire as they stand.
+/// A URL to fetch. The path and query are sent verbatim.
 #[derive(Debug)]
 pub(super) struct Location {
     origin: Origin,
@@ -41,29 +41,29 @@ pub(super) struct Location {
 }
 
 impl Source {
-    /// Each issuer with the source of its keys, as configured; none if no tokens are accepted. A source without an issuer is for
-    /// the tokens of all.
+    /// Returns the key source of each configured issuer; empty if no tokens are accepted. A source without an issuer
+    /// applies to all tokens.
     pub fn all(settings: &Settings) -> Vec<(Option<String>, Self)> {
         if let Some(url) = &settings.jwks_url {
-            let keys = Self::At(Location { origin: url.origin().clone(), target: url.target() });
+            let keys = Self::Url(Location { origin: url.origin().clone(), target: url.target() });
             return vec![(settings.issuer.clone(), keys)];
         }
         let of = |issuer: &str| {
-            // The settings have checked it.
+            // Already validated when the settings were loaded.
             let url = settings.endpoint(issuer).ok()?;
             let target = url.join("/.well-known/openid-configuration");
             let document = Location { origin: url.origin().clone(), target };
-            Some((Some(issuer.to_owned()), Self::Of { issuer: issuer.to_owned(), document }))
+            Some((Some(issuer.to_owned()), Self::Discovery { issuer: issuer.to_owned(), document }))
         };
         settings.issuers().filter_map(of).collect()
     }
 
-    /// Fetches the keys. The discovery document is read each time, since an issuer can also withdraw keys by naming
-    /// another address.
-    pub async fn fetch<H: Host>(&self, host: &H) -> Result<Vec<Listed>> {
+    /// Fetches the keys. The discovery document is refetched too, since an issuer can withdraw keys by changing its
+    /// `jwks_uri`.
+    pub async fn fetch<H: Host>(&self, host: &H) -> Result<Vec<KeyEntry>> {
         let set = match self {
-            Self::At(location) => location.fetch(host).await?,
-            Self::Of { issuer, document } => {
+            Self::Url(location) => location.fetch(host).await?,
+            Self::Discovery { issuer, document } => {
                 key_set(issuer, &document.origin, &document.fetch(host).await?)?.fetch(host).await?
             }
         };
@@ -80,7 +80,7 @@ impl Location {
             (200, 0..=MAX_DOCUMENT) => Ok(answer.body().to_vec()),
             (200, _) => Err(keys_error(format!("{} sent more than 256 KiB", self.origin))),
             (300..=399, _) => Err(keys_error(format!("{} redirects, and redirects are not followed", self.origin))),
-            (status, _) => Err(keys_error(format!("{} answered with status {status}", self.origin))),
+            (status, _) => Err(keys_error(format!("{} responded with status {status}", self.origin))),
         }
     }
 
@@ -88,15 +88,15 @@ impl Location {
         let what = match failure.kind() {
             FailureKind::Connect => "can't be reached",
             FailureKind::Tls => "failed the TLS handshake: check its certificate and the CA (REQUESTS_CA_BUNDLE)",
-            FailureKind::TooLarge => "sent too long an answer",
-            FailureKind::Timeout => "did not answer in time",
+            FailureKind::TooLarge => "sent a response that is too large",
+            FailureKind::Timeout => "did not respond in time",
             _ => "closed the connection",
         };
         keys_error(format!("{} {what}", self.origin))
     }
 }
 
-/// The address of the keys in the issuer's document.
+/// Validates a discovery document and returns its `jwks_uri`.
 fn key_set(issuer: &str, asked: &Origin, document: &[u8]) -> Result<Location> {
     let document =
         json::object(document).map_err(|reason| keys_error(format!("the issuer's discovery document {reason}")))?;
@@ -108,7 +108,7 @@ fn key_set(issuer: &str, asked: &Origin, document: &[u8]) -> Result<Location> {
     let url = document.get("jwks_uri").and_then(Value::as_str);
     let url = url.ok_or_else(|| keys_error("the issuer's discovery document has no jwks_uri"))?;
     let wrong = || keys_error("the issuer's jwks_uri is not an https URL, or has a user or a fragment");
-    // Plain http only if the issuer is configured so, and beyond this machine only if the issuer is.
+    // Allow HTTP only if the issuer uses it, and non-loopback HTTP only if the issuer is non-loopback too.
     let is_plain = asked.scheme() == Scheme::Http;
     let address = Endpoint::read_document(url, is_plain && !asked.is_loopback()).map_err(|_| wrong())?;
     if address.origin().scheme() == Scheme::Http && !is_plain {
@@ -117,14 +117,14 @@ fn key_set(issuer: &str, asked: &Origin, document: &[u8]) -> Result<Location> {
     Ok(Location { origin: address.origin().clone(), target: address.target() })
 }
 
-/// The keys of a set.
-fn keys(document: &[u8]) -> Result<Vec<Listed>> {
+/// Parses a JWK set.
+fn keys(document: &[u8]) -> Result<Vec<KeyEntry>> {
     let document = json::object(document).map_err(|reason| keys_error(format!("the issuer's key set {reason}")))?;
     let keys = document.get("keys").and_then(Value::as_array);
-    let keys = keys.ok_or_else(|| keys_error("the issuer's key set has no list \"keys\""))?;
+    let keys = keys.ok_or_else(|| keys_error("the issuer's key set has no \"keys\" list"))?;
     if keys.len() > MAX_KEYS {
         return Err(keys_error("the issuer's key set has more than 100 keys"));
     }
-    let listed = |key| Listed { kid: jwk::kid(key).ok().flatten().map(str::to_owned), key: Key::parse(key) };
+    let listed = |key| KeyEntry { kid: jwk::kid(key).ok().flatten().map(str::to_owned), key: Key::parse(key) };
     Ok(keys.iter().filter_map(Value::as_object).map(listed).collect())
 }

@@ -1,19 +1,18 @@
-//! Parses JSON objects without duplicate members: else two programs could read one token differently.
+//! A JSON parser that rejects duplicate members at any depth, so that two parsers can't disagree about a token.
 //!
-//! RFC 7515, section 4, and RFC 7519, section 4, let a reader refuse what is there twice; this one does, at any
-//! depth.
+//! Section 4 of both RFC 7515 and RFC 7519 allows this.
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// Parses an object and nothing around it but white space.
+/// Parses a single JSON object, with optional surrounding whitespace.
 pub(crate) fn object(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
     match serde_json::from_slice(bytes) {
         Ok(Unique(Value::Object(object))) => Ok(object),
         Ok(_) => Err("is not a JSON object"),
-        // A duplicate member is the only error that isn't about the syntax.
+        // Duplicate members are the only data error; all others are syntax errors.
         Err(error) if error.is_data() => Err("has the same member twice"),
         Err(_) => Err("is not valid JSON"),
     }
@@ -73,7 +72,7 @@ impl<'de> Visitor<'de> for Reader {
         let mut object = Map::new();
         while let Some((name, Unique(value))) = members.next_entry::<String, _>()? {
             if object.insert(name, value).is_some() {
-                return Err(A::Error::custom("a member stands twice"));
+                return Err(A::Error::custom("duplicate member"));
             }
         }
         Ok(object.into())
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_may_stand_once_at_any_depth() {
+    fn duplicate_members_are_rejected_at_any_depth() {
         assert!(object(br#" {"a":{"b":[1,-2,3.5,null,true,"x"]},"c":{"b":1}} "#).is_ok());
         for twice in [r#"{"a":1,"a":1}"#, r#"{"a":{"b":1,"b":2}}"#, r#"{"a":[{"b":1,"\u0062":2}]}"#] {
             assert_eq!(object(twice.as_bytes()), Err("has the same member twice"), "{twice}");

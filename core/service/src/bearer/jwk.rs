@@ -1,7 +1,7 @@
-//! Public keys (RFC 7517), what each may verify, and their thumbprints (RFC 7638).
+//! Public keys (RFC 7517), their algorithms and their thumbprints (RFC 7638).
 //!
-//! The key says which algorithms are possible, and the header of a token only which of those was used: so
-//! neither `none` nor a keyed hash made with a public key can pass (RFC 8725, section 3.1).
+//! The key determines the allowed algorithms; the token header only selects among them. This rules out `none` and
+//! HMACs keyed with a public key (RFC 8725, section 3.1).
 
 use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
@@ -9,15 +9,15 @@ use sha2::{Digest, Sha256};
 use super::jws::{decode, encode};
 use super::signatures::{Material, RSA_BITS};
 
-/// Longest key id, in bytes.
+/// The maximum key ID length, in bytes.
 const MAX_KID: usize = 256;
-/// The algorithms of DPoP proofs, for the callers.
+/// The DPoP algorithms advertised to callers.
 pub(crate) const ALGORITHMS: &str = "ES256 ES384 EdDSA RS256 PS256";
 const OTHER_ALGORITHM: &str = "has an alg other than RS256, PS256, ES256, ES384 and EdDSA";
 /// Members that only private and symmetric keys have.
 const PRIVATE: [&str; 8] = ["d", "p", "q", "dp", "dq", "qi", "oth", "k"];
 
-/// An algorithm of signatures (RFC 7518, section 3.1; RFC 8037).
+/// A signature algorithm (RFC 7518, section 3.1; RFC 8037).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Algorithm {
     Rs256,
@@ -28,7 +28,7 @@ pub(super) enum Algorithm {
 }
 
 impl Algorithm {
-    /// That of a header.
+    /// Parses the `alg` of a JWS header.
     pub fn of(header: &Map<String, Value>) -> Result<Self, &'static str> {
         let name = header.get("alg").and_then(Value::as_str).ok_or("has no alg in its header")?;
         match Self::parse(name) {
@@ -55,19 +55,19 @@ impl Algorithm {
             "PS256" => Some(Self::Ps256),
             "ES256" => Some(Self::Es256),
             "ES384" => Some(Self::Es384),
-            // RFC 9864 gives the same algorithm a name that also says the curve.
+            // `Ed25519` is the fully specified name from RFC 9864.
             "EdDSA" | "Ed25519" => Some(Self::EdDsa),
             _ => None,
         }
     }
 }
 
-/// A public key, with what it is for.
+/// A public key for verifying signatures.
 #[derive(Debug)]
 pub(super) struct Key {
     /// The SHA-256 of its required members, in base64url (RFC 7638).
     pub thumbprint: String,
-    /// These members, as a JWK.
+    /// The required members, serialised as a JWK.
     pub canonical: String,
     pub material: Material,
     algorithm: Option<Algorithm>,
@@ -83,7 +83,7 @@ enum Kind {
 }
 
 impl Key {
-    /// Reads a JWK. Refuses keys that are not for signatures, and keys with private members.
+    /// Parses a JWK. Rejects keys that aren't for signatures or that have private members.
     pub fn parse(jwk: &Map<String, Value>) -> Result<Self, &'static str> {
         if PRIVATE.iter().any(|name| jwk.contains_key(*name)) {
             return Err("contains a private key");
@@ -102,7 +102,7 @@ impl Key {
             kind,
         };
         if key.algorithm.is_some_and(|algorithm| !key.can(algorithm)) {
-            return Err("has an alg that does not fit its kty");
+            return Err("has an alg that does not match its kty");
         }
         if !for_signatures(jwk) {
             return Err("is not for signatures: see its use or key_ops");
@@ -110,7 +110,7 @@ impl Key {
         Ok(key)
     }
 
-    /// Whether it is for this algorithm. An RSA key whose `alg` is not given is for both of its kind.
+    /// Returns `true` if the key can be used with `algorithm`. An RSA key without `alg` allows RS256 and PS256.
     pub fn fits(&self, algorithm: Algorithm) -> bool {
         self.algorithm.is_none_or(|own| own == algorithm) && self.can(algorithm)
     }
@@ -125,7 +125,7 @@ impl Key {
     }
 }
 
-/// The key id of a JWK or a header, which is only ever compared.
+/// Returns the `kid` of a JWK or header. It is only ever used for comparison.
 pub(super) fn kid(of: &Map<String, Value>) -> Result<Option<&str>, &'static str> {
     match of.get("kid") {
         None => Ok(None),
@@ -153,7 +153,7 @@ fn for_signatures(jwk: &Map<String, Value>) -> bool {
 }
 
 fn rsa(jwk: &Map<String, Value>) -> Result<(Kind, Material, String), &'static str> {
-    // Some issuers put a zero byte in front, which RFC 7518, section 6.3.1.1, forbids: without it, one key has one thumbprint.
+    // Some issuers add a leading zero byte, against RFC 7518, section 6.3.1.1. Strip it to keep thumbprints unique.
     let number = |name| {
         let bytes = decode(text(jwk, name)?)?;
         Ok::<Vec<u8>, &'static str>(bytes.into_iter().skip_while(|byte| *byte == 0).collect())
@@ -162,7 +162,7 @@ fn rsa(jwk: &Map<String, Value>) -> Result<(Kind, Material, String), &'static st
     if modulus.len() > RSA_BITS.end() / 8 || exponent.len() > 8 {
         return Err("is an RSA key with more than 4096 bits, or with too large an exponent");
     }
-    // With the exponent 1, every text is its own signature, and not every platform refuses that.
+    // With exponent 1, every message is its own signature, and not every platform rejects that.
     if exponent == [1] || exponent.last().is_none_or(|last| last % 2 == 0) {
         return Err("is an RSA key whose exponent is 1 or even");
     }
@@ -170,18 +170,18 @@ fn rsa(jwk: &Map<String, Value>) -> Result<(Kind, Material, String), &'static st
     if !RSA_BITS.contains(&bits) {
         return Err("is not an RSA key of 2048 to 4096 bits");
     }
-    if is_predictable(&modulus) {
-        return Err("is an RSA key that can be broken (ROCA, CVE-2017-15361): make a new one with other software");
+    if has_roca_fingerprint(&modulus) {
+        return Err("is an RSA key that can be broken (ROCA, CVE-2017-15361): generate a new one with different software");
     }
     let key = Material::rsa(&modulus, &exponent)?;
     let (n, e) = (encode(&modulus), encode(&exponent));
     Ok((Kind::Rsa, key, format!(r#"{{"e":"{e}","kty":"RSA","n":"{n}"}}"#)))
 }
 
-/// Whether a modulus is, modulo each small prime, a power of 65537. Those of a flawed library are, for all primes up to 701 in
-/// keys of 2048 bits and more, and their factors can be computed ("The Return of Coppersmith's Attack", 2017). By chance, one
-/// of 2^167 others is so.
-fn is_predictable(modulus: &[u8]) -> bool {
+/// Detects the ROCA fingerprint: the modulus is a power of 65537 modulo every prime up to 701. This holds for keys of
+/// 2048 bits or more from the flawed library, which can be factored ("The Return of Coppersmith's Attack", 2017).
+/// The false positive rate is 1 in 2^167.
+fn has_roca_fingerprint(modulus: &[u8]) -> bool {
     let is_prime = |number: &u32| {
         (3..*number).take_while(|factor| factor * factor <= *number).all(|it| !number.is_multiple_of(it))
     };
@@ -201,7 +201,7 @@ fn ec(jwk: &Map<String, Value>) -> Result<(Kind, Material, String), &'static str
     let (x, y) = (text(jwk, "x")?, text(jwk, "y")?);
     let (first, second) = (decode(x)?, decode(y)?);
     if first.len() != length || second.len() != length {
-        return Err("has a coordinate that is not as long as its curve requires");
+        return Err("has a coordinate of the wrong length for its curve");
     }
     let point = [&[4], first.as_slice(), second.as_slice()].concat();
     let key = if length == 32 { Material::p256(&point) } else { Material::p384(&point) };

@@ -1,4 +1,4 @@
-//! Parses signed texts in compact form (RFC 7515, section 7.1), strictly, so that each has one meaning only.
+//! Strict parsing of the JWS compact serialisation (RFC 7515, section 7.1), so that no input is ambiguous.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde_json::{Map, Value};
@@ -7,17 +7,17 @@ use super::json;
 use super::jwk::{Algorithm, Key};
 use super::signatures::Signatures;
 
-/// Header members by which the signer would choose the key, or add unknown rules. `jwk` is allowed in proofs, and
-/// checked by their reader. Certificates (`x5c`) are ignored: some issuers send those of their own keys.
-const REFUSED: [(&str, &str); 3] = [
-    ("crit", "asks for an extension (crit), and none is supported"),
-    ("jku", "names its own keys (jku), but only keys of the issuer are accepted"),
-    ("x5u", "names its own certificate (x5u), but only keys of the issuer are accepted"),
+/// Header members that would let the signer choose the key or require unknown extensions. `jwk` is allowed in proofs,
+/// so the caller checks it. `x5c` is ignored, because some issuers include certificates for their own keys.
+const FORBIDDEN_HEADERS: [(&str, &str); 3] = [
+    ("crit", "requires an extension (crit), but none is supported"),
+    ("jku", "names its own keys (jku), but only the issuer's keys are accepted"),
+    ("x5u", "names its own certificate (x5u), but only the issuer's keys are accepted"),
 ];
 
 const NO_JWT: &str = "is not a JWT: it does not have three parts";
 
-/// A signed text. Don't trust its contents before [`Jws::is_signed_by`] is true.
+/// A parsed JWS. Its contents are untrusted until [`Jws::is_signed_by`] returns `true`.
 pub(super) struct Jws<'a> {
     pub header: Map<String, Value>,
     pub algorithm: Algorithm,
@@ -27,7 +27,7 @@ pub(super) struct Jws<'a> {
 }
 
 impl<'a> Jws<'a> {
-    /// Parses a text. The error is a part of a sentence that begins with "the token" or "the proof".
+    /// Parses a compact JWS. The error completes a sentence that starts with "the token" or "the proof".
     pub fn parse(text: &'a str) -> Result<Self, &'static str> {
         let (input, signature) = text.rsplit_once('.').ok_or(NO_JWT)?;
         let (header, payload) = input.split_once('.').ok_or(NO_JWT)?;
@@ -36,13 +36,13 @@ impl<'a> Jws<'a> {
         }
         let header = json::object(&decode(header)?)?;
         let algorithm = Algorithm::of(&header)?;
-        if let Some((_, reason)) = REFUSED.iter().find(|(name, _)| header.contains_key(*name)) {
+        if let Some((_, reason)) = FORBIDDEN_HEADERS.iter().find(|(name, _)| header.contains_key(*name)) {
             return Err(reason);
         }
         Ok(Self { header, algorithm, payload: decode(payload)?, input, signature: decode(signature)? })
     }
 
-    /// The header's `typ` in lower case, or an empty text.
+    /// Returns the header's `typ` in lower case, or an empty string.
     pub fn kind(&self) -> Result<String, &'static str> {
         match self.header.get("typ") {
             None => Ok(String::new()),
@@ -51,12 +51,12 @@ impl<'a> Jws<'a> {
         }
     }
 
-    /// The signed part: header and payload, as they were sent.
+    /// Returns the signing input: the header and payload as received.
     pub fn signed(&self) -> &'a str {
         self.input
     }
 
-    /// Whether this key signed it, with an algorithm that the key is for. The host's cryptography judges, if there is one.
+    /// Returns `true` if `key` allows the algorithm and the signature is valid. Uses the `host` verifier, if given.
     pub async fn is_signed_by(&self, key: &Key, host: Option<&dyn Signatures>) -> bool {
         let (algorithm, message) = (self.algorithm, self.input.as_bytes());
         match host {
@@ -67,7 +67,7 @@ impl<'a> Jws<'a> {
     }
 }
 
-/// Decodes base64url without padding, white space and bits that do not count (RFC 4648, section 3.5).
+/// Decodes base64url, rejecting padding, whitespace and non-zero trailing bits (RFC 4648, section 3.5).
 pub(super) fn decode(text: &str) -> Result<Vec<u8>, &'static str> {
     Base64UrlUnpadded::decode_vec(text).map_err(|_| "is not valid base64url without padding")
 }
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn base64url_has_one_text_for_each_value() {
+    fn non_canonical_base64url_is_rejected() {
         assert_eq!(decode("AQ"), Ok(vec![1]));
         for other in ["AQ==", "AR", "AQ ", " AQ", "A\nQ", "A", "+/8", "AQ=", "AQAAA", "A.Q", "AÄ"] {
             assert!(decode(other).is_err(), "{other}");
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_has_three_parts_and_a_plain_header() {
+    fn jws_requires_three_parts_and_safe_header() {
         let parse = |header: &str| Jws::parse(&format!("{}.e30.AQ", encode(header.as_bytes()))).err();
         assert_eq!(parse(r#"{"alg":"ES256"}"#), None);
         assert_eq!(parse(r#"{"alg":"ES256","x5c":[]}"#), None);

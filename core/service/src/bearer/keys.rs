@@ -1,17 +1,17 @@
-//! The issuer's keys: when they are fetched, and how long they count.
+//! Caches and refreshes an issuer's keys.
 //!
 //! | rule | time |
 //! |---|---|
-//! | keys count from the beginning of their fetch, so a withdrawn key is refused after that time | [`KEYS_MAX_AGE`], 60 s |
-//! | they are fetched again before that; meanwhile the other callers use the old ones | after [`REFRESH`], 30 s |
-//! | while fetches fail, the last keys count on | for `AUTH_JWKS_TTL_S` after the beginning of their fetch |
-//! | a token with an unknown `kid` waits for newer keys; such a fetch begins at most once | in [`PAUSE`], 1 s |
-//! | after a failed fetch, none is tried | for [`FAILURE_PAUSE`], 5 s |
-//! | a fetch, which begins with discovery where no address is configured, takes at most | [`FETCH_LIMIT`], 5 s |
-//! | after a fetch whose caller hung up, the next one begins | after [`PAUSE`], 1 s |
+//! | key lifetime from the start of the fetch, after which a withdrawn key is rejected | [`KEYS_MAX_AGE`], 60 s |
+//! | age at which one caller refreshes the keys while the others keep using them | [`REFRESH`], 30 s |
+//! | key lifetime from the start of the last successful fetch, while fetches fail | `AUTH_JWKS_TTL_S` |
+//! | minimum interval between fetches for an unknown `kid`, which the caller waits for | [`MIN_INTERVAL`], 1 s |
+//! | backoff after a failed fetch | [`FAILURE_BACKOFF`], 5 s |
+//! | fetch timeout, including discovery | [`FETCH_TIMEOUT`], 5 s |
+//! | minimum interval after a cancelled fetch | [`MIN_INTERVAL`], 1 s |
 //!
-//! So nobody can use up what others need: made-up key ids cause one fetch a second, which brings everybody's new keys, and
-//! [`MOST_WAITING`] callers wait for it at a time. The others are told to come back in a second.
+//! This keeps one caller from starving the others. Bogus key IDs trigger at most one shared fetch per second, and at
+//! most [`MAX_WAITERS`] callers wait for it. The rest are told to retry in a second.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -23,100 +23,99 @@ use super::jwk::{Algorithm, Key};
 use crate::settings::KEYS_MAX_AGE;
 use crate::{Code, Error};
 
-/// After how long they are fetched anew.
+/// The age at which keys are refreshed.
 pub(super) const REFRESH: Duration = Duration::from_secs(30);
-/// How long a failure is shared instead of tried again.
-pub(super) const FAILURE_PAUSE: Duration = Duration::from_secs(5);
-/// How long after the beginning of a fetch the next one may begin, if it was abandoned or if the next one is for an unknown
-/// key id. So neither callers who hang up nor tokens that are made up can flood the issuer.
-pub(super) const PAUSE: Duration = Duration::from_secs(1);
-/// How many callers with an unknown key id wait until the next fetch may begin. Each of them takes the place of a request.
-const MOST_WAITING: usize = 32;
-/// How long a fetch may take.
-const FETCH_LIMIT: Duration = Duration::from_secs(5);
-/// How many keys are tried for one token.
-const MAX_TRIES: usize = 4;
+/// How long a fetch failure is cached.
+pub(super) const FAILURE_BACKOFF: Duration = Duration::from_secs(5);
+/// The minimum time between the starts of two fetches, if the first was cancelled or the second is for an unknown key
+/// ID. It keeps disconnecting callers and forged tokens from flooding the issuer.
+pub(super) const MIN_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum number of callers with an unknown key ID that wait for the next fetch. Each occupies a request slot.
+const MAX_WAITERS: usize = 32;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of keys tried per token.
+const MAX_CANDIDATES: usize = 4;
 
-/// A key of the issuer's set.
+/// An entry in the issuer's key set.
 #[derive(Debug)]
-pub(super) struct Listed {
+pub(super) struct KeyEntry {
     pub kid: Option<String>,
     /// The key, or why it can't be used.
     pub key: Result<Key, &'static str>,
 }
 
-/// The keys of one fetch. Clones share them.
+/// The keys from one fetch. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct KeySet {
-    keys: Arc<[Listed]>,
-    /// Which fetch it was.
+    keys: Arc<[KeyEntry]>,
+    /// The sequence number of the fetch.
     generation: u64,
-    /// When the issuer was asked last: when this fetch began, or a later one that failed.
+    /// The start time of this fetch, or of a later one that failed.
     pub fetched: Duration,
-    /// What `fetched` becomes at the latest.
+    /// The upper bound for `fetched`, which limits how long failed fetches can extend the keys' lifetime.
     latest: Duration,
 }
 
 impl KeySet {
-    /// Whether there is a key of this id, whatever it is for.
+    /// Returns `true` if the set has a key with this ID, even an unusable one.
     pub fn has(&self, kid: &str) -> bool {
         self.named(Some(kid)).next().is_some()
     }
 
-    fn named(&self, kid: Option<&str>) -> impl Iterator<Item = &Listed> {
+    fn named(&self, kid: Option<&str>) -> impl Iterator<Item = &KeyEntry> {
         self.keys.iter().filter(move |listed| kid.is_none() || listed.kid.as_deref() == kid)
     }
 
-    /// The keys that may have signed a token with this header: at most four, for a set may have a name twice.
+    /// Returns the keys that match a token's header: up to four, since key IDs need not be unique.
     pub fn candidates(&self, kid: Option<&str>, algorithm: Algorithm) -> impl Iterator<Item = &Key> {
         let usable = self.named(kid).filter_map(|listed| listed.key.as_ref().ok());
-        usable.filter(move |key| key.fits(algorithm)).take(MAX_TRIES)
+        usable.filter(move |key| key.fits(algorithm)).take(MAX_CANDIDATES)
     }
 
-    /// Why the key of this id can't be used.
+    /// Returns the reason why the key with this ID is unusable.
     pub fn flaw(&self, kid: &str) -> Option<&'static str> {
         self.named(Some(kid)).find_map(|listed| listed.key.as_ref().err().copied())
     }
 }
 
-/// The cache of the keys of one issuer.
+/// The key cache for one issuer.
 #[derive(Debug)]
 pub(super) struct Keys {
     source: Source,
     outage: Duration,
-    /// Each caller with an unknown key id holds a clone.
+    /// Counts waiters: each caller with an unknown key ID holds a clone.
     waiting: Arc<()>,
     state: Mutex<State>,
 }
 
 impl Keys {
-    /// `outage` is how long keys count after the beginning of their fetch while newer ones can't be fetched.
+    /// `outage` is how long keys stay valid, from the start of their fetch, while refreshes fail.
     pub fn new(source: Source, outage: Duration) -> Self {
         Self { source, outage, waiting: Arc::default(), state: Mutex::default() }
     }
 
-    /// How many fetches have begun.
+    /// Returns the number of fetches started so far.
     pub fn begun(&self) -> u64 {
         self.lock().fetches
     }
 
-    /// The keys that count, of a later fetch than the one with this number; 0 for any. Fetches them if that is called for, or
-    /// waits for the caller who does.
+    /// Returns valid keys from a fetch later than number `after` (0 for any). Starts a fetch if needed, or waits for
+    /// the one in flight.
     pub async fn get<H: Host>(&self, host: &H, after: u64) -> crate::Result<KeySet> {
-        let _place = (after > 0).then(|| self.waiting.clone());
-        let is_crowded = after > 0 && Arc::strong_count(&self.waiting) > MOST_WAITING + 1;
+        let _slot = (after > 0).then(|| self.waiting.clone());
+        let is_crowded = after > 0 && Arc::strong_count(&self.waiting) > MAX_WAITERS + 1;
         loop {
             // The lock is released before anything is awaited.
             let next = self.lock().next(host.now().monotonic, after, is_crowded);
             match next {
                 Next::Use(set) => return Ok(set),
-                Next::Refuse(error) => return Err(error),
-                // Only one of those who wait is told that a fetch was abandoned, and it may go away as well.
-                Next::Wait(waiter, limit) => waiter.wait(host, limit.min(PAUSE)).await,
+                Next::Fail(error) => return Err(error),
+                // Cap the wait: a cancelled fetch wakes only one waiter, which may be cancelled too.
+                Next::Wait(waiter, limit) => waiter.wait(host, limit.min(MIN_INTERVAL)).await,
                 Next::Pause(time) => host.sleep(time).await,
                 Next::Fetch(requester) => {
-                    let fetched = within(host, FETCH_LIMIT, self.source.fetch(host)).await;
-                    let late = || Err(keys_error("the issuer did not answer within 5 s"));
+                    let fetched = within(host, FETCH_TIMEOUT, self.source.fetch(host)).await;
+                    let late = || Err(keys_error("the issuer did not respond within 5 s"));
                     self.lock().end(&requester, host.now().monotonic, self.outage, fetched.unwrap_or_else(late));
                 }
             }
@@ -124,38 +123,38 @@ impl Keys {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // Each change leaves it valid, so what a panic left behind is, too.
+        // Every update leaves the state consistent, so poisoning can be ignored.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// An error that says what is wrong with the issuer.
+/// Creates a [`Code::KeysUnreachable`] error.
 pub(super) fn keys_error(reason: impl Into<std::borrow::Cow<'static, str>>) -> Error {
     Error::new(Code::KeysUnreachable).because(reason)
 }
 
-/// What is known of the keys. It decides, and does nothing.
+/// The cache's state machine. It does no I/O.
 #[derive(Debug, Default)]
 struct State {
     set: Option<KeySet>,
-    /// The fetch under way.
+    /// The in-flight fetch.
     request: SharedRequest,
-    /// How many fetches there were, and when the last one began.
+    /// The number of fetches started. `began` is the start time of the last one.
     fetches: u64,
     began: Duration,
     /// When the last fetch failed, and why.
     failed: Option<(Duration, Error)>,
 }
 
-/// What a caller does next.
+/// The caller's next step.
 #[derive(Debug)]
 enum Next {
     Use(KeySet),
-    Refuse(Error),
+    Fail(Error),
     Fetch(Requester),
-    /// Waits for the fetch of another caller.
+    /// Wait for another caller's fetch.
     Wait(Waiter, Duration),
-    /// Waits, since the last fetch began a moment ago.
+    /// Sleep, because the last fetch started too recently.
     Pause(Duration),
 }
 
@@ -163,20 +162,20 @@ impl State {
     fn next(&mut self, now: Duration, after: u64, is_crowded: bool) -> Next {
         let age = |set: &KeySet| now.saturating_sub(set.fetched);
         let current = self.set.clone().filter(|set| set.generation > after && age(set) < KEYS_MAX_AGE);
-        let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_PAUSE);
+        let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_BACKOFF);
         let under_way = self.request.under_way(now);
         let is_limited = after > 0 || self.request.is_abandoned();
-        let pause = if is_limited { self.began.saturating_add(PAUSE).saturating_sub(now) } else { Duration::ZERO };
+        let pause = if is_limited { self.began.saturating_add(MIN_INTERVAL).saturating_sub(now) } else { Duration::ZERO };
         let can_fetch = under_way.is_none() && failed.is_none() && pause.is_zero();
         if let Some(set) = current.filter(|set| after > 0 || age(set) < REFRESH || !can_fetch) {
             return Next::Use(set);
         }
         if let Some((at, error)) = failed {
-            return Next::Refuse(error.with_retry_after(FAILURE_PAUSE.saturating_sub(now.saturating_sub(at))));
+            return Next::Fail(error.with_retry_after(FAILURE_BACKOFF.saturating_sub(now.saturating_sub(at))));
         }
         if is_crowded && !can_fetch {
-            let reason = "too many callers wait for newer keys of the issuer";
-            return Next::Refuse(keys_error(reason).with_retry_after(PAUSE));
+            let reason = "too many requests are waiting for the issuer's keys to refresh";
+            return Next::Fail(keys_error(reason).with_retry_after(MIN_INTERVAL));
         }
         if let Some((waiter, left)) = under_way {
             return Next::Wait(waiter, left);
@@ -189,8 +188,8 @@ impl State {
         Next::Fetch(self.request.begin(now, LEASE))
     }
 
-    fn end(&mut self, requester: &Requester, now: Duration, outage: Duration, fetched: crate::Result<Vec<Listed>>) {
-        // A caller who was suspended for longer than the lease brings older keys than the one who took over.
+    fn end(&mut self, requester: &Requester, now: Duration, outage: Duration, fetched: crate::Result<Vec<KeyEntry>>) {
+        // Discard the result if this caller stalled past its lease: the caller that took over has newer keys.
         if !self.request.finish(requester, None) {
             return;
         }

@@ -1,14 +1,14 @@
-//! Signatures, which this library checks in Rust or the host with its platform's cryptography.
+//! Signature verification, either in Rust or through the host's cryptography.
 
 use crate::shared::{BoxFuture, Shared};
 
-/// Sizes of an RSA key, in bits: less is too weak (RFC 7518, section 3.3), more makes verifying too slow.
+/// The allowed RSA key sizes. Smaller keys are too weak (RFC 7518, section 3.3), and larger ones too slow to verify.
 pub(super) const RSA_BITS: std::ops::RangeInclusive<usize> = 2048..=4096;
 
-/// The cryptography of a host's platform. It takes the place of that in Rust, which is slow in WebAssembly.
+/// A host-provided signature verifier. It replaces the Rust implementation, which is slow in WebAssembly.
 pub trait Signatures: Shared {
-    /// Whether a key signed the message. `key` is a public JWK with the members that its type requires, and `algorithm` RS256,
-    /// PS256, ES256, ES384 or EdDSA.
+    /// Returns `true` if `signature` is valid for `message`. `key` is a public JWK with only its required members, and
+    /// `algorithm` is RS256, PS256, ES256, ES384 or EdDSA.
     fn verifies<'a>(
         &'a self,
         key: &'a str,
@@ -23,19 +23,19 @@ mod own {
     use ed25519_dalek::{Signature as EdSignature, VerifyingKey as EdKey};
     use p256::ecdsa::signature::Verifier as _;
     use p256::ecdsa::{Signature as EcSignature, VerifyingKey as EcKey};
-    use p384::ecdsa::{Signature as LongSignature, VerifyingKey as LongKey};
+    use p384::ecdsa::{Signature as P384Signature, VerifyingKey as P384Key};
     use rsa::{BoxedUint, PublicKey as RsaKey, pkcs1v15, pss};
     use sha2::Sha256;
 
     use super::RSA_BITS;
     use crate::bearer::jwk::Algorithm;
 
-    /// A public key that can verify.
+    /// A parsed public key.
     #[derive(Debug)]
     pub enum Material {
         Rsa(RsaKey),
         P256(EcKey),
-        P384(LongKey),
+        P384(P384Key),
         Ed25519(EdKey),
     }
 
@@ -52,7 +52,7 @@ mod own {
         }
 
         pub fn p384(point: &[u8]) -> Result<Self, &'static str> {
-            LongKey::from_sec1_bytes(point).map(Self::P384).map_err(|_| "is not a point on its curve")
+            P384Key::from_sec1_bytes(point).map(Self::P384).map_err(|_| "is not a point on its curve")
         }
 
         pub fn ed25519(bytes: &[u8; 32]) -> Result<Self, &'static str> {
@@ -73,9 +73,9 @@ mod own {
                     EcSignature::from_slice(signature).is_ok_and(|signature| key.verify(message, &signature).is_ok())
                 }
                 Self::P384(key) => {
-                    LongSignature::from_slice(signature).is_ok_and(|signature| key.verify(message, &signature).is_ok())
+                    P384Signature::from_slice(signature).is_ok_and(|signature| key.verify(message, &signature).is_ok())
                 }
-                // Strict: refuses keys of small order, and signatures that other verifiers judge differently.
+                // Strict mode rejects small-order keys, and signatures on which verifiers disagree.
                 Self::Ed25519(key) => EdSignature::from_slice(signature)
                     .is_ok_and(|signature| key.verify_strict(message, &signature).is_ok()),
             }
@@ -87,8 +87,8 @@ mod own {
 mod own {
     use crate::bearer::jwk::Algorithm;
 
-    /// The points of small order on Ed25519's curve, in hexadecimal and without the highest bit. Platforms accept them as keys,
-    /// though anybody can sign for them.
+    /// The small-order points of Ed25519, in hex and with the top bit cleared. Platforms accept them as keys, although
+    /// anyone can forge signatures for them.
     const SMALL_ORDER: [&str; 7] = [
         "0000000000000000000000000000000000000000000000000000000000000000",
         "0100000000000000000000000000000000000000000000000000000000000000",
@@ -99,7 +99,7 @@ mod own {
         "eeffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff7f",
     ];
 
-    /// A public key that only the host can verify with.
+    /// A placeholder: in this build, only the host can verify signatures.
     #[derive(Debug)]
     pub struct Material;
 
@@ -123,7 +123,7 @@ mod own {
             if is_small { Err("is a point of small order") } else { Ok(Self) }
         }
 
-        #[allow(clippy::unused_self, reason = "the twin above needs it")]
+        #[allow(clippy::unused_self, reason = "matches the signature of the implementation above")]
         pub fn verifies(&self, _algorithm: Algorithm, _message: &[u8], _signature: &[u8]) -> bool {
             false
         }

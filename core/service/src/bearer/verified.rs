@@ -1,5 +1,5 @@
-//! Remembers tokens whose signature was valid, so that it is checked once. An entry counts only while the key that
-//! signed the token does.
+//! Caches verified tokens, so that each signature is checked only once. An entry is valid only as long as its signing
+//! key is.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -7,23 +7,23 @@ use std::sync::Arc;
 
 use super::claims::Claims;
 
-/// Most tokens in one half of the cache.
+/// The maximum number of tokens per generation.
 const MAX_TOKENS: usize = 5_000;
-/// Most bytes of tokens in one half.
+/// The maximum total token size per generation.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
 
-/// A token that was verified, and what with.
+/// A verified token.
 #[derive(Clone, Debug)]
 pub(super) struct Verified {
     pub claims: Arc<Claims>,
-    /// Of the key that signed it.
+    /// The thumbprint of the signing key.
     pub thumbprint: Arc<str>,
-    /// How long the token is, in bytes.
+    /// The token's length.
     pub bytes: usize,
 }
 
-/// The cache, in two halves. When the young one is full, it replaces the old one. A token that is used moves back to
-/// the young half, so that frequent callers stay.
+/// A two-generation cache. When the young generation fills up, it replaces the old one. A hit promotes the token to
+/// the young generation, so frequently used tokens stay cached.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Cache {
     young: BTreeMap<[u8; 32], Verified>,
@@ -32,7 +32,7 @@ pub(super) struct Cache {
 }
 
 impl Cache {
-    /// What is known of the token with this SHA-256.
+    /// Looks up a token by its SHA-256 hash.
     pub fn get(&mut self, token: &[u8; 32]) -> Option<Verified> {
         if let Some(verified) = self.young.get(token) {
             return Some(verified.clone());
@@ -51,9 +51,9 @@ impl Cache {
         self.young.insert(token, verified);
     }
 
-    /// Forgets a token; says whether it was known.
+    /// Removes a token and returns whether it was cached.
     pub fn remove(&mut self, token: &[u8; 32]) -> bool {
-        // The bytes stay counted, so that this half is replaced a little sooner.
+        // `bytes` isn't decremented, which only rotates the generations slightly earlier.
         let young = self.young.remove(token).is_some();
         self.old.remove(token).is_some() || young
     }

@@ -1,4 +1,4 @@
-//! Decisions for a program that reads or changes the secrets itself.
+//! Authorisation for applications that access the secrets themselves.
 
 use std::sync::Arc;
 
@@ -15,14 +15,14 @@ use crate::policy::{Basis, Decision, Question, Store};
 use crate::purpose::Purpose;
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// Decides whether a caller may do this with each of these secrets, for a program that then does it itself. The
-    /// decisions come in the order of the URIs, and are recorded.
+    /// Decides whether the caller may access each of `uris` for `purpose`, without executing anything. The decisions
+    /// are audited, and returned in the order of `uris`.
     ///
-    /// The PDP is asked about all of them at once. No permit is stored: the program itself obeys its
-    /// [`ttl`](Decision::ttl) and [`max_uses`](Decision::max_uses), which are absent only if no PDP is asked.
+    /// The PDP is queried in a batch. No permit is stored: the application must enforce [`ttl`](Decision::ttl) and
+    /// [`max_uses`](Decision::max_uses), which a permit lacks only if no PDP is configured.
     ///
     /// # Errors
-    /// As [`permit`](Self::permit). That the PDP denies something is a decision, and no error.
+    /// See [`permit`](Self::permit). A PDP denial is returned as a decision, not as an error.
     pub async fn authorize(
         &self,
         who: &mut Who<'_>,
@@ -74,7 +74,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok((caller, decisions))
     }
 
-    /// What the PDP decides; where there is none, it permits everything.
+    /// Queries the PDP, or permits everything if no PDP is configured.
     async fn ask_all(&self, caller: &Caller, purpose: Purpose, accesses: &[Access]) -> Result<Vec<Judged>> {
         let Some(pdp) = &self.pdp else {
             let permit = || (Decision { permit: true, ..Decision::default() }, None);
@@ -87,7 +87,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             questions.push(Question { tenant_id, caller, purpose, resource, attributes });
         }
         let asked = self.host.now().monotonic;
-        let mut decisions = self.count_answer(asked, pdp.judge_all(&self.host, &questions).await)?;
+        let mut decisions = self.record_pdp_metrics(asked, pdp.judge_all(&self.host, &questions).await)?;
         for (decision, _) in decisions.iter_mut().filter(|(decision, _)| decision.permit) {
             decision.ttl.get_or_insert(self.settings.grant_ttl);
             decision.max_uses.get_or_insert(self.settings.grant_max_uses);

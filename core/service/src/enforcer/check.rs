@@ -1,4 +1,4 @@
-//! A look at all servers that a request may need, before the first one comes.
+//! A startup check of all the servers that requests depend on.
 
 use baokit_core::Host;
 use baokit_core::uri::path::Mount;
@@ -10,18 +10,18 @@ use crate::error::Result;
 use crate::policy::{Key, Question, ResourceAttributes, Store};
 use crate::purpose::Purpose;
 
-/// How long the entry lasts that is written into the store.
-const ENTRY: std::time::Duration = std::time::Duration::from_secs(60);
+/// The lifetime of the test entry written to the store.
+const PROBE_TTL: std::time::Duration = std::time::Duration::from_secs(60);
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// Asks each server that requests may need once: OpenBao about each allowed mount, the store, the issuer, and the PDP.
-    /// The answers come with the name of what was asked. What the PDP decides doesn't matter.
+    /// Probes each dependency once: every allowed OpenBao mount, the store, the issuers and the PDP. Returns each
+    /// result with the dependency's name. Any PDP decision counts as success.
     /// [`verify_rules`](Self::verify_rules) checks the rules.
     pub async fn check(&self) -> Vec<(String, Result<()>)> {
         let mut answers = Vec::new();
         for client in self.clients.values() {
             for mount in client.settings().tenant().mounts().iter().map(Mount::wire) {
-                // Mounts of the host's own providers are in the list too, such as `azure:vault`.
+                // Skip the mounts of host-registered providers, such as `azure:vault`.
                 if mount.contains(':') && self.providers.find(mount).is_some() {
                     continue;
                 }
@@ -32,7 +32,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             }
         }
         let (now, key) = (self.host.now(), Key::of("check", &[]));
-        let stored = self.store.insert_if_absent(&key, &key, now.wall.saturating_add(ENTRY), now).await;
+        let stored = self.store.insert_if_absent(&key, &key, now.wall.saturating_add(PROBE_TTL), now).await;
         answers.push(("store of permits and proofs".to_owned(), stored.map(drop)));
         answers.extend(self.bearer.check_issuers(&self.host).await);
         if let Some(pdp) = &self.pdp {

@@ -1,5 +1,5 @@
-//! The attributes that secrets had last. During an outage of OpenBao, the PDP judges by them whether a caller may read a secret
-//! from the cache.
+//! Remembers the last known attributes of secrets, so that the PDP can still authorise cached reads during an OpenBao
+//! outage.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,10 +14,10 @@ use crate::error::Result;
 use crate::policy::{ResourceAttributes, Store};
 use crate::purpose::Purpose;
 
-/// How many secrets are remembered.
-const MOST: usize = 10_000;
+/// The maximum number of secrets remembered.
+const CAPACITY: usize = 10_000;
 
-/// By the URI of the secret: when its attributes were asked for, and what they were.
+/// Maps a secret's URI to its attributes and the time they were requested.
 #[derive(Default)]
 pub(super) struct LastAttributes(Mutex<BTreeMap<String, (Duration, ResourceAttributes)>>);
 
@@ -28,7 +28,7 @@ impl LastAttributes {
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// The attributes by which the PDP judges.
+    /// Returns the attributes to send to the PDP, using the last known ones during an outage.
     pub(super) async fn attributes_to_read_by(&self, access: &Access, caller: &Caller) -> Result<ResourceAttributes> {
         if let Some(known) = self.attributes_in_outage(access).await {
             return Ok(known);
@@ -39,28 +39,28 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(found)
     }
 
-    /// What may stand for the attributes of a secret that is to be read: nothing, unless no node serves and the client's cache
-    /// could still have the secret.
+    /// Returns the last known attributes for a read, but only if no node is ready and the client's cache could still
+    /// hold the secret.
     async fn attributes_in_outage(&self, access: &Access) -> Option<ResourceAttributes> {
-        let longest = self.longest_in_cache(access)?;
+        let longest = self.max_cache_age(access)?;
         let (at, known) = self.last_attributes.lock().get(access.resource.uri().ok()?.uri().whole().as_str())?.clone();
         let is_young = self.now().saturating_sub(at) < longest;
         (is_young && self.ready().await.is_err()).then_some(known)
     }
 
-    /// Keeps the attributes of a secret that is to be read, if the client has a cache.
+    /// Remembers the attributes for a read, if the client has a cache.
     fn keep_attributes(&self, access: &Access, at: Duration, attributes: &ResourceAttributes) {
-        let (Some(_), Ok(uri)) = (self.longest_in_cache(access), access.resource.uri()) else { return };
+        let (Some(_), Ok(uri)) = (self.max_cache_age(access), access.resource.uri()) else { return };
         let mut all = self.last_attributes.lock();
-        if all.len() >= MOST {
+        if all.len() >= CAPACITY {
             all.clear();
         }
         all.insert(uri.uri().whole().as_str().to_owned(), (at, attributes.clone()));
     }
 
-    /// How old the secret may be at most that a caller gets from the cache.
-    fn longest_in_cache(&self, access: &Access) -> Option<Duration> {
-        // With several clusters, `ready` doesn't say which one is away.
+    /// Returns the maximum age of a secret served from the cache.
+    fn max_cache_age(&self, access: &Access) -> Option<Duration> {
+        // With several clusters, `ready` doesn't report which one is down.
         let client = self.client_of(&access.resource).filter(|_| self.clients.len() == 1)?;
         client.settings().cache().filter(|_| access.purpose == Purpose::Execute).map(CacheConfig::longest)
     }

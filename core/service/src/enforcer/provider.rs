@@ -1,5 +1,5 @@
-//! Calls the provider of a permitted operation: OpenBao, whose mount is checked to be KVv2 once, or a strategy of the
-//! host. A provider that can't be reached is given up early if there is a fallback.
+//! Dispatches a permitted operation to OpenBao, after verifying the mount's engine once, or to a host strategy. If
+//! there is a fallback, an unreachable provider is abandoned early.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -22,21 +22,21 @@ use crate::purpose::Purpose;
 use crate::resource::Resource;
 use crate::strategy;
 
-/// How long a provider has to answer before its health is checked, if there is a fallback.
+/// How long to wait for a provider before checking its health, if there is a fallback.
 const FALLBACK_DELAY: Duration = Duration::from_secs(2);
 
-/// What errors call the usual engine. The others are called as OpenBao does.
+/// The KV engine's name in errors. Other engines use their OpenBao type name.
 pub(super) const KV2: &str = "KVv2";
 
-/// The mounts that are known to be of the engine that a URI names.
+/// The mounts whose engine type has been verified.
 #[derive(Default)]
 pub(super) struct Mounts(Mutex<BTreeSet<(Provider, String, String)>>);
 
 impl Mounts {
-    /// Refuses a mount of another engine.
+    /// Checks that `mount` uses `engine`.
     ///
-    /// A token without the right to ask passes: either it has no rights below the mount either, or the request fails on
-    /// KVv1 later.
+    /// The check passes if the token may not look up the mount: then either it has no access below the mount either,
+    /// or the request fails later on KVv1.
     pub async fn verify<H: Host>(&self, client: &Client<H>, mount: &str, engine: &str) -> Result<()> {
         let seen = (client.settings().provider(), mount.to_owned(), engine.to_owned());
         if self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&seen) {
@@ -54,7 +54,7 @@ impl Mounts {
     }
 }
 
-/// Asks OpenBao for the type of a mount, and refuses one of another engine.
+/// Looks up the mount's type in OpenBao, and fails unless it is `engine`.
 pub(super) async fn require_engine<H: Host>(client: &Client<H>, mount: &str, engine: &str) -> baokit_core::Result<()> {
     let found = client.request("GET", &format!("sys/internal/ui/mounts/{mount}"), None).await?;
     let is = |field, text| found.expose().pointer(field).and_then(Value::as_str) == Some(text);
@@ -74,7 +74,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.count_unreachable(resource, done)
     }
 
-    /// Counts the result in the metrics if the provider could not be reached.
+    /// Updates the metrics if `result` means that the provider was unreachable.
     pub(super) fn count_unreachable<T>(&self, resource: &Resource, result: Result<T>) -> Result<T> {
         if result.as_ref().is_err_and(is_unreachable) {
             self.audit.metrics().circuit_open(resource.provider());
@@ -100,7 +100,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
                     Purpose::Execute | Purpose::ReadMetadata => CoreCode::DeadlineExceeded,
                     _ => CoreCode::Indeterminate,
                 };
-                self.in_time(late, strategy::carry_out(&*provider, resource, operation)).await
+                self.with_deadline(late, strategy::carry_out(&*provider, resource, operation)).await
             }
             None => Err(Error::new(Code::OperationNotSupported)),
         }
@@ -114,16 +114,15 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
     }
 
-    /// The attributes that the PDP decides by. This is the only request to a provider before the decision, and no
-    /// caller sees its answer.
+    /// Fetches the attributes for the PDP. This is the only provider request made before the decision, and the caller
+    /// never sees its response.
     pub(super) async fn attributes(&self, access: &Access, caller: &Caller) -> Result<ResourceAttributes> {
         let found = self.unless_unreachable(access, self.attributes_at(&access.resource, caller)).await;
         self.count_unreachable(&access.resource, found)
     }
 
-    /// Gives up early if there is a fallback and no node of the cluster can be reached: the client would go on trying
-    /// until its deadline. A node that answers is waited for, even if it is sealed, and so are the host's own
-    /// providers.
+    /// Runs `work`, but fails early if there is a fallback and no node is reachable, since the client would retry until
+    /// its deadline. It keeps waiting if any node responds, even a sealed one, or if the provider is host-registered.
     async fn unless_unreachable<T>(&self, access: &Access, work: impl Future<Output = Result<T>>) -> Result<T> {
         let client = self.client_of(&access.resource).filter(|_| access.has_fallbacks);
         let Some(client) = client else { return work.await };
@@ -134,10 +133,10 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         if readiness::is_reachable(&self.host, client).await {
             return work.await;
         }
-        Err(CoreError::new(CoreCode::ServerUnreachable).because("no node answered the health check").into())
+        Err(CoreError::new(CoreCode::ServerUnreachable).because("no node responded to the health check").into())
     }
 
-    /// What the host has registered for a resource and this caller.
+    /// Returns the host-registered strategy for this resource and caller.
     fn strategy(&self, resource: &Resource, caller: &Caller) -> Option<Arc<dyn Strategy>> {
         let shared = self.providers.find(resource.as_str())?;
         Some(shared.on_behalf_of(self.guard.tenant(), caller).unwrap_or_else(|| shared.clone()))
@@ -146,26 +145,26 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     async fn attributes_at(&self, resource: &Resource, caller: &Caller) -> Result<ResourceAttributes> {
         if let Some(client) = self.client_of(resource) {
             let Resource::Secret(uri) = resource else { return Ok(ResourceAttributes::default()) };
-            // On another engine, the request for the metadata could reach something else.
+            // On another engine, the metadata path could refer to something else.
             self.verify_mount(client, resource).await?;
             return kv2::attributes(client, uri.uri()).await;
         }
         match self.strategy(resource, caller) {
             Some(provider) => {
-                self.in_time(CoreCode::DeadlineExceeded, strategy::attributes(&*provider, resource)).await
+                self.with_deadline(CoreCode::DeadlineExceeded, strategy::attributes(&*provider, resource)).await
             }
             None => Ok(ResourceAttributes::default()),
         }
     }
 
-    /// Limits a host's own provider to the time that a client has for an operation.
-    async fn in_time<T>(&self, late: CoreCode, work: impl Future<Output = Result<T>>) -> Result<T> {
-        let late = || Err(CoreError::new(late).because("the provider did not answer in time").into());
+    /// Applies the client's operation timeout to a call to a host-registered provider.
+    async fn with_deadline<T>(&self, late: CoreCode, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let late = || Err(CoreError::new(late).because("the provider did not respond in time").into());
         within(&self.host, self.deadline(), work).await.unwrap_or_else(late)
     }
 
-    /// The same mount and path at the other providers of `VAULT_FALLBACK_ORDER`, without those that this host doesn't
-    /// serve or the tenant guard refuses. Each is a resource of its own, with a decision of its own.
+    /// Returns the same mount and path at the other `VAULT_FALLBACK_ORDER` providers, skipping those that aren't
+    /// configured or that the tenant guard rejects. Each is a separate resource and needs its own decision.
     pub(super) fn fallbacks(&self, asked: &Resource) -> Vec<Resource> {
         let Resource::Secret(uri) = asked else { return Vec::new() };
         let (scheme, rest) = uri.as_str().split_once("://").unwrap_or_default();
@@ -175,7 +174,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 }
 
-/// Whether no provider could be reached.
+/// Returns `true` if the error means that the provider was unreachable.
 pub(super) fn is_unreachable(error: &Error) -> bool {
     error.core().is_some_and(|error| error.code().family() == Family::Transport)
 }
@@ -185,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_overloaded_client_is_no_unreachable_provider() {
+    fn client_overload_is_not_treated_as_unreachable() {
         let late = || CoreError::new(CoreCode::DeadlineExceeded);
         assert!(is_unreachable(&late().into()));
         assert!(is_unreachable(&late().about("secret/app").into()));

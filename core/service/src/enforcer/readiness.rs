@@ -1,5 +1,4 @@
-//! Readiness: whether a node of OpenBao serves. The probe needs no token, so its answer is shared, and OpenBao is asked
-//! once a second at most.
+//! The readiness probe. It is unauthenticated, so the result is cached and OpenBao is queried at most once a second.
 
 use std::time::Duration;
 
@@ -10,13 +9,12 @@ use futures_util::future::{join_all, select_ok};
 use crate::error::Result;
 use crate::shared_answer::SharedAnswer;
 
-/// How long an answer counts.
+/// How long a result is cached.
 const MAX_AGE: Duration = Duration::from_secs(1);
-/// How long a cluster has to answer: less than the second after which many probes give up.
-const LIMIT: Duration = Duration::from_millis(900);
+/// The health check timeout. It is just under the one second that many probes allow.
+const TIMEOUT: Duration = Duration::from_millis(900);
 
-/// Whether these clusters have a node that is initialised and unsealed: each of them, or `any` where one can replace
-/// another.
+/// Checks that every cluster has an initialised, unsealed node. If `any` is set, one cluster is enough.
 pub(super) async fn check<'a, H: Host + 'a>(
     shared: &SharedAnswer<Result<()>>,
     host: &H,
@@ -29,19 +27,19 @@ pub(super) async fn check<'a, H: Host + 'a>(
         let answer = if any { select_ok(checks).await.map(drop) } else { join_all(checks).await.into_iter().collect() };
         (answer, asked.saturating_add(MAX_AGE))
     };
-    shared.get(host, LIMIT, work).await.map_or_else(|| Err(late().into()), |(answer, _)| answer)
+    shared.get(host, TIMEOUT, work).await.map_or_else(|| Err(late().into()), |(answer, _)| answer)
 }
 
 fn late() -> CoreError {
-    CoreError::new(CoreCode::DeadlineExceeded).because("no node answered the health check within 900 ms")
+    CoreError::new(CoreCode::DeadlineExceeded).because("no node responded to the health check within 900 ms")
 }
 
-/// Whether a node of a cluster says in time that it serves.
+/// Checks that the cluster has a ready node, with a timeout.
 async fn check_in_time<H: Host>(host: &H, client: &Client<H>) -> Result<()> {
-    Ok(within(host, LIMIT, has_serving_node(client)).await.unwrap_or_else(|| Err(late()))?)
+    Ok(within(host, TIMEOUT, has_serving_node(client)).await.unwrap_or_else(|| Err(late()))?)
 }
 
-/// Whether a node of a cluster answers, in whatever state it is. A proxy's answer for a node that is gone doesn't
+/// Returns `true` if any node responds, regardless of its state. A proxy's error response for a dead node doesn't
 /// count.
 pub(super) async fn is_reachable<H: Host>(host: &H, client: &Client<H>) -> bool {
     let checks = client
@@ -49,12 +47,12 @@ pub(super) async fn is_reachable<H: Host>(host: &H, client: &Client<H>) -> bool 
         .nodes()
         .iter()
         .map(|node| Box::pin(async move { client.sys().at(node.as_str())?.health().await }));
-    within(host, LIMIT, select_ok(checks)).await.is_some_and(|answer| answer.is_ok())
+    within(host, TIMEOUT, select_ok(checks)).await.is_some_and(|answer| answer.is_ok())
 }
 
-/// Asks all nodes at once, so that one that hangs delays no answer. If none serves, the error is the last one's.
+/// Checks all nodes concurrently, so that a hung node causes no delay. Returns the last error if none is ready.
 async fn has_serving_node<H: Host>(client: &Client<H>) -> baokit_core::Result<()> {
-    // Settings without a node can't be built.
+    // `select_ok` needs at least one future; the settings guarantee at least one node.
     let checks = client.settings().nodes().iter().map(|node| Box::pin(serves(client, node)));
     select_ok(checks).await.map(|((), _)| ())
 }

@@ -1,4 +1,4 @@
-//! Writes the events of the enforcer: refusals, and how permitted operations ended, also if the caller hung up.
+//! Records the enforcer's audit events: denials and the outcomes of permitted operations, including cancelled ones.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,8 +13,8 @@ use crate::policy::{Basis, Store};
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
-/// What is known so far while a request is checked: the caller, and the decision that a denial rests on. The event of a
-/// request that gets no permit is written from it.
+/// The caller and the denying decision, as far as they are known during the checks. Used to audit a request that gets
+/// no permit.
 pub(super) struct Progress(Mutex<(Arc<Caller>, Option<Basis>)>);
 
 impl Progress {
@@ -35,29 +35,28 @@ impl Progress {
     }
 }
 
-/// How a permitted operation ended.
+/// The outcome of a permitted operation, for auditing.
 #[derive(Default)]
 pub(super) struct Completion {
-    /// The versions that were read, made or changed.
+    /// The versions that were read, created or changed.
     pub version: Option<KvVersion>,
-    /// Why it failed; none if it succeeded.
+    /// The error code, or `None` on success.
     pub code: Option<Code>,
-    /// Whether it succeeded because nothing was there to change.
+    /// Whether the operation succeeded without changing anything.
     pub is_unchanged: bool,
 }
 
 impl Completion {
-    /// The caller hung up, so that the outcome is not known.
-    pub fn cut_off() -> Self {
+    /// The operation was cancelled, so its outcome is unknown.
+    pub fn cancelled() -> Self {
         Self { code: Some(Code::Core(CoreCode::Indeterminate)), ..Self::default() }
     }
 
-    /// It failed with this error.
     pub fn failed(error: &Error) -> Self {
         Self { code: Some(error.code()), ..Self::default() }
     }
 
-    /// It ended with this result; `named` are the versions that the request named.
+    /// Converts `result`. `named` holds the versions that the request targeted.
     pub fn of(result: &Result<Outcome>, named: Option<KvVersion>) -> Self {
         match result {
             Ok(outcome) => {
@@ -69,8 +68,8 @@ impl Completion {
     }
 }
 
-/// An event that is written when this is dropped: once, with the completion that is known by then. The future of a
-/// caller who hangs up is dropped before the end, and the event says that the outcome is not known.
+/// A guard that records an event exactly once, when dropped. If the caller disconnects and its future is dropped
+/// early, the event reports an unknown outcome.
 pub(super) struct OpenEvent<F: FnMut(Completion)> {
     record: F,
     completion: Option<Completion>,
@@ -78,14 +77,14 @@ pub(super) struct OpenEvent<F: FnMut(Completion)> {
 
 impl<F: FnMut(Completion)> OpenEvent<F> {
     pub fn new(record: F) -> Self {
-        Self { record, completion: Some(Completion::cut_off()) }
+        Self { record, completion: Some(Completion::cancelled()) }
     }
 
     pub fn end(mut self, completion: Completion) {
         self.completion = Some(completion);
     }
 
-    /// Writes no event after a success, since that has one of its own later.
+    /// Records the event only on failure, since a success gets its own event later.
     pub fn end_if_failed<T>(mut self, result: &Result<T>) {
         self.completion = result.as_ref().err().map(Completion::failed);
     }
@@ -100,13 +99,13 @@ impl<F: FnMut(Completion)> Drop for OpenEvent<F> {
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// Records a refusal, and returns its error.
+    /// Audits a rejection and returns `error`.
     pub(crate) fn refuse(&self, who: &Who<'_>, purpose: Purpose, resource: Option<&Resource>, error: Error) -> Error {
         self.record_refusal(error.code(), purpose, resource, who.caller(), None);
         error
     }
 
-    /// Records that a request got no permit: it was denied, the check failed, or the caller hung up.
+    /// Audits a request that got no permit because it was denied, a check failed, or the caller disconnected.
     pub(super) fn record_undecided(&self, completion: &Completion, access: &Access, progress: &Progress) {
         let (Some(code), (caller, denial)) = (completion.code, progress.lock().clone()) else { return };
         self.record_refusal(code, access.purpose, Some(&access.resource), &caller, denial.as_ref());
@@ -138,7 +137,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.audit.record(event);
     }
 
-    /// Records how a permitted operation ended.
+    /// Audits the outcome of a permitted operation.
     pub(super) fn record_completion(&self, permit: &Permit, kind: Kind, completion: Completion) {
         let Permit { access: Access { purpose, resource, .. }, caller, basis } = permit;
         let kind = match completion.code {
@@ -174,7 +173,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 }
 
-/// The versions that an outcome names.
+/// Returns the versions that an outcome refers to.
 fn version_of(outcome: &Outcome) -> Option<KvVersion> {
     match outcome {
         Outcome::Value(found) => found.version.map(KvVersion::One),

@@ -1,4 +1,4 @@
-//! Rules that need no PDP: who may do what below which prefix. Whoever no rule names may do nothing.
+//! Local access rules, which grant callers purposes below a prefix without a PDP. Anything not granted is denied.
 
 mod mistakes;
 
@@ -15,17 +15,17 @@ use crate::resource::Resource;
 const KEY: &str = "SECRETS_POLICY";
 const FIELDS: [&str; 6] = ["subject", "client", "role", "issuer", "prefix", "purposes"];
 const SHAPE: &str = "a rule has the fields prefix and purposes, and at least one of subject, client, role and issuer";
-/// The maximum length of a field name that an error repeats.
+/// The maximum length of a field name quoted in an error.
 const MAX_FIELD_NAME: usize = 32;
 
 /// The rules of `SECRETS_POLICY`.
 #[derive(Default)]
 pub(super) struct Rules(Vec<Rule>);
 
-/// Permits these purposes to each caller who is all that the rule says.
+/// Grants `purposes` to callers that match all of the rule's identity fields.
 #[derive(Clone)]
 pub(super) struct Rule {
-    /// The position in the list, counted from 1.
+    /// The 1-based position in the list.
     number: usize,
     subject: Option<String>,
     client: Option<String>,
@@ -37,16 +37,16 @@ pub(super) struct Rule {
 }
 
 impl Rules {
-    /// Reads a list of rules. `admit` parses a prefix and checks that the tenant may use it.
+    /// Parses a list of rules. `admit` parses a prefix and checks that the tenant may use it.
     pub fn read(rules: &Value, admit: impl Fn(&str) -> Result<Resource>) -> baokit_core::Result<Self> {
-        let list = rules.as_array().ok_or_else(|| refused("the rules must be a list"))?;
+        let list = rules.as_array().ok_or_else(|| invalid_setting("the rules must be a list"))?;
         let rules = list.iter().zip(1..).map(|(rule, number)| {
-            Rule::read(number, rule, &admit).map_err(|reason| refused(format!("rule {number}: {reason}")))
+            Rule::read(number, rule, &admit).map_err(|reason| invalid_setting(format!("rule {number}: {reason}")))
         });
         rules.collect::<Result<_, _>>().map(Self)
     }
 
-    /// Checks that a rule permits this. A rule for a secret covers all of its keys and versions.
+    /// Checks that a rule permits the access. A rule for a secret covers all of its keys and versions.
     pub fn check(&self, caller: &Caller, purpose: Purpose, resource: &str) -> Result<()> {
         let (whole, _, _) = parts(resource);
         let mut without_slash = None;
@@ -105,7 +105,7 @@ impl Rule {
     }
 }
 
-fn refused(reason: impl Into<Cow<'static, str>>) -> baokit_core::Error {
+fn invalid_setting(reason: impl Into<Cow<'static, str>>) -> baokit_core::Error {
     baokit_core::Error::new(baokit_core::Code::InvalidSetting).about(KEY).because(reason)
 }
 
@@ -129,5 +129,5 @@ fn string(fields: &Map<String, Value>, name: &str) -> Result<Option<String>, Str
 fn purposes(value: &Value) -> Result<Vec<Purpose>, String> {
     let named = |name: &Value| Purpose::ALL.into_iter().find(|known| name.as_str() == Some(known.as_str()));
     let purposes = value.as_array().filter(|list| !list.is_empty()).and_then(|list| list.iter().map(named).collect());
-    purposes.ok_or_else(|| format!("purposes is a list of {}", Purpose::ALL.map(Purpose::as_str).join(", ")))
+    purposes.ok_or_else(|| format!("purposes must be a list of {}", Purpose::ALL.map(Purpose::as_str).join(", ")))
 }

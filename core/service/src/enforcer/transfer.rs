@@ -1,4 +1,4 @@
-//! Copies and moves secrets: all that they need is permitted first.
+//! Copies and moves secrets. Every step is authorised before the first one runs.
 
 use std::time::Duration;
 
@@ -14,17 +14,17 @@ use crate::policy::{self, Store};
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
-/// The decisions that let a copy or a move pass.
+/// The permits for a copy or move.
 pub(crate) struct TransferPermits {
     read: Permit,
-    /// To delete the source, if it is a move.
+    /// The permit to delete the source, for a move.
     delete: Option<Permit>,
     write: Permit,
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// The permits to read one resource and to write another, and for a move to delete the first. If one of the others is
-    /// denied or the caller hangs up, the first leaves an event too.
+    /// Obtains permits to read `from`, to write `to` and, for a move, to delete `from`. If a later permit is denied or
+    /// the caller disconnects, the read permit is still audited.
     pub(crate) async fn permit_transfer(
         &self,
         who: &mut Who<'_>,
@@ -34,7 +34,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     ) -> Result<TransferPermits> {
         let caller = who.identify(&self.bearer, &self.host).await;
         if caller.is_ok_and(|caller| policy::check_audience(&self.settings, &caller).is_ok()) {
-            // All scopes first: nobody is asked about a part of what can't be done as a whole.
+            // Check all scopes first, to avoid querying the PDP about a transfer that can't complete.
             let delete = moves.then_some((Purpose::Delete, &from));
             for (purpose, resource) in [(Purpose::Read, &from)].into_iter().chain(delete).chain([(Purpose::Write, &to)])
             {
@@ -54,11 +54,11 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(TransferPermits { read, delete, write })
     }
 
-    /// Copies a secret, and deletes the source if it is a move. Each half has an event of its own.
+    /// Copies a secret and, for a move, deletes the source. Source and destination are audited separately.
     ///
     /// # Errors
-    /// Those of the provider; [`Code::OperationNotSupported`] where the two are not of one provider that can do it;
-    /// [`Code::MoveIncomplete`] where the copy is made and the source is still there.
+    /// The provider's error; [`Code::OperationNotSupported`] unless both are in the same provider and it supports
+    /// copying; [`Code::MoveIncomplete`] if the copy succeeded but the source wasn't deleted.
     pub(crate) async fn transfer(&self, permits: TransferPermits, overwrite: bool) -> Result<Outcome> {
         let (began, TransferPermits { read, delete, write }) = (self.host.now(), permits);
         let (moves, taken) = (delete.is_some(), delete.as_ref().map_or(Kind::Permit, |_| Kind::VersionDeleted));

@@ -1,4 +1,4 @@
-//! The caller of a request. It is authenticated once, however many operations the request has.
+//! Per-request authentication state. The caller is authenticated once, even if the request has several operations.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use crate::error::{Error, Result};
 use crate::policy::{Store, replay};
 use crate::settings::{KEYS_MAX_AGE, Settings};
 
-/// The caller of a request, as far as it is known.
+/// The caller of a request, and its authentication state.
 pub struct Who<'a> {
     state: State<'a>,
-    /// The credentials that were verified, and when the issuer's keys for that were fetched, on the monotonic clock.
+    /// The verified credentials, and the monotonic time at which the issuer's keys were fetched.
     verified: Option<(Presented<'a>, Duration)>,
-    /// Stands for a caller who is not authenticated yet: it has the context of the request and no name.
+    /// A placeholder for an unauthenticated caller, holding only the request context.
     anonymous: Arc<Caller>,
 }
 
@@ -25,7 +25,7 @@ enum State<'a> {
     Known(Arc<Caller>),
     /// Credentials that are not verified yet.
     Presented(Presented<'a>),
-    /// Authenticated. The proof, and a token that may be used once, are not marked as used yet.
+    /// Authenticated, but the proof and any single-use token are not marked as used yet.
     Verified(Arc<Caller>, Option<UsedProof>),
     /// Authenticated, and its proof and token are marked as used.
     Admitted(Arc<Caller>),
@@ -33,20 +33,20 @@ enum State<'a> {
 }
 
 impl<'a> Who<'a> {
-    /// A caller that the host has authenticated itself. The settings apply to it as well:
+    /// Wraps a caller that the host has already authenticated. The settings still apply:
     ///
     /// - it needs a subject if `SECRETS_API_REQUIRE_AUTH` is on;
     /// - it needs the sender key that `INBOUND_AUTH_MODE` requires;
-    /// - it is refused after its `expires`;
+    /// - it is rejected after `expires`;
     /// - with `ANTI_REPLAY_TTL_S`, its `token_jti` or `token_hash` can be used once.
     ///
-    /// The host must check itself whether a DPoP proof was used before.
+    /// The host is responsible for detecting replayed DPoP proofs.
     #[must_use]
     pub fn known(caller: Caller) -> Self {
         Self::new(caller.context.clone(), State::Known(Arc::new(caller)))
     }
 
-    /// A caller who sent these credentials.
+    /// Wraps credentials that have yet to be verified.
     #[must_use]
     pub fn presented(presented: Presented<'a>, context: Context) -> Self {
         Self::new(context, State::Presented(presented))
@@ -57,13 +57,13 @@ impl<'a> Who<'a> {
         Self { state, verified: None, anonymous }
     }
 
-    /// What is known about the caller so far.
+    /// Returns what is known about the caller so far.
     #[must_use]
     pub fn caller(&self) -> &Caller {
         self.shared()
     }
 
-    /// The same, for callers that keep it.
+    /// Like `caller`, but returns the `Arc` for cheap cloning.
     pub(super) fn shared(&self) -> &Arc<Caller> {
         match &self.state {
             State::Known(caller) | State::Verified(caller, _) | State::Admitted(caller) => caller,
@@ -76,7 +76,7 @@ impl<'a> Who<'a> {
         matches!(self.state, State::Verified(..) | State::Admitted(_))
     }
 
-    /// Why the caller was refused, whatever it asks for.
+    /// Returns the error if the caller itself was rejected, which applies to all its operations.
     pub(crate) fn refusal(&self) -> Option<&Error> {
         match &self.state {
             State::Refused(error) => Some(error),
@@ -84,14 +84,14 @@ impl<'a> Who<'a> {
         }
     }
 
-    /// For how long the authentication counts: a stream of events ends then.
+    /// Returns how long the authentication remains valid, which limits the duration of an event stream.
     pub(crate) fn valid_for(&self, now: Now) -> Duration {
         let keys = self.verified.map_or(KEYS_MAX_AGE, |(_, at)| (at + KEYS_MAX_AGE).saturating_sub(now.monotonic));
         self.caller().end().map_or(keys, |end| end.saturating_sub(now.wall).min(keys))
     }
 
-    /// Authenticates the caller at the first call, and again when the issuer's keys of then no longer count. Whether
-    /// the token has expired is checked each time.
+    /// Authenticates the caller on the first call, and again once the issuer's keys have expired. Token expiry is
+    /// checked on every call.
     pub(super) async fn identify<H: Host>(&mut self, bearer: &Bearer, host: &H) -> Result<Arc<Caller>> {
         let now = host.now();
         let first = match &self.state {
@@ -124,7 +124,7 @@ impl<'a> Who<'a> {
         Ok(self.shared().clone())
     }
 
-    /// Marks the proof as used, and a token that may be used once. This is done at the first call only.
+    /// Marks the proof and any single-use token as used. Only the first call has an effect.
     pub(super) async fn admit_once<H: Host, S: Store>(
         &mut self,
         settings: &Settings,
@@ -132,7 +132,7 @@ impl<'a> Who<'a> {
         host: &H,
     ) -> Result<()> {
         if let State::Verified(caller, proof) = &self.state {
-            self.state = match use_up(settings, store, caller, proof.as_ref(), host).await {
+            self.state = match mark_used(settings, store, caller, proof.as_ref(), host).await {
                 Ok(()) => State::Admitted(caller.clone()),
                 Err(error) => State::Refused(error),
             };
@@ -145,7 +145,7 @@ impl<'a> Who<'a> {
     }
 }
 
-async fn use_up<H: Host, S: Store>(
+async fn mark_used<H: Host, S: Store>(
     settings: &Settings,
     store: &S,
     caller: &Caller,

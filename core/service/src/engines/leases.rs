@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::error::{Code, Error, Result};
 
-/// How many live leases are remembered. Further ones are treated like leases of another process.
+/// The maximum number of tracked leases. Any more are treated like leases from another process.
 const MAX_LEASES: usize = 20_000;
 
 /// The service's own token, as of one lookup.
@@ -52,7 +52,7 @@ struct Lease {
     expires_at: Duration,
 }
 
-/// The parents of the leases that this process created, by lease id.
+/// The parents of the leases that this process created, by lease ID.
 #[derive(Debug, Default)]
 pub(crate) struct Leases(Mutex<BTreeMap<String, Lease>>);
 

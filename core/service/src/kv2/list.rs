@@ -1,4 +1,4 @@
-//! Names in folders, secrets that are searched for, and the keys of a secret.
+//! Lists folders and keys, and searches for secrets.
 
 use baokit_core::uri::SecretUri;
 use baokit_core::{Client, Code as CoreCode, Error as CoreError, Host, Pages, ReadOptions};
@@ -9,7 +9,7 @@ use crate::error::Result;
 use crate::operation::{Outcome, Window};
 use crate::providers::Listed;
 
-/// How many names of a folder are read at most.
+/// The maximum number of names read from one folder.
 const MAX_NAMES: usize = 100_000;
 
 pub(super) async fn keys<H: Host>(client: &Client<H>, uri: &SecretUri) -> Result<Outcome> {
@@ -23,14 +23,14 @@ pub(super) async fn keys<H: Host>(client: &Client<H>, uri: &SecretUri) -> Result
     Ok(Outcome::Items(Listed::new(names, count)))
 }
 
-/// A part of the names, which are all read and counted each time.
+/// Returns a page of names. Every call reads the whole folder to compute the total.
 pub(super) async fn names<H: Host>(client: &Client<H>, prefix: &str, window: Window) -> Result<Outcome> {
     let mut pages = client.list(prefix)?;
     let names = read(client, &mut pages, MAX_NAMES).await?;
     counted(names, pages.is_complete(), window)
 }
 
-/// The names that follow this one. No others are read.
+/// Returns a page of the names after `name`, without reading the rest of the folder.
 pub(super) async fn names_after<H: Host>(
     client: &Client<H>,
     prefix: &str,
@@ -39,11 +39,11 @@ pub(super) async fn names_after<H: Host>(
 ) -> Result<Outcome> {
     let is_first = name.is_empty() && window.offset == 0;
     let end = window.offset.saturating_add(window.limit.min(Window::MOST)).min(MAX_NAMES);
-    // One more than is shown tells whether others follow.
+    // Fetch one extra name to detect whether more follow.
     let mut pages = client.list(prefix)?.after(name).limit(end + 1);
     let names = read(client, &mut pages, end + 1).await?;
     let complete = names.len() <= end && pages.is_complete();
-    let items = part(names, complete, is_first, window)?;
+    let items = paginate(names, complete, is_first, window)?;
     let count = items.len();
     Ok(Outcome::Page(Listed { complete, ..Listed::new(items, count) }))
 }
@@ -53,9 +53,9 @@ pub(super) async fn search<H: Host>(client: &Client<H>, prefix: &str, text: &str
     counted(found.uris.iter().map(ToString::to_string).collect(), found.is_complete, window)
 }
 
-async fn read<H: Host>(client: &Client<H>, pages: &mut Pages, most: usize) -> Result<Vec<String>> {
+async fn read<H: Host>(client: &Client<H>, pages: &mut Pages, max: usize) -> Result<Vec<String>> {
     let mut names = Vec::new();
-    while names.len() < most
+    while names.len() < max
         && let Some(page) = pages.next(client).await?
     {
         names.extend(page);
@@ -65,15 +65,15 @@ async fn read<H: Host>(client: &Client<H>, pages: &mut Pages, most: usize) -> Re
 
 fn counted(items: Vec<String>, complete: bool, window: Window) -> Result<Outcome> {
     let total = items.len();
-    let items = part(items, complete, window.offset == 0, window)?;
+    let items = paginate(items, complete, window.offset == 0, window)?;
     Ok(Outcome::Items(Listed { complete, ..Listed::new(items, total) }))
 }
 
-/// The items that are to be shown. Whoever goes on until a list is complete, and it never is, gets an error in the end.
-fn part(items: Vec<String>, complete: bool, is_first: bool, window: Window) -> Result<Vec<String>> {
+/// Applies `window`. Paging past the end of an incomplete list fails, so that callers can't loop forever.
+fn paginate(items: Vec<String>, complete: bool, is_first: bool, window: Window) -> Result<Vec<String>> {
     let items: Vec<_> = items.into_iter().skip(window.offset).take(window.limit.min(Window::MOST)).collect();
     if items.is_empty() && !complete && !is_first {
-        let reason = "nothing follows, but the list isn't complete; a longer prefix may find the rest";
+        let reason = "no more items can be listed, but the list isn't complete; a longer prefix may find the rest";
         return Err(CoreError::new(CoreCode::NotFound).because(reason).into());
     }
     Ok(items)

@@ -1,4 +1,4 @@
-//! Copies and moves secrets, with the owner where a secret moves.
+//! Copies and moves secrets. A move preserves the owner.
 
 use baokit_core::uri::SecretUri;
 use baokit_core::{Client, Code as CoreCode, Copied, Host, MetadataChange};
@@ -7,8 +7,8 @@ use super::{CREATED_AT, CREATED_BY, OWNER, OnBehalfOf, require_whole_secret, sta
 use crate::error::{Code, Error, Result};
 use crate::resource::Resource;
 
-/// Copies a secret, and stamps the destination if it is new, unless [`finish_move`] does. A move takes a whole secret, no
-/// single version or key.
+/// Copies a secret and stamps a new destination, except in a move, where [`finish_move`] stamps it. The source of a
+/// move must be a whole secret, not a single version or key.
 pub(crate) async fn copy<H: Host>(
     client: &Client<H>,
     from: &Resource,
@@ -23,8 +23,8 @@ pub(crate) async fn copy<H: Host>(
     }
     let copied = client.copy(from.as_str(), to.as_str(), overwrite).await?;
     if copied.old_version == 0 && !moves {
-        // Stamped after the copy, so that a missing source leaves nothing behind. If stamping fails, the copy is still
-        // good.
+        // Stamp after copying, so that a missing source leaves no metadata behind. A failure here doesn't invalidate
+        // the copy.
         if let Ok(metadata) = client.metadata(to.as_str()).await {
             let _ = stamp_existing(client, to, &metadata, &behalf).await;
         }
@@ -32,7 +32,7 @@ pub(crate) async fn copy<H: Host>(
     Ok(copied)
 }
 
-/// Makes a move of a copy: a new destination gets the owner of the source, which is deleted then.
+/// Completes a move after the copy: gives a new destination the source's owner, then deletes the source.
 pub(crate) async fn finish_move<H: Host>(
     client: &Client<H>,
     from: &Resource,
@@ -42,7 +42,7 @@ pub(crate) async fn finish_move<H: Host>(
     let (from, to) = (from.uri()?.uri(), to.uri()?.uri());
     let moved = async {
         if copied.old_version == 0 {
-            take_stamp(client, from, to).await?;
+            copy_stamp(client, from, to).await?;
         }
         client.delete_copied(from.as_str(), copied).await
     };
@@ -56,10 +56,10 @@ pub(crate) async fn finish_move<H: Host>(
     })
 }
 
-/// Stamps a secret as another one is stamped: what nobody owned is nobody's afterwards.
-async fn take_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUri) -> baokit_core::Result<()> {
+/// Copies the stamp from `from` to `to`. An unowned secret stays unowned.
+async fn copy_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUri) -> baokit_core::Result<()> {
     let source = match client.metadata(from.as_str()).await {
-        // Then the PDP doesn't know an owner either.
+        // The PDP can't see the owner in this case either.
         Err(error) if error.code() == CoreCode::PermissionDenied => return Ok(()),
         source => source?,
     };
@@ -70,7 +70,7 @@ async fn take_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUr
         return Ok(());
     }
     let change = taken.into_iter().fold(MetadataChange::new(), |change, (key, value)| change.custom(key, value));
-    // Nobody else knows of the new secret yet.
+    // An unguarded write is safe, because no one else knows about the new secret yet.
     let (change, cas) = (change.allow_unguarded(), there.versions().metadata_version());
     client.kv2_patch_metadata(to.mount_wire(), to.path_wire(), &change, cas).await
 }

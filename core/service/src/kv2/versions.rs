@@ -1,4 +1,4 @@
-//! Deletes, restores and destroys versions. OpenBao reports a success also if nothing was there, so the versions are looked at
+//! Deletes, restores and destroys versions. OpenBao reports success even if nothing changed, so the metadata is checked
 //! first.
 
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::audit::rfc3339;
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
 
-/// The length of a time in RFC 3339 without fractions of a second, which servers write in different ways.
+/// The length of an RFC 3339 timestamp without fractional seconds, which servers format differently.
 const TO_THE_SECOND: usize = "2026-01-01T00:00:00".len();
 
-/// Carries out a change of versions, or of the whole secret, unless it would change nothing.
+/// Executes a delete, undelete or destroy, unless it would change nothing.
 pub(super) async fn change<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
@@ -23,7 +23,7 @@ pub(super) async fn change<H: Host>(
 ) -> Result<Outcome> {
     match operation {
         Operation::Delete if uri.fragment().is_none() => {}
-        // The client refuses these without a request.
+        // The client rejects these without sending a request.
         Operation::Undelete(versions) | Operation::Destroy(versions)
             if versions.is_empty() || versions.contains(&0) =>
         {
@@ -31,7 +31,7 @@ pub(super) async fn change<H: Host>(
         }
         _ => require_whole_secret(uri)?,
     }
-    if is_anything_left(client, uri, operation, wall).await? {
+    if has_effect(client, uri, operation, wall).await? {
         return send(client, uri, operation).await;
     }
     Ok(Outcome::Unchanged)
@@ -48,9 +48,9 @@ async fn send<H: Host>(client: &Client<H>, uri: &SecretUri, operation: &Operatio
     })
 }
 
-/// Whether there is anything that this would change. Only the leader is believed that there is nothing: a standby may not know
-/// yet what another process has written.
-async fn is_anything_left<H: Host>(
+/// Returns `true` if `operation` would change anything. A negative result is confirmed with the leader, since a standby
+/// may not have seen another process's write yet.
+async fn has_effect<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,
     operation: &Operation,
@@ -61,7 +61,7 @@ async fn is_anything_left<H: Host>(
         let is_left = match client.metadata_with(whole.as_str(), options).await {
             Ok(metadata) => would_change(metadata.versions(), uri, operation, &now),
             Err(error) if error.code() == CoreCode::SecretNotFound => false,
-            // Without the right to read metadata, nobody can tell: the change is sent.
+            // Without permission to read the metadata, assume that the operation has an effect.
             Err(error) if error.code() == CoreCode::PermissionDenied => true,
             Err(error) => return Err(error.into()),
         };
@@ -72,15 +72,15 @@ async fn is_anything_left<H: Host>(
     Ok(false)
 }
 
-fn would_change(there: &Versions, uri: &SecretUri, operation: &Operation, now: &str) -> bool {
-    // A deletion time may lie ahead.
+fn would_change(existing: &Versions, uri: &SecretUri, operation: &Operation, now: &str) -> bool {
+    // The deletion time may be in the future.
     let is_deleted = |version: &Version| {
         version.deletion_time().is_some_and(|time| time.get(..TO_THE_SECOND) <= now.get(..TO_THE_SECOND))
     };
-    let mut versions = there.versions().iter().filter(|version| !version.is_destroyed());
+    let mut versions = existing.versions().iter().filter(|version| !version.is_destroyed());
     match operation {
         Operation::Delete => {
-            let number = uri.version().map_or(there.current_version(), u64::from);
+            let number = uri.version().map_or(existing.current_version(), u64::from);
             versions.any(|version| version.version() == number && !is_deleted(version))
         }
         Operation::Undelete(named) => {

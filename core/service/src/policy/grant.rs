@@ -1,4 +1,4 @@
-//! Grants are permits of the PDP that are stored for further requests. Denials can be stored too.
+//! Grants: PDP permits that are stored for reuse by later requests. Denials can be stored too.
 //!
 //! ```text
 //! Grants::find ─ Granted ──────────────────────────────→ provider
@@ -7,8 +7,8 @@
 //!                                       └ Denied ──────→ 403
 //! ```
 //!
-//! A use is taken before the provider is asked, and not given back when the provider fails. The permit that makes a
-//! grant is its first use: with `max_uses` 1 every request asks the PDP.
+//! A use is consumed before the provider is called, and isn't refunded on failure. The request that creates a grant
+//! counts as its first use, so with `max_uses` 1 every request queries the PDP.
 
 use std::fmt;
 use std::time::Duration;
@@ -22,16 +22,16 @@ use crate::error::{Code, Error, Result};
 use crate::purpose::Purpose;
 use crate::settings::Settings;
 
-/// What a grant is bound to. A request that differs in any part needs a decision of its own:
+/// The request attributes that a grant is bound to. A request that differs in any of them needs a new decision:
 ///
 /// - tenant, purpose, and the canonical URI with fragment and version;
-/// - issuer, subject, client and audience, and the claims that the PDP gets;
-/// - the token: its `jti`, else its hash;
-/// - the ids of workflow run, node and system;
-/// - the sender key. If only this differs, the request is refused until the grant ends.
+/// - issuer, subject, client, audience, and the claims sent to the PDP;
+/// - the token's `jti`, or its hash if it has none;
+/// - the workflow run, node and system IDs;
+/// - the sender key. If only this differs, the request is rejected until the grant expires.
 ///
-/// A grant never outlives the token. Correlation id, trace and the secret's metadata are not part of it: after a change of
-/// the owner, the grant is valid until it ends.
+/// A grant never outlives the token. The correlation ID, trace ID and secret metadata are not bound, so a grant stays
+/// valid after the secret's owner changes.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -46,26 +46,26 @@ use crate::settings::Settings;
 pub struct Binding {
     key: Key,
     sender: Option<Key>,
-    /// The end of the token, on the wall clock.
+    /// The token's wall-clock expiry time.
     expires: Option<Duration>,
 }
 
 impl Binding {
-    /// The binding of a grant to this caller. `resource` is the canonical URI.
+    /// Creates the binding for a request. `resource` is the canonical URI.
     #[must_use]
     pub fn new(tenant_id: &str, caller: &Caller, purpose: Purpose, resource: &str) -> Self {
         let sender = caller.sender_key.as_ref().map(|key| match key {
             SenderKey::Jkt(thumbprint) => Key::of("jkt", &[Some(thumbprint)]),
             SenderKey::CertificateThumbprint(thumbprint) => Key::of("x5t#S256", &[Some(thumbprint)]),
         });
-        // The jti comes first, since one token can have two encodings. Without a token, two instances of a service with
-        // keys of their own are two callers, and don't compete for one grant.
+        // Prefer the jti, since one token can have two encodings. Without a token, use the sender key, so that two
+        // instances of a service with different keys don't compete for one grant.
         let known_by = match (&caller.token_jti, caller.token_hash) {
             (Some(_), _) => None,
             (None, Some(hash)) => Some(Key::from_bytes(hash).to_hex()),
             (None, None) => sender.map(|key| key.to_hex()),
         };
-        // A host can name one subject with other claims from request to request, and no token.
+        // Without a token, a host can pass the same subject with different claims on each request.
         let claims = (!caller.claims.is_empty()).then(|| Value::from(caller.claims.clone()).to_string());
         let parts = [
             Some(tenant_id),
@@ -81,13 +81,13 @@ impl Binding {
             caller.context.node_id.as_deref(),
             caller.context.system_id.as_deref(),
         ];
-        // Last, since their number varies.
+        // The audiences go last, since their number varies.
         let audience = caller.audience.iter().map(|audience| Some(audience.as_str()));
         let key = Key::of_all("grant", parts.into_iter().chain(audience));
         Self { key, sender, expires: caller.end() }
     }
 
-    /// The key of the grant in a store.
+    /// Returns the grant's store key.
     #[must_use]
     pub fn key(&self) -> &Key {
         &self.key
@@ -103,7 +103,7 @@ impl fmt::Debug for Binding {
 /// The decision about a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Permitted once. One use of the grant was taken.
+    /// Permitted for this request, which consumed one use of the grant.
     Granted(Basis),
     /// Denied.
     Denied(Basis),
@@ -112,23 +112,23 @@ pub enum Verdict {
 /// The PDP's decision behind a permit or a denial.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Basis {
-    /// The PDP's id of the decision.
+    /// The PDP's decision ID.
     pub decision_id: Option<String>,
-    /// The version of the policy.
+    /// The policy version.
     pub policy_version: Option<String>,
-    /// Whether it was stored, so that the PDP was not asked.
+    /// Whether the decision came from the store rather than the PDP.
     pub is_remembered: bool,
 }
 
 impl Basis {
-    /// That of a decision which the PDP has just made.
+    /// Creates the basis for a fresh PDP decision.
     pub(crate) fn of(decision: &Decision) -> Self {
         let Decision { decision_id, policy_version, .. } = decision.clone();
         Self { decision_id, policy_version, is_remembered: false }
     }
 }
 
-/// Stores permits and denials, and finds them. It has the limits that apply if the PDP sets none.
+/// Stores and looks up permits and denials, applying default limits if the PDP sets none.
 #[derive(Clone, Copy, Debug)]
 pub struct Grants {
     ttl: Duration,
@@ -137,13 +137,13 @@ pub struct Grants {
 }
 
 impl Grants {
-    /// With `GRANT_TTL_DEFAULT`, `GRANT_MAX_USES_DEFAULT` and `NEGATIVE_CACHE_TTL_S`.
+    /// Takes the limits from `GRANT_TTL_DEFAULT`, `GRANT_MAX_USES_DEFAULT` and `NEGATIVE_CACHE_TTL_S`.
     #[must_use]
     pub fn new(settings: &Settings) -> Self {
         Self { ttl: settings.grant_ttl, max_uses: settings.grant_max_uses, negative_ttl: settings.negative_ttl }
     }
 
-    /// Takes one use of a stored grant, or finds a stored denial. If there is neither, ask the PDP.
+    /// Consumes one use of a stored grant, or returns a stored denial. `None` means that the PDP must be queried.
     ///
     /// # Errors
     /// [`Code::SenderKeyMismatch`]; [`Code::StoreUnreachable`].
@@ -163,13 +163,13 @@ impl Grants {
         })
     }
 
-    /// Stores a decision of the PDP, and applies it to this request.
+    /// Stores a PDP decision and applies it to this request.
     ///
-    /// A permit counts for this request. The other uses of `max_uses` are stored until the TTL or the token ends. A denial
-    /// is stored for `NEGATIVE_CACHE_TTL_S`.
+    /// This request is a permit's first use. The remaining `max_uses` are stored until the TTL or the token expires. A
+    /// denial is stored for `NEGATIVE_CACHE_TTL_S`.
     ///
     /// # Errors
-    /// [`Code::SenderKeyMismatch`] if a caller with another sender key got the same grant at the same time;
+    /// [`Code::SenderKeyMismatch`] if a caller with a different sender key obtained the same grant concurrently;
     /// [`Code::StoreUnreachable`].
     pub async fn keep<S: Store>(&self, store: &S, binding: &Binding, decision: &Decision, now: Now) -> Result<Verdict> {
         let basis = Basis::of(decision);

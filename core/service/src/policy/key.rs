@@ -1,11 +1,11 @@
-//! The keys of a store's entries: hashes, so that a store holds neither secrets nor their names.
+//! Store keys. They are hashes, so that a store holds neither secrets nor their names.
 
 use std::fmt;
 
 use base16ct::{lower, mixed};
 use sha2::{Digest, Sha256};
 
-/// The key of an entry: the SHA-256 of a list of parts, each preceded by its length in eight bytes.
+/// A store key: the SHA-256 hash of a list of parts, each prefixed with its 8-byte length.
 ///
 /// An absent part differs from an empty one. The first part is the kind of the entry, so that a proof and a token never
 /// have the same key.
@@ -22,13 +22,13 @@ use sha2::{Digest, Sha256};
 pub struct Key([u8; 32]);
 
 impl Key {
-    /// The key of these parts.
+    /// Hashes `kind` and `parts` into a key.
     #[must_use]
     pub fn of(kind: &str, parts: &[Option<&str>]) -> Self {
         Self::of_all(kind, parts.iter().copied())
     }
 
-    /// The key of as many parts as there are.
+    /// Like [`Key::of`], but takes an iterator.
     pub(super) fn of_all<'a>(kind: &'a str, parts: impl Iterator<Item = Option<&'a str>>) -> Self {
         let parts = std::iter::once(Some(kind)).chain(parts);
         let mut hash = Sha256::new();
@@ -39,25 +39,25 @@ impl Key {
         Self(hash.finalize().into())
     }
 
-    /// The key with these bytes, as a store reads it back.
+    /// Creates a key from its raw bytes.
     #[must_use]
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)
     }
 
-    /// Its bytes.
+    /// Returns the raw bytes.
     #[must_use]
     pub const fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }
 
-    /// Its bytes as 64 hexadecimal digits in lower case.
+    /// Returns the key as 64 lower-case hex digits.
     #[must_use]
     pub fn to_hex(&self) -> String {
         lower::encode_string(&self.0)
     }
 
-    /// The key that these digits stand for.
+    /// Parses a key from hex.
     pub(super) fn from_hex(text: &str) -> Option<Self> {
         let mut bytes = [0; 32];
         (mixed::decode(text, &mut bytes).ok()?.len() == 32).then_some(Self(bytes))
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_part_can_be_shifted_and_the_digits_name_the_key() {
+    fn keys_are_unambiguous_and_round_trip_through_hex() {
         let all = [
             Key::of("", &[]),
             Key::of("", &[None]),
@@ -86,8 +86,8 @@ mod tests {
             Key::of("a", &[Some("b"), None]),
             Key::of("a", &[None, Some("b")]),
         ];
-        for (place, one) in all.iter().enumerate() {
-            assert!(all.iter().skip(place + 1).all(|other| one != other), "{place}");
+        for (index, one) in all.iter().enumerate() {
+            assert!(all.iter().skip(index + 1).all(|other| one != other), "{index}");
             assert_eq!(Key::from_hex(&one.to_hex()), Some(*one));
         }
         for bad in ["", "00", &"g".repeat(64), &"0".repeat(63), &"0".repeat(66)] {

@@ -1,5 +1,5 @@
-//! The client of a policy decision point (PDP) with the Authorization API 1.0 of OpenID AuthZEN. If the PDP does not answer
-//! with a decision, that is an error and never a permit.
+//! A policy decision point (PDP) client for the OpenID AuthZEN Authorization API 1.0. It fails closed: any response
+//! other than a decision is an error.
 
 mod answer;
 mod credential;
@@ -20,27 +20,27 @@ pub(crate) use self::answer::Judged;
 pub(crate) use self::question::parts;
 pub use self::question::{Question, ResourceAttributes};
 
-use self::discovery::EndPoints;
+use self::discovery::Endpoints;
 use crate::error::{Code, Error, Result};
 use crate::settings::{PdpCredential, PdpSettings};
 use crate::shared_answer::SharedAnswer;
 
-/// How long one evaluation may take, including discovery, a token and one retry.
+/// The timeout for one evaluation, including discovery, fetching a token and one retry.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The longest answer that is read, in bytes.
-const MAX_ANSWER_BYTES: usize = 256 * 1024;
+/// The maximum response size.
+const MAX_RESPONSE_BYTES: usize = 256 * 1024;
 
-/// The most questions in one request. More are sent in several requests.
+/// The maximum number of evaluations per request. Larger batches are split.
 pub const MAX_BATCH: usize = 50;
 
-/// The client of one PDP. It caches the end points and the access token for the PDP.
+/// A PDP client. It caches the PDP's endpoints and its own access token.
 ///
-/// It sends `POST /access/v1/evaluation` and `POST /access/v1/evaluations` below the configured URL, or to the end points
-/// in the PDP's metadata (sections 6, 7 and 9), if these have the same origin. It does not follow redirects.
+/// It posts to `/access/v1/evaluation` and `/access/v1/evaluations` below the configured URL, or to same-origin
+/// endpoints from the PDP's metadata (sections 6, 7 and 9). It does not follow redirects.
 ///
-/// Every request has the header `X-Request-ID` (section 10): the caller's correlation id if it has 1 to 128 visible ASCII
-/// characters, else a random one.
+/// Every request has an `X-Request-ID` header (section 10): the caller's correlation ID if that is 1 to 128 visible
+/// ASCII characters, otherwise a random ID.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -61,58 +61,58 @@ pub const MAX_BATCH: usize = 50;
 /// ```
 pub struct Pdp {
     settings: PdpSettings,
-    /// The token of the client credentials grant, or why there is none.
+    /// The cached token from the client credentials grant, or the error from fetching it.
     token: SharedAnswer<Result<SecretString>>,
-    end_points: Mutex<Option<EndPoints>>,
+    endpoints: Mutex<Option<Endpoints>>,
 }
 
 impl Pdp {
-    /// A client with these settings. It sends nothing yet.
+    /// Creates a client. No request is sent yet.
     #[must_use]
     pub fn new(settings: &PdpSettings) -> Self {
-        Self { settings: settings.clone(), token: SharedAnswer::default(), end_points: Mutex::default() }
+        Self { settings: settings.clone(), token: SharedAnswer::default(), endpoints: Mutex::default() }
     }
 
-    /// Asks one question (section 6), within [`TIMEOUT`].
+    /// Evaluates one request (section 6) within [`TIMEOUT`].
     ///
-    /// If no connection can be made, it tries once more. If the PDP rejects the token, it gets a new one and tries once more.
+    /// Retries once if the connection fails, and once with a new token if the PDP rejects the cached one.
     ///
     /// # Errors
     /// [`Code::ObligationNotSupported`] for a permit with an obligation that the service can't fulfil;
-    /// [`Code::PdpUnreachable`] for everything else but a decision.
+    /// [`Code::PdpUnreachable`] if the PDP returns no decision.
     pub async fn evaluate<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Decision> {
         let (decision, refusal) = self.judge(host, question).await?;
         refusal.map_or(Ok(decision), Err)
     }
 
-    /// The same, with a decision also where a permit has an obligation that can't be fulfilled: a denial.
+    /// Like `evaluate`, but returns a permit with an unsupported obligation as a denial, along with the reason.
     pub(crate) async fn judge<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Judged> {
         let work = async {
-            let end_points = self.end_points(host).await?;
+            let endpoints = self.endpoints(host).await?;
             let body = question::one(question, self.settings.has_opaque_ids)?;
-            answer::one(self.ask(host, &end_points.one, body, question).await?.body())
+            answer::one(self.ask(host, &endpoints.one, body, question).await?.body())
         };
-        limited(host, work).await
+        with_timeout(host, work).await
     }
 
-    /// Asks several questions (section 7) and returns the decisions in the same order. A decision that is missing in the
-    /// answer is a denial, and so is a permit with an obligation that the service can't fulfil. Each request has up to
-    /// [`MAX_BATCH`] questions and takes [`TIMEOUT`] at most.
+    /// Evaluates several requests (section 7) and returns the decisions in order. A missing decision is a denial, and
+    /// so is a permit with an obligation that the service can't fulfil. Each batch holds up to [`MAX_BATCH`] requests
+    /// and is limited to [`TIMEOUT`].
     ///
-    /// It sends the questions one by one if the PDP supports no batches, or if two of them give one resource different
-    /// properties: Cerbos 0.55 decides both by those of the first.
+    /// Requests are sent individually if the PDP doesn't support batches, or if two of them give the same resource
+    /// different properties, because Cerbos 0.55 would use the first one's properties for both.
     ///
     /// # Errors
-    /// [`Code::PdpUnreachable`]. One malformed decision makes the whole answer an error.
+    /// [`Code::PdpUnreachable`]. One malformed decision fails the whole call.
     pub async fn evaluate_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Decision>> {
         Ok(self.judge_all(host, questions).await?.into_iter().map(|(decision, _)| decision).collect())
     }
 
-    /// The same, with the reasons of such denials.
+    /// Like `evaluate_all`, but includes the reason when an unsupported obligation causes a denial.
     pub(crate) async fn judge_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Judged>> {
         let mut decisions = Vec::with_capacity(questions.len());
         for batch in questions.chunks(MAX_BATCH) {
-            match limited(host, self.ask_all(host, batch)).await? {
+            match with_timeout(host, self.ask_all(host, batch)).await? {
                 Some(answers) => decisions.extend(answers),
                 None => {
                     for question in batch {
@@ -124,9 +124,9 @@ impl Pdp {
         Ok(decisions)
     }
 
-    /// The decisions of one batch; none if its questions are to be asked one by one.
+    /// Evaluates one batch. Returns `None` if its requests must be sent individually.
     async fn ask_all<H: Host>(&self, host: &H, batch: &[Question<'_>]) -> Result<Option<Vec<Judged>>> {
-        let ([first, _, ..], Some(target)) = (batch, self.end_points(host).await?.many) else { return Ok(None) };
+        let ([first, _, ..], Some(target)) = (batch, self.endpoints(host).await?.many) else { return Ok(None) };
         if question::is_ambiguous(batch) {
             return Ok(None);
         }
@@ -135,7 +135,7 @@ impl Pdp {
         answer::many(response.body(), batch.len()).map(Some)
     }
 
-    /// Posts a question, and gives the answer where it is JSON with status 200.
+    /// Posts an evaluation request. Fails unless the response is JSON with status 200.
     async fn ask<H: Host>(
         &self,
         host: &H,
@@ -144,9 +144,9 @@ impl Pdp {
         question: &Question<'_>,
     ) -> Result<Response> {
         let id = request_id(host, question);
-        let mut tries = 0;
+        let mut attempts = 0;
         loop {
-            tries += 1;
+            attempts += 1;
             let authorization = self.authorization(host).await?;
             let remembered = authorization.as_ref().and_then(|authorization| authorization.remembered);
             let mut request = Request::new(Method::Post, self.settings.url.origin().clone(), target)
@@ -159,8 +159,8 @@ impl Pdp {
             }
             let response = send(host, request, "the PDP").await?;
             match (response.status(), remembered) {
-                // The token may have been revoked early, and another request may have fetched a new one meanwhile.
-                (401, Some(until)) if tries == 1 => self.token.forget(until),
+                // The token may have been revoked. Discard it, unless another request has already replaced it.
+                (401, Some(until)) if attempts == 1 => self.token.forget(until),
                 (200, _) => return json(response, "the PDP"),
                 (status, _) => return Err(with_retry_after(self.refusal(status), &response)),
             }
@@ -170,26 +170,26 @@ impl Pdp {
     fn refusal(&self, status: u16) -> Error {
         let credential = match &self.settings.credential {
             None => {
-                "the PDP asks for a credential: set PDP_TOKEN, or PDP_CLIENT_ID, PDP_CLIENT_SECRET and PDP_TOKEN_URL"
+                "the PDP requires a credential: set PDP_TOKEN, or PDP_CLIENT_ID, PDP_CLIENT_SECRET and PDP_TOKEN_URL"
             }
             Some(PdpCredential::Token(_)) => "the PDP rejected PDP_TOKEN",
             Some(PdpCredential::Client { .. }) => "the PDP rejected the token that was issued to PDP_CLIENT_ID",
         };
         match status {
             401 | 403 | 404 | 405 => {
-                // Its paths may have changed, so they are looked up again next time.
-                *self.known_end_points() = None;
-                pdp_error(if status < 404 { credential } else { "there is no AuthZEN end point at PDP_URL" })
+                // The endpoints may have changed, so rediscover them next time.
+                *self.cached_endpoints() = None;
+                pdp_error(if status < 404 { credential } else { "there is no AuthZEN endpoint at PDP_URL" })
             }
             400 => pdp_error("the PDP rejected the request as malformed (status 400)"),
             300..=399 => pdp_error("the PDP redirects, and redirects are not followed: check PDP_URL"),
-            status => pdp_error(format!("the PDP answered with status {status}")),
+            status => pdp_error(format!("the PDP responded with status {status}")),
         }
     }
 
-    fn known_end_points(&self) -> MutexGuard<'_, Option<EndPoints>> {
-        // Each change is one assignment, so what a panic left is valid.
-        self.end_points.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cached_endpoints(&self) -> MutexGuard<'_, Option<Endpoints>> {
+        // Every update is a single assignment, so poisoning can be ignored.
+        self.endpoints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -199,7 +199,7 @@ impl fmt::Debug for Pdp {
     }
 }
 
-/// An error that tells the caller when to come back, where the answer says so.
+/// Copies the `Retry-After` of a 429 or 503 response into `error`.
 fn with_retry_after(error: Error, response: &Response) -> Error {
     match response.retry_after() {
         Some(time) if matches!(response.status(), 429 | 503) => error.with_retry_after(time),
@@ -211,13 +211,13 @@ fn pdp_error(reason: impl Into<std::borrow::Cow<'static, str>>) -> Error {
     Error::new(Code::PdpUnreachable).because(reason)
 }
 
-async fn limited<H: Host, T>(host: &H, work: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = || Err(pdp_error(format!("the PDP did not answer within {} s", TIMEOUT.as_secs())));
+async fn with_timeout<H: Host, T>(host: &H, work: impl Future<Output = Result<T>>) -> Result<T> {
+    let late = || Err(pdp_error(format!("the PDP did not respond within {} s", TIMEOUT.as_secs())));
     within(host, TIMEOUT, work).await.unwrap_or_else(late)
 }
 
-/// Sends a request, and once more if no connection was made.
-async fn send<H: Host>(host: &H, request: Request, whom: &str) -> Result<Response> {
+/// Sends a request, retrying once if it fails to connect.
+async fn send<H: Host>(host: &H, request: Request, peer: &str) -> Result<Response> {
     let again = request.clone();
     let result = match host.send(request).await {
         Err(failure) if failure.kind() == FailureKind::Connect => host.send(again).await,
@@ -227,29 +227,29 @@ async fn send<H: Host>(host: &H, request: Request, whom: &str) -> Result<Respons
         let what = match failure.kind() {
             FailureKind::Connect => "can't be reached",
             FailureKind::Tls => "failed the TLS handshake",
-            FailureKind::TooLarge => "sent too long an answer",
-            FailureKind::Timeout => "did not answer in time",
+            FailureKind::TooLarge => "sent a response that is too large",
+            FailureKind::Timeout => "did not respond in time",
             _ => "closed the connection",
         };
-        pdp_error(format!("{whom} {what}"))
+        pdp_error(format!("{peer} {what}"))
     })
 }
 
-/// Refuses an answer that is no JSON, or too long.
-fn json(response: Response, whom: &str) -> Result<Response> {
+/// Rejects a response that isn't JSON or is too large.
+fn json(response: Response, peer: &str) -> Result<Response> {
     let kind = response.content_type().unwrap_or_default();
     let kind = kind.split(';').next().unwrap_or_default().trim().to_ascii_lowercase();
     let is_json = kind == "application/json" || (kind.starts_with("application/") && kind.ends_with("+json"));
     if !is_json {
-        return Err(pdp_error(format!("{whom} did not answer with JSON: perhaps it is a log-in page")));
+        return Err(pdp_error(format!("{peer} did not respond with JSON: it may have returned a login page")));
     }
-    if response.body().len() > MAX_ANSWER_BYTES {
-        return Err(pdp_error(format!("{whom} sent more than {MAX_ANSWER_BYTES} bytes")));
+    if response.body().len() > MAX_RESPONSE_BYTES {
+        return Err(pdp_error(format!("{peer} sent more than {MAX_RESPONSE_BYTES} bytes")));
     }
     Ok(response)
 }
 
-/// The correlation id where it can be sent as a header, else a random one.
+/// Returns the correlation ID if it is a valid header value, otherwise a random ID.
 fn request_id<H: Host>(host: &H, question: &Question<'_>) -> String {
     let is_sendable = |id: &&str| (1..=128).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
     match question.caller.context.correlation_id.as_deref().filter(is_sendable) {

@@ -1,5 +1,4 @@
-//! Refuses DPoP proofs that were used before (RFC 9449, section 11.1), and access tokens too if `ANTI_REPLAY_TTL_S` is
-//! set.
+//! Replay protection for DPoP proofs (RFC 9449, section 11.1) and, if `ANTI_REPLAY_TTL_S` is set, for access tokens.
 
 use std::time::Duration;
 
@@ -10,10 +9,10 @@ use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::settings::Settings;
 
-/// Refuses a DPoP proof that was used before: the same `jti` with the same key.
+/// Rejects a replayed DPoP proof: one whose `jti` was already used with the same key.
 ///
-/// `until` is when the proof expires, as time since 1970. Check everything else first, since this call marks the proof as
-/// used.
+/// `until` is the proof's expiry time, relative to the Unix epoch. This marks the proof as used, so call it after all
+/// other checks.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -36,20 +35,20 @@ pub async fn check_proof<S: Store>(
     now: Now,
 ) -> Result<()> {
     if until <= now.wall {
-        // The store would forget it at once.
+        // The store would drop the entry immediately.
         return Err(Error::new(Code::ProofInvalid).because("the proof is too old"));
     }
     let key = Key::of("proof", &[Some(jkt), Some(jti)]);
-    if store.insert_if_absent(&key, &name_of(caller), until, now).await? {
+    if store.insert_if_absent(&key, &quota_key(caller), until, now).await? {
         Ok(())
     } else {
-        // A store in memory can't tell the two apart.
-        Err(Error::new(Code::ProofReplayed).because("it was used before, or made before this process began"))
+        // The in-memory store can't distinguish these two cases.
+        Err(Error::new(Code::ProofReplayed).because("it was used before, or issued before this process started"))
     }
 }
 
-/// Refuses an access token that was used within the last `ANTI_REPLAY_TTL_S`, if that is above zero. A token is identified
-/// by issuer and `jti`, else by its hash. A caller without either passes.
+/// Rejects an access token that was used within the last `ANTI_REPLAY_TTL_S`, if that is non-zero. A token is
+/// identified by issuer and `jti`, or else by its hash. A caller with neither passes.
 ///
 /// # Errors
 /// [`Code::TokenReplayed`]; [`Code::ReplayStoreFull`], [`Code::StoreUnreachable`].
@@ -64,16 +63,16 @@ pub async fn check_token<S: Store>(store: &S, settings: &Settings, caller: &Call
         (None, None) => return Ok(()),
     };
     let rest = caller.end().map(|end| end.saturating_sub(now.wall));
-    // The host may vouch for a caller whose token has expired: then the setting alone counts.
+    // The host may vouch for a caller with an expired token. In that case, use the configured TTL.
     let rest = rest.filter(|rest| !rest.is_zero()).unwrap_or(Duration::MAX);
-    if store.insert_for(&key, &name_of(caller), settings.anti_replay_ttl.min(rest), now).await? {
+    if store.insert_for(&key, &quota_key(caller), settings.anti_replay_ttl.min(rest), now).await? {
         Ok(())
     } else {
         Err(Error::new(Code::TokenReplayed))
     }
 }
 
-/// The caller whose entry it is in the store. The sender key is no part of it, since anybody can make many keys.
-fn name_of(caller: &Caller) -> Key {
+/// Identifies the caller for per-caller quotas. Excludes the sender key, since anyone can generate more keys.
+fn quota_key(caller: &Caller) -> Key {
     Key::of("caller", &[caller.issuer.as_deref(), caller.subject.as_deref()])
 }

@@ -2,11 +2,11 @@
 //!
 //! | store | shared by | after a restart |
 //! |---|---|---|
-//! | [`MemoryStore`] | nobody: each process counts for itself | empty |
+//! | [`MemoryStore`] | one process | empty |
 //! | [`OpenBaoStore`] | all processes that use the same mount | unchanged |
 //!
-//! A host can implement its own [`Store`], for example with Redis or a Durable Object. Each method must be one atomic step,
-//! and must return an error if its outcome is not known.
+//! A host can implement its own [`Store`], for example with Redis or a Durable Object. Each method must be atomic, and
+//! must return an error if its outcome is unknown.
 
 mod any;
 mod decision;
@@ -33,57 +33,56 @@ use crate::error::Result;
 pub struct Remembered {
     /// The hash of the caller's sender key, if it has one. The decision is valid only for this key.
     pub sender: Option<Key>,
-    /// How many uses of a grant are left; none for a denial. A grant with 0 uses still binds its sender key until it ends.
+    /// The remaining uses, or `None` for a denial. A grant with 0 uses still binds its sender key until it expires.
     pub uses: Option<u32>,
-    /// When it ends, as time since 1970.
+    /// The expiry time, relative to the Unix epoch.
     pub until: Duration,
-    /// The PDP's id of the decision.
+    /// The PDP's decision ID.
     pub decision_id: Option<String>,
-    /// The version of the policy.
+    /// The policy version.
     pub policy_version: Option<String>,
 }
 
 /// The result of an attempt to use a grant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// There is no grant with a use left, and no denial. Ask the PDP.
+    /// There is no usable grant and no denial, so the PDP must be queried.
     Nothing,
-    /// One use was taken. This is the grant after it.
+    /// One use was consumed. Holds the updated grant.
     Use(Remembered),
     /// A stored denial applies.
     Denied(Remembered),
-    /// The grant is bound to another sender key. No use was taken.
+    /// The grant is bound to a different sender key. No use was consumed.
     OtherSender,
 }
 
 /// A store of grants, denials, and used proofs and tokens.
 ///
-/// Times are `Duration`s since 1970. Every method must fail with
+/// Times are `Duration`s since the Unix epoch. Every method must fail with
 /// [`Code::StoreUnreachable`](crate::Code::StoreUnreachable) if its outcome is not known. There are no `Send` bounds: the
 /// compiler infers them from the store.
 pub trait Store {
-    /// Tells the store that an enforcer begins to use it. Returns whether it still has what earlier processes stored. One that has
-    /// not must refuse the proofs that were made before, since they may have been used.
+    /// Called when an enforcer starts using the store. Returns whether entries from earlier processes persist. If they
+    /// don't, the store must reject proofs issued before `now`, since they may have been used.
     fn begin(&self, now: Now) -> bool {
         let _ = now;
         true
     }
 
-    /// Stores a key until a time, and returns whether it was absent. Of several concurrent calls with one key, one returns
-    /// true.
+    /// Stores `key` until `until`, and returns whether it was absent. Among concurrent calls with the same key, exactly
+    /// one returns `true`.
     ///
-    /// `by` identifies the caller, so that a store can keep one caller from filling it. `until` is the same in each call
-    /// with one key.
+    /// `by` identifies the caller, so that the store can enforce a quota. `until` is the same in every call for a key.
     ///
     /// # Errors
-    /// [`Code::ReplayStoreFull`](crate::Code::ReplayStoreFull) if the store has no room.
+    /// [`Code::ReplayStoreFull`](crate::Code::ReplayStoreFull) if the store is full.
     fn insert_if_absent(&self, key: &Key, by: &Key, until: Duration, now: Now) -> impl Future<Output = Result<bool>>;
 
-    /// The same for a time that begins with the first call, a day at most. Override it in a store that finds entries by
-    /// `until`, which differs from call to call here.
+    /// Like [`Store::insert_if_absent`], but stores `key` for `time` (at most a day) from the first call. Override this
+    /// if the store locates entries by `until`, which differs between calls here.
     ///
     /// # Errors
-    /// As [`Store::insert_if_absent`].
+    /// See [`Store::insert_if_absent`].
     fn insert_for(&self, key: &Key, by: &Key, time: Duration, now: Now) -> impl Future<Output = Result<bool>> {
         async move { self.insert_if_absent(key, by, now.wall.saturating_add(time), now).await }
     }
@@ -92,7 +91,7 @@ pub trait Store {
     /// another sender key.
     fn put(&self, key: &Key, new: Remembered, now: Now) -> impl Future<Output = Result<bool>>;
 
-    /// Takes one use of a grant for a caller with this sender key. Concurrent calls never take more uses than are left.
+    /// Consumes one use of a grant bound to `sender`. Concurrent calls must never consume more uses than remain.
     fn take_use(&self, key: &Key, sender: Option<&Key>, now: Now) -> impl Future<Output = Result<Taken>>;
 }
 

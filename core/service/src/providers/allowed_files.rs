@@ -1,4 +1,4 @@
-//! Which file pointers may be served: the guard of files, as the tenant's mounts are of URIs.
+//! The allowlist for file pointers, which restricts files the way the tenant's mounts restrict URIs.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,9 @@ use crate::error::{Code, Error, Result};
 
 const FILE: &str = "file:";
 
-/// The file pointers that `FILE_ALLOWED_NAMES` lists; none by default.
+/// The file pointers listed in `FILE_ALLOWED_NAMES`. Empty by default.
 ///
-/// An entry is a `name`, of the store `primary`, or `store:name`; a whole pointer `file:store:name` will do too.
+/// An entry is `name` (in the `primary` store), `store:name`, or a full `file:store:name` pointer.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -29,22 +29,21 @@ const FILE: &str = "file:";
 pub struct AllowedFiles(BTreeSet<String>);
 
 impl AllowedFiles {
-    /// Reads the names; fails for one that no pointer can have.
+    /// Parses the entries, failing if one isn't a valid file pointer.
     pub(crate) fn parse(names: &[String]) -> baokit_core::Result<Self> {
         names.iter().map(|name| canonical(name)).collect::<baokit_core::Result<_>>().map(Self)
     }
 
-    /// Whether no file may be served.
+    /// Returns `true` if no files are allowed.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Lets through what is listed.
+    /// Checks that `pointer` is on the list.
     ///
     /// # Errors
-    /// [`Code::PolicyDenied`] for every other pointer, whether its file exists or not. Pointers into a database are
-    /// not of this list, and are refused too.
+    /// [`Code::PolicyDenied`] if it isn't, whether or not the file exists. Database pointers are never on the list.
     pub fn admit(&self, pointer: &SecretPointer) -> Result<()> {
         if self.0.contains(pointer.as_str()) { Ok(()) } else { Err(Error::new(Code::PolicyDenied)) }
     }
@@ -55,7 +54,7 @@ fn canonical(name: &str) -> baokit_core::Result<String> {
     let text = if is_pointer { name.to_owned() } else { format!("{FILE}{name}") };
     let pointer = SecretPointer::parse(&text).map_err(|_| {
         let error = baokit_core::Error::new(baokit_core::Code::InvalidSetting).about("FILE_ALLOWED_NAMES");
-        error.because("each entry must be name or store:name, of letters, digits, dots, _ and -")
+        error.because("each entry must be name or store:name, using only letters, digits, dots, _ and -")
     })?;
     Ok(pointer.as_str().to_owned())
 }

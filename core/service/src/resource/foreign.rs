@@ -1,32 +1,32 @@
-//! URIs of providers that the host has registered: `azure://vault/name?version=abc`.
+//! URIs of host-registered providers, such as `azure://vault/name?version=abc`.
 //!
-//! Mount and path obey the rules of all secret URIs, so that a secret has one spelling and dots can't lead out of a
-//! prefix that a policy names. The scheme is exactly the registered name; fragment and version have no escapes. The
-//! provider defines the versions.
+//! Mount and path follow the usual URI rules, so each secret has one canonical form and dot segments can't escape a
+//! policy's prefix. The scheme must be exactly the registered name, and fragment and version can't contain escapes.
+//! The provider defines the version format.
 
 use baokit_core::uri::{MAX_LENGTH, Provider, SecretPrefix, SecretUri};
 use baokit_core::{Code, Error, Result};
 
-/// Names are parsed as those of this provider, which has only the common rules.
-const LIKE: &str = "yaml://";
+/// The scheme substituted while parsing, because it has no provider-specific rules.
+const GENERIC_SCHEME: &str = "yaml://";
 
-/// A URI of a provider that the host has registered, in its canonical text: scheme in lower case, a mount of the
-/// tenant, the path, then `#fragment`, then `?version=`.
+/// The canonical URI of a secret in a host-registered provider: lower-case scheme, one of the tenant's mounts, path,
+/// `#fragment` and `?version=`, in that order.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ForeignUri {
     text: String,
     scheme: usize,
-    /// The end of the whole secret's name; `#fragment` may follow.
+    /// The end offset of the path; `#fragment` may follow.
     name: usize,
-    /// The end of the reference; `?version=` may follow.
+    /// The end offset of the reference; `?version=` may follow.
     reference: usize,
 }
 
 impl ForeignUri {
-    /// Parses a URI of one of these providers; none for any other text.
+    /// Parses a URI. Returns `None` if its scheme is not in `providers`.
     pub(super) fn parse(text: &str, providers: &[String], version: Option<&str>) -> Result<Option<Self>> {
         let Some((scheme, names, tail)) = split(text, providers)? else { return Ok(None) };
-        let names = SecretUri::parse(&format!("{LIKE}{names}"))?;
+        let names = SecretUri::parse(&format!("{GENERIC_SCHEME}{names}"))?;
         let (fragment, query) = match tail.split_at_checked(1) {
             None => (None, None),
             Some(("#", tail)) => {
@@ -36,7 +36,7 @@ impl ForeignUri {
                 tail.split_once('#').map_or((None, Some(tail)), |(left, right)| (Some(right), Some(left)))
             }
         };
-        let mut canonical = names.as_str().replacen(LIKE, &format!("{scheme}://"), 1);
+        let mut canonical = names.as_str().replacen(GENERIC_SCHEME, &format!("{scheme}://"), 1);
         let name = canonical.len();
         if let Some(fragment) = fragment {
             if !is_plain(fragment) {
@@ -51,7 +51,7 @@ impl ForeignUri {
         checked(canonical, &scheme, name, reference).map(Some)
     }
 
-    /// The same of a prefix, which ends in one slash.
+    /// Like `parse`, but for a prefix. The result ends in a single slash.
     pub(super) fn parse_prefix(text: &str, providers: &[String]) -> Result<Option<Self>> {
         let Some((scheme, names, tail)) = split(text, providers)? else { return Ok(None) };
         match tail.chars().next() {
@@ -59,41 +59,41 @@ impl ForeignUri {
             Some(_) => return Err(Error::new(Code::VersionNotAllowed)),
             None => {}
         }
-        let names = SecretPrefix::parse(&format!("{LIKE}{names}"))?;
-        let canonical = names.as_str().replacen(LIKE, &format!("{scheme}://"), 1);
+        let names = SecretPrefix::parse(&format!("{GENERIC_SCHEME}{names}"))?;
+        let canonical = names.as_str().replacen(GENERIC_SCHEME, &format!("{scheme}://"), 1);
         let end = canonical.len();
         checked(canonical, &scheme, end, end).map(Some)
     }
 
-    /// The whole text.
+    /// Returns the canonical URI.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// The scheme, in lower case.
+    /// Returns the lower-case scheme.
     #[must_use]
     pub fn scheme(&self) -> &str {
         self.text.get(..self.scheme).unwrap_or_default()
     }
 
-    /// The mount and what lies below it, as they stand in the text.
+    /// Returns the mount and path, without decoding them.
     pub(super) fn names(&self) -> &str {
         self.text.get(self.scheme + "://".len()..self.name).unwrap_or_default()
     }
 
-    /// The mount, which may have several names, and the last name.
+    /// Splits off the last path segment. The rest is the mount, which may have several segments.
     pub(crate) fn mount_and_name(&self) -> (&str, &str) {
         self.names().rsplit_once('/').unwrap_or_default()
     }
 
-    /// Whether it names a part of the secret.
+    /// Returns `true` if the URI has a fragment.
     #[must_use]
     pub fn has_fragment(&self) -> bool {
         self.name < self.reference
     }
 
-    /// The same without the fragment.
+    /// Returns the URI without its fragment.
     #[must_use]
     pub fn whole(&self) -> Self {
         let (name, version) = (self.text.get(..self.name), self.text.get(self.reference..));
@@ -101,25 +101,25 @@ impl ForeignUri {
         Self { text, reference: self.name, ..*self }
     }
 
-    /// The text without the version.
+    /// Returns the URI without its version.
     #[must_use]
     pub fn reference(&self) -> &str {
         self.text.get(..self.reference).unwrap_or_default()
     }
 
-    /// The version that is pinned, in the provider's own syntax.
+    /// Returns the pinned version, in the provider's own syntax.
     #[must_use]
     pub fn version(&self) -> Option<&str> {
         self.text.get(self.reference..).and_then(|query| query.strip_prefix("?version="))
     }
 }
 
-/// Scheme, names, and what follows them, where the provider is registered. `yaml` has the syntax of the built-in ones;
-/// files have pointers and no URIs, which no list of allowed names would hold back.
+/// Splits the URI of a registered provider into scheme, mount and path, and the rest. Excludes `yaml`, which uses the
+/// built-in syntax, and `file`, because a file URI would bypass the allowlist of pointers.
 fn split<'a>(text: &'a str, providers: &[String]) -> Result<Option<(String, &'a str, &'a str)>> {
     let Some((scheme, rest)) = text.split_once("://") else { return Ok(None) };
     let scheme = scheme.to_ascii_lowercase();
-    // With an engine in the scheme, a secret would have a second name.
+    // Match the scheme exactly: allowing an engine suffix would give a secret a second name.
     if scheme == Provider::Yaml.as_str() || scheme == "file" || !providers.contains(&scheme) {
         return Ok(None);
     }
@@ -128,7 +128,7 @@ fn split<'a>(text: &'a str, providers: &[String]) -> Result<Option<(String, &'a 
     Ok(Some((scheme, names, tail)))
 }
 
-/// The version in the URI's query or in the parameter, but not in both.
+/// Returns the version from either the URI's query or the parameter. Giving both is an error.
 fn one_version<'a>(query: Option<&'a str>, parameter: Option<&'a str>) -> Result<Option<&'a str>> {
     let ambiguous = |reason| Error::new(Code::AmbiguousQuery).because(reason);
     let pinned = match query.map(|query| query.strip_prefix("version=")) {
@@ -147,7 +147,7 @@ fn one_version<'a>(query: Option<&'a str>, parameter: Option<&'a str>) -> Result
     }
 }
 
-/// Escapes are refused: for a provider that decodes them, a secret would have two names.
+/// Rejects escapes, which would give a secret two names in a provider that decodes them.
 fn is_plain(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'#' | b'?' | b'%'))
 }

@@ -1,11 +1,11 @@
-//! The address of an issuer, a PDP or the service itself: an origin that is safe to speak to, and a path.
+//! Validated URLs for issuers, PDPs and the service itself.
 
 use std::fmt;
 
 use baokit_core::config::{Origin, Scheme};
 use baokit_core::{Code, Error, Result};
 
-/// An https URL, or an http one on this machine: without user, query and fragment.
+/// An HTTPS or loopback HTTP URL, without user info, query or fragment.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -30,36 +30,36 @@ impl Endpoint {
     /// Parses a URL.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`], which says what is wrong and does not repeat the text.
+    /// [`Code::InvalidSetting`], which describes the problem without quoting the URL.
     pub fn parse(text: &str) -> Result<Self> {
         Self::read(text, false)
     }
 
-    /// Parses the URL of a document, which may have a query: a key set's has one at some issuers.
+    /// Parses a document URL, which may have a query, as some issuers' JWKS URLs do.
     ///
     /// # Errors
-    /// As [`Endpoint::parse`].
+    /// See [`Endpoint::parse`].
     pub fn parse_document(text: &str) -> Result<Self> {
         Self::read_document(text, false)
     }
 
-    /// The same, with plain http to other machines where that is allowed.
+    /// Like [`Endpoint::parse`], but accepts non-loopback HTTP if `allow_http` is set.
     pub(crate) fn read(text: &str, allow_http: bool) -> Result<Self> {
-        let refused = |reason| Error::new(Code::InvalidSetting).because(reason);
+        let invalid = |reason| Error::new(Code::InvalidSetting).because(reason);
         let start = text.find("://").map_or(0, |at| at + 3);
         let end = text.get(start..).and_then(|rest| rest.find(['/', '?', '#'])).map_or(text.len(), |at| start + at);
         let (origin, path) = text.split_at_checked(end).unwrap_or((text, ""));
         let origin = Origin::parse(origin)?;
         if origin.scheme() == Scheme::Http && !origin.is_loopback() && !allow_http {
-            return Err(refused(
-                "use https; http is allowed only for this machine, such as 127.0.0.1, and for issuer and PDP with \
+            return Err(invalid(
+                "use https; http is allowed only for loopback, such as 127.0.0.1, and for issuer and PDP with \
                  AUTH_ALLOW_HTTP=true",
             ));
         }
         let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"/-._~!$&'()*+,;=:@".contains(&byte);
         let dots = |segment: &str| matches!(segment, "." | "..");
         if !path.bytes().all(legal) || path.split('/').any(dots) || path.contains("//") {
-            return Err(refused("the URL must have no query, no fragment, no escapes, and no empty segment, . or .."));
+            return Err(invalid("the URL must have no query, no fragment, no escapes, and no empty segment, . or .."));
         }
         Ok(Self { origin, path: path.to_owned(), query: None })
     }
@@ -76,26 +76,26 @@ impl Endpoint {
         Ok(Self { query: Some(query.to_owned()), ..Self::read(address, allow_http)? })
     }
 
-    /// What is asked for on the wire: the path, which is never empty there, and the query.
+    /// Returns the HTTP request target: the path (`/` if empty) and the query.
     #[must_use]
     pub fn target(&self) -> String {
         let path = if self.path.is_empty() { "/" } else { &self.path };
         self.query.as_ref().map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"))
     }
 
-    /// Where it is.
+    /// Returns the scheme, host and port.
     #[must_use]
     pub fn origin(&self) -> &Origin {
         &self.origin
     }
 
-    /// Its path: empty, or beginning with a slash.
+    /// Returns the path, which is empty or starts with a slash.
     #[must_use]
     pub fn path(&self) -> &str {
         &self.path
     }
 
-    /// Its path with another one behind it, which begins with a slash.
+    /// Returns the path with `below` appended. `below` must start with a slash.
     #[must_use]
     pub fn join(&self, below: &str) -> String {
         format!("{}{below}", self.path.strip_suffix('/').unwrap_or(&self.path))

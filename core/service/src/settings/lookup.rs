@@ -1,4 +1,4 @@
-//! Reads the service's settings, and refuses combinations that would be unsafe.
+//! Reads the service's settings and rejects unsafe combinations.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::providers::AllowedFiles;
 use crate::purpose::Purpose;
 
 const DAY: u64 = 24 * 60 * 60;
-/// Shortest key of audit references, in bytes: 128 bits.
+/// The minimum salt length, in bytes (128 bits).
 const MIN_SALT: usize = 16;
 
 struct Lookup<'a>(&'a dyn Fn(&str) -> Option<String>);
 
 impl Lookup<'_> {
-    /// A text that is set but empty counts as unset: Compose writes `${KEY}` so.
+    /// Treats an empty value as unset, because that is how Compose expands an undefined `${KEY}`.
     fn text(&self, key: &str) -> Option<String> {
         (self.0)(key).filter(|text| !text.is_empty())
     }
@@ -43,13 +43,13 @@ impl Lookup<'_> {
         (self.0)(key).map_or(Ok(false), |text| parse::boolean(&text).map_err(|reason| invalid(key, reason)))
     }
 
-    fn seconds(&self, key: &str, default: u64, most: u64) -> Result<Duration> {
+    fn seconds(&self, key: &str, default: u64, max: u64) -> Result<Duration> {
         let Some(text) = (self.0)(key) else { return Ok(Duration::from_secs(default)) };
         let time = parse::seconds(&text).map_err(|reason| invalid(key, reason))?;
-        if time <= Duration::from_secs(most) {
+        if time <= Duration::from_secs(max) {
             Ok(time)
         } else {
-            Err(invalid(key, format!("it must be at most {most} s")))
+            Err(invalid(key, format!("it must be at most {max} s")))
         }
     }
 
@@ -65,8 +65,8 @@ fn invalid(key: &str, reason: impl Into<Cow<'static, str>>) -> Error {
     Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)
 }
 
-/// An error whose key is added by [`Lookup::parsed`] and [`Lookup::each`].
-fn wrong(reason: &'static str) -> Error {
+/// Creates an error without a key, which [`Lookup::parsed`] or [`Lookup::each`] adds.
+fn invalid_value(reason: &'static str) -> Error {
     Error::new(Code::InvalidSetting).because(reason)
 }
 
@@ -78,12 +78,12 @@ pub(super) fn read(lookup: &dyn Fn(&str) -> Option<String>) -> Result<Settings> 
     parse::with_plain_values(lookup, |plain| read_plain(&Lookup(plain), &Lookup(lookup)))
 }
 
-/// Reads the settings by their plain values. Salts and the client's secret are read raw: with a changed salt, every
-/// reference in the audit would change.
+/// Reads the settings from their normalised values. Salts and the client secret are read raw: altering the salt would
+/// change every audit reference.
 fn read_plain(keys: &Lookup<'_>, raw: &Lookup<'_>) -> Result<Settings> {
     let mut audiences = keys.list("SECRETS_AUDIENCE")?.into_iter();
     let allow_http = allow_http(keys)?;
-    // Kept as texts, since `iss` is compared byte for byte (RFC 8414, section 3.3).
+    // Keep the original strings, since `iss` is compared byte for byte (RFC 8414, section 3.3).
     let issuers = keys.each("OIDC_ISSUER", |text| Endpoint::read(text, allow_http).map(|_| text.to_owned()))?;
     let mut issuers = issuers.into_iter();
     let mut public_urls = keys.each("SECRETS_PUBLIC_URL", Endpoint::parse)?.into_iter();
@@ -100,7 +100,7 @@ fn read_plain(keys: &Lookup<'_>, raw: &Lookup<'_>) -> Result<Settings> {
         jwks_url: keys.parsed("AUTH_JWKS_URL", |text| Endpoint::read_document(text, allow_http))?,
         keys_ttl: keys.seconds("AUTH_JWKS_TTL_S", 60 * 60, DAY)?,
         scope_claims: scope_claims(keys)?,
-        scope_map: keys.each("SECRETS_SCOPE_MAP", scope_name)?,
+        scope_map: keys.each("SECRETS_SCOPE_MAP", scope_alias)?,
         allow_http,
         inbound: keys.parsed("INBOUND_AUTH_MODE", inbound)?.unwrap_or_default(),
         certificate_header: keys.parsed("FORWARDED_CLIENT_CERT_HEADER", header_name)?,
@@ -124,7 +124,7 @@ fn read_plain(keys: &Lookup<'_>, raw: &Lookup<'_>) -> Result<Settings> {
     check(settings)
 }
 
-/// Refuses settings that are safe alone and unsafe together.
+/// Rejects settings that are valid individually but unsafe in combination.
 fn check(settings: Settings) -> Result<Settings> {
     let Settings { require_auth, issuer, jwks_url, certificate_header, trusted_proxies, .. } = &settings;
     if *require_auth && issuer.is_none() && jwks_url.is_none() {
@@ -136,7 +136,7 @@ fn check(settings: Settings) -> Result<Settings> {
     if settings.inbound == InboundAuth::Dpop && settings.public_url.is_none() {
         return Err(missing(
             "SECRETS_PUBLIC_URL",
-            "INBOUND_AUTH_MODE=dpop needs it, to check the address in DPoP proofs",
+            "INBOUND_AUTH_MODE=dpop needs it, to check the URL in DPoP proofs",
         ));
     }
     if certificate_header.is_some() && trusted_proxies.is_empty() {
@@ -146,12 +146,12 @@ fn check(settings: Settings) -> Result<Settings> {
         return Err(missing("TENANT_SALT", "it is required unless ENVIRONMENT is dev or test"));
     }
     if settings.yaml_file.is_some() && !settings.is_development() {
-        return Err(invalid("YAML_VAULT_PATH", "yaml:// works only where ENVIRONMENT is dev or test"));
+        return Err(invalid("YAML_VAULT_PATH", "yaml:// works only if ENVIRONMENT is dev or test"));
     }
     if !settings.more_issuers.is_empty() && jwks_url.is_some() {
         return Err(invalid(
             "AUTH_JWKS_URL",
-            "with several issuers, the keys of each are found by discovery: remove it",
+            "with several issuers, keys are found by discovery: remove it",
         ));
     }
     if settings.keys_ttl < KEYS_MAX_AGE {
@@ -161,7 +161,7 @@ fn check(settings: Settings) -> Result<Settings> {
     if !decides && !settings.is_development() {
         return Err(missing(
             "SECRETS_ENFORCE_SCOPES",
-            "without scopes, policy and PDP, every caller may do everything: set it to true, or SECRETS_POLICY, or \
+            "without scopes, policy and PDP, every caller has full access: set it to true, or SECRETS_POLICY, or \
              ENABLE_AUTHORIZATION and PDP_URL",
         ));
     }
@@ -180,7 +180,7 @@ fn salt(keys: &Lookup<'_>) -> Result<Option<SecretString>> {
     Ok(None)
 }
 
-/// Plain http to other machines is for development, where somebody says so.
+/// Reads `AUTH_ALLOW_HTTP`, which defaults to `true` only if `ENVIRONMENT` is explicitly `dev` or `test`.
 fn allow_http(keys: &Lookup<'_>) -> Result<bool> {
     const KEY: &str = "AUTH_ALLOW_HTTP";
     let is_development = matches!(keys.text("ENVIRONMENT").as_deref(), Some("dev" | "test"));
@@ -192,12 +192,12 @@ fn scope_claims(keys: &Lookup<'_>) -> Result<Vec<String>> {
     Ok(if claims.is_empty() { vec!["scope".to_owned(), "scp".to_owned()] } else { claims })
 }
 
-/// Another name of a scope, and the scope.
-fn scope_name(text: &str) -> Result<(String, String)> {
+/// Parses a `NAME=SCOPE` entry.
+fn scope_alias(text: &str) -> Result<(String, String)> {
     let (name, scope) = text.rsplit_once('=').unwrap_or_default();
     let (name, scope) = (name.trim(), scope.trim());
     if name.is_empty() || Purpose::ALL.iter().all(|purpose| purpose.scope() != scope) {
-        return Err(wrong(
+        return Err(invalid_value(
             "write each entry as NAME=SCOPE, with a scope of the Secrets API: vault-reader=secrets.read",
         ));
     }
@@ -210,7 +210,7 @@ fn inbound(text: &str) -> Result<InboundAuth> {
         "dpop" => Ok(InboundAuth::Dpop),
         "mtls" => Ok(InboundAuth::Mtls),
         "bound" => Ok(InboundAuth::Bound),
-        _ => Err(wrong("it must be bearer, dpop, mtls or bound")),
+        _ => Err(invalid_value("it must be bearer, dpop, mtls or bound")),
     }
 }
 
@@ -219,21 +219,21 @@ fn header_name(text: &str) -> Result<String> {
     if text.bytes().all(legal) {
         return Ok(text.to_ascii_lowercase());
     }
-    Err(wrong("a header's name has only letters, digits, - and _"))
+    Err(invalid_value("a header name may contain only letters, digits, - and _"))
 }
 
 fn proxies(text: &str) -> Result<Network> {
     let network = Network::parse(text)?;
-    if network.is_everything() { Err(wrong("a range of all addresses would trust everybody")) } else { Ok(network) }
+    if network.is_everything() { Err(invalid_value("a range of all addresses would trust every peer")) } else { Ok(network) }
 }
 
-/// The origin of web pages: https, or http on this machine.
+/// Parses a CORS origin, which must be HTTPS or loopback HTTP.
 fn origin(text: &str) -> Result<Origin> {
     let page = Endpoint::parse(text)?;
     if page.path().is_empty() {
         return Ok(page.origin().clone());
     }
-    Err(wrong("an origin has no path, and no slash at its end: https://app.example"))
+    Err(invalid_value("an origin must have no path or trailing slash: https://app.example"))
 }
 
 fn pdp(keys: &Lookup<'_>, raw: &Lookup<'_>, allow_http: bool) -> Result<Option<PdpSettings>> {
@@ -260,7 +260,7 @@ fn pdp(keys: &Lookup<'_>, raw: &Lookup<'_>, allow_http: bool) -> Result<Option<P
     let (token_scope, token_audience) = (keys.text("PDP_TOKEN_SCOPE"), keys.text("PDP_TOKEN_AUDIENCE"));
     let is_client = matches!(credential, Some(PdpCredential::Client { .. }));
     if !is_client && (token_scope.is_some() || token_audience.is_some()) {
-        return Err(missing("PDP_CLIENT_ID", "PDP_TOKEN_SCOPE and PDP_TOKEN_AUDIENCE are for its token"));
+        return Err(missing("PDP_CLIENT_ID", "PDP_TOKEN_SCOPE and PDP_TOKEN_AUDIENCE require it"));
     }
     let has_opaque_ids = match keys.text("PDP_RESOURCE_ID").as_deref() {
         None | Some("uri") => false,
@@ -276,7 +276,7 @@ fn fallback(keys: &Lookup<'_>) -> Result<Vec<String>> {
     if !keys.boolean("VAULT_ENABLE_FALLBACK")? {
         return Ok(Vec::new());
     }
-    // As a URI has them: the engine may be left out.
+    // Expand to the canonical URI scheme, since the engine may be omitted.
     let scheme = |name: String| match name.to_ascii_lowercase().as_str() {
         name @ ("openbao" | "hashicorp") => format!("{name}+kv2"),
         name => name.to_owned(),

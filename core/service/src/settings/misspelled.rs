@@ -1,4 +1,4 @@
-//! Finds variables whose names are typos of settings. With `SECRET_POLICY`, the service would run without its rules.
+//! Detects misspelled setting names. With `SECRET_POLICY`, for example, the service would run without its rules.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use super::Settings;
 const UNRELATED: [&str; 3] = ["BAO_UI", "VAULT_UI", "OPENBAO_UI"];
 /// The maximum length of a name in which two edits make a different name rather than a typo.
 const SHORT_NAME: usize = 7;
-/// The same for one edit in the first word: `PHP_URL` is not a typo of `PDP_URL`, nor `KIND` of `BIND`.
+/// The same limit for one edit in the first word: `PHP_URL` is not a typo of `PDP_URL`, nor `KIND` of `BIND`.
 const SHORT_WORD: usize = 3;
 
 /// Returns a warning for each variable that is not a setting, but is one or two edits from one. `host_settings` are the
@@ -27,7 +27,7 @@ pub fn misspelled(variables: impl IntoIterator<Item = impl AsRef<str>>, host_set
     let mut settings = setting_names();
     settings.extend(host_settings.iter().map(|name| (*name).to_owned()));
     let warning = |variable: &str| {
-        // Settings are also found behind a byte-order mark.
+        // The settings lookup also accepts a leading byte order mark.
         let variable = variable.trim_start_matches('\u{feff}');
         if settings.contains(variable) || UNRELATED.contains(&variable) {
             return None;
@@ -55,7 +55,7 @@ fn typo_distance(variable: &str, setting: &str) -> Option<usize> {
 
 /// Records the names that the client and the service look up, so that there is no second list to maintain.
 fn setting_names() -> BTreeSet<String> {
-    // Reading the store needs a client.
+    // Added explicitly, because looking it up needs a client.
     let names = RefCell::new(BTreeSet::from(["SECRETS_STORE".to_owned()]));
     let lookup = |name: &str| {
         if !name.starts_with('\u{feff}') {

@@ -6,7 +6,7 @@ use baokit_core::config::parse;
 use baokit_core::{Code, Error, Result};
 use ipnet::IpNet;
 
-/// A range of addresses, such as `10.0.0.0/8` or `fd00::/8`; an address alone is a range of one.
+/// An IP address range, such as `10.0.0.0/8` or `fd00::/8`. A bare address matches only itself.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -16,7 +16,7 @@ use ipnet::IpNet;
 /// let network = Network::parse("10.1.0.0/16")?;
 /// assert!(network.contains("10.1.2.3".parse()?) && network.contains("::ffff:10.1.2.3".parse()?));
 /// assert!(!network.contains("10.2.0.0".parse()?));
-/// assert!(Network::parse("10.1.2.3/16").is_err(), "a range begins with its first address");
+/// assert!(Network::parse("10.1.2.3/16").is_err(), "host bits must be zero");
 /// # Ok(())
 /// # }
 /// ```
@@ -35,18 +35,18 @@ impl Network {
             None => text.parse::<IpAddr>().ok().map(IpNet::from),
         };
         network().filter(|network| network.addr() == network.network()).map(Self).ok_or_else(|| {
-            let reason = "write a range as its first address and a number of bits, such as 10.0.0.0/8";
+            let reason = "write a range as its network address and prefix length, such as 10.0.0.0/8";
             Error::new(Code::InvalidSetting).because(reason)
         })
     }
 
-    /// Whether an address is in it. An IPv4 address that is written as an IPv6 one counts as what it is.
+    /// Returns `true` if the range contains `address`. IPv4-mapped IPv6 addresses are treated as IPv4.
     #[must_use]
     pub fn contains(&self, address: IpAddr) -> bool {
         self.0.contains(&address.to_canonical())
     }
 
-    /// Whether every address of its kind is in it.
+    /// Returns `true` if the range covers its whole address family.
     #[must_use]
     pub fn is_everything(&self) -> bool {
         self.0.prefix_len() == 0
@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_contains_only_addresses_of_its_family_and_prefix() {
+    fn range_matches_only_its_family_and_prefix() {
         for (range, inside, outside) in [
             ("10.1.2.3", "10.1.2.3", "10.1.2.2"),
             ("0.0.0.0/0", "::ffff:10.1.2.3", "::1"),

@@ -1,5 +1,5 @@
-//! Finds rules that load but can't match what their author meant. They are only reported: reading them as they were
-//! meant would widen access.
+//! Finds rules that are valid but can't match what their author intended. They are reported rather than corrected,
+//! since correcting them would widen access.
 
 use baokit_core::uri::{PointerTarget, Provider, unescape};
 use baokit_core::{Client, Code, Host};
@@ -93,7 +93,7 @@ impl Rule {
     }
 }
 
-/// Checks a subject, client, role or issuer, which is compared with the caller's as a whole.
+/// Checks a subject, client, role or issuer for patterns that don't work in an exact comparison.
 fn name_mistake(name: &str) -> Option<&'static str> {
     let is_distinguished_name = name.split(',').all(|part| part.contains('='));
     if name.contains('*') {

@@ -1,4 +1,4 @@
-//! Reads a PDP's answer: AuthZEN 1.0, sections 5.5, 6.2 and 7.2. Anything but a decision is an error.
+//! Parses PDP responses (AuthZEN 1.0, sections 5.5, 6.2 and 7.2). Anything but a decision is an error.
 
 use std::time::Duration;
 
@@ -8,25 +8,25 @@ use super::pdp_error;
 use crate::bearer::json;
 use crate::error::{Code, Error, Result};
 
-/// The longest that a grant lasts, whatever the PDP says.
+/// The cap on a grant's TTL.
 const MAX_TTL: Duration = Duration::from_secs(24 * 60 * 60);
-/// The most uses of a grant, whatever the PDP says.
+/// The cap on a grant's uses.
 const MAX_USES: u32 = 1_000_000;
-/// The longest name of a decision or a policy that is put on record, in bytes.
+/// The maximum length of an audited decision ID or policy version, in bytes.
 const MAX_NAME: usize = 256;
 
-/// A decision of the PDP.
+/// A PDP decision.
 ///
-/// A permit may have obligations. The service fulfils those that limit how long and how often the permit can be used. It
-/// refuses a permit with any other, such as a step-up or an approval: [`Code::ObligationNotSupported`].
+/// A permit may have obligations. The service enforces TTL and use limits. Any other obligation, such as step-up or
+/// approval, fails with [`Code::ObligationNotSupported`].
 ///
 /// | obligation | value |
 /// |---|---|
-/// | `ttl_seconds` | a number of 0 or more; 0 permits only this request, and more than a day counts as a day |
-/// | `max_uses` | an integer of 1 or more; more than 1,000,000 counts as 1,000,000 |
+/// | `ttl_seconds` | a non-negative number, capped at a day; 0 permits only this request |
+/// | `max_uses` | a positive integer, capped at 1,000,000 |
 ///
-/// Any other value is an error, and null counts as absent. If an obligation is there more than once, the smallest value
-/// counts. These places of `context` have obligations, and all else is information:
+/// Null is treated as absent, and any other value is an error. If an obligation is repeated, the smallest value wins.
+/// Obligations are read from these locations; the rest of `context` is informational:
 ///
 /// ```json
 /// {"decision": true, "context": {"ttl_seconds": 60, "max_uses": 3}}
@@ -35,52 +35,52 @@ const MAX_NAME: usize = 256;
 /// {"decision": true, "context": {"obligations": [{"id": "1", "type": "custom", "properties": {"ttl_seconds": 60}}]}}
 /// ```
 ///
-/// `constraints` are read as `obligations` are, and both may also stand beside `context`. The obligations of a denial are
+/// `constraints` is an alias for `obligations`, and both may also appear next to `context`. Obligations on a denial are
 /// ignored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Decision {
     /// Whether the operation is permitted.
     pub permit: bool,
-    /// How long the permit is valid, if the PDP says it.
+    /// How long the permit is valid, if the PDP sets a limit.
     pub ttl: Option<Duration>,
-    /// How often the permit can be used, if the PDP says it.
+    /// How many times the permit can be used, if the PDP sets a limit.
     pub max_uses: Option<u32>,
-    /// The PDP's id of the decision: `context.decision_id`, else `context.id`, up to 256 bytes.
+    /// The decision ID: `context.decision_id`, or else `context.id`, up to 256 bytes.
     pub decision_id: Option<String>,
-    /// The version of the policy: `context.policy_version`, up to 256 bytes.
+    /// The policy version: `context.policy_version`, up to 256 bytes.
     pub policy_version: Option<String>,
 }
 
-/// What a decision comes to: the decision itself, and why it denies what the PDP has permitted.
+/// The effective decision, with the reason if an unsupported obligation turned a permit into a denial.
 pub(crate) type Judged = (Decision, Option<Error>);
 
-/// The decision of one question.
+/// Parses the response to a single evaluation.
 pub(super) fn one(body: &[u8]) -> Result<Judged> {
-    judge(&object(body)?)
+    parse_decision(&object(body)?)
 }
 
-/// The decisions of so many questions; those that are left out are denials.
+/// Parses the response to a batch of `count` evaluations. Missing decisions are denials.
 pub(super) fn many(body: &[u8], count: usize) -> Result<Vec<Judged>> {
     let answer = object(body)?;
     let evaluations = answer.get("evaluations").and_then(Value::as_array).ok_or_else(malformed)?;
     if evaluations.len() > count {
-        return Err(pdp_error("the PDP sent more decisions than it was asked for"));
+        return Err(pdp_error("the PDP sent more decisions than were requested"));
     }
-    let mut decisions = evaluations.iter().map(judge).collect::<Result<Vec<_>>>()?;
+    let mut decisions = evaluations.iter().map(parse_decision).collect::<Result<Vec<_>>>()?;
     decisions.resize_with(count, Judged::default);
     Ok(decisions)
 }
 
-/// Reads an object in which nothing stands twice: it could be a permit and a denial.
+/// Parses an object, rejecting duplicate members, which could make it both a permit and a denial.
 fn object(body: &[u8]) -> Result<Value> {
     json::object(body).map(Value::Object).map_err(|_| malformed())
 }
 
 fn malformed() -> Error {
-    pdp_error("the PDP's answer is not a decision")
+    pdp_error("the PDP's response is not a decision")
 }
 
-fn judge(answer: &Value) -> Result<Judged> {
+fn parse_decision(answer: &Value) -> Result<Judged> {
     let permit = answer.get("decision").and_then(Value::as_bool).ok_or_else(malformed)?;
     let context = answer.get("context").unwrap_or(&Value::Null);
     let denial = Decision {
@@ -91,12 +91,12 @@ fn judge(answer: &Value) -> Result<Judged> {
     if !permit {
         return Ok((denial, None));
     }
-    // Anything else could hold conditions that nobody looks for.
+    // Any other type could contain obligations that would go unnoticed.
     if !(context.is_object() || context.is_null()) {
         return Err(malformed());
     }
     let mut decision = Decision { permit, ..denial.clone() };
-    match [context, answer].into_iter().try_for_each(|place| oblige(place, &mut decision)) {
+    match [context, answer].into_iter().try_for_each(|object| apply_obligations(object, &mut decision)) {
         Ok(()) => Ok((decision, None)),
         Err(error) if error.code() == Code::ObligationNotSupported => Ok((denial, Some(error))),
         Err(error) => Err(error),
@@ -116,10 +116,10 @@ fn members(object: &Value) -> impl Iterator<Item = (&str, &Value)> {
     object.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value))
 }
 
-/// Applies the obligations that stand here.
-fn oblige(place: &Value, decision: &mut Decision) -> Result<()> {
-    // XACML's engines write `Obligations`.
-    members(place).try_for_each(|(name, value)| match (name.to_ascii_lowercase().as_str(), value) {
+/// Applies the obligations found in `object`.
+fn apply_obligations(object: &Value, decision: &mut Decision) -> Result<()> {
+    // Match case-insensitively, because XACML engines emit `Obligations`.
+    members(object).try_for_each(|(name, value)| match (name.to_ascii_lowercase().as_str(), value) {
         ("ttl_seconds" | "max_uses", value) => limit(&name.to_ascii_lowercase(), value, decision),
         ("obligations" | "constraints", Value::Array(list)) => {
             list.iter().try_for_each(|entry| fulfil(entry, decision))
@@ -128,15 +128,15 @@ fn oblige(place: &Value, decision: &mut Decision) -> Result<()> {
         ("obligations" | "constraints", Value::Object(_)) => fulfil(value, decision),
         ("obligations" | "constraints", Value::Null) => Ok(()),
         ("obligations" | "constraints", _) => Err(pdp_error("the PDP's obligations are neither an object nor a list")),
-        // Information, such as reason_user.
+        // Informational fields, such as `reason_user`.
         _ => Ok(()),
     })
 }
 
-/// Applies one obligation. Its type must be known too: a step-up may have a `ttl_seconds`.
+/// Applies one obligation. Its type is checked too, since a step-up obligation may also have a `ttl_seconds`.
 fn fulfil(obligation: &Value, decision: &mut Decision) -> Result<()> {
     let given = |field| obligation.get(field);
-    // An `id` is the name of an obligation only where it has no other.
+    // `id` names the obligation only if it has no `type` or `name`.
     let id = if given("type").or(given("name")).is_none() { given("id") } else { None };
     let mut kind = obligation.as_str();
     for name in [given("type"), given("name"), id].into_iter().flatten().map(Value::as_str) {
@@ -170,7 +170,7 @@ fn not_supported(name: Option<&str>) -> Error {
     Error::new(Code::ObligationNotSupported).because(format!("the PDP's obligation is \"{name}\""))
 }
 
-/// Applies a limit, unless there was a stricter one.
+/// Applies a limit, unless a stricter one is already set.
 fn limit(name: &str, value: &Value, decision: &mut Decision) -> Result<()> {
     if value.is_null() {
         return Ok(());

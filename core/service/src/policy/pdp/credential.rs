@@ -1,5 +1,5 @@
-//! Authenticates requests to the PDP: with a configured token or header, or a token of the client credentials grant
-//! (RFC 6749, section 4.4).
+//! Authenticates to the PDP with a static token or header, or with the client credentials grant (RFC 6749, section
+//! 4.4).
 
 use std::time::Duration;
 
@@ -14,41 +14,39 @@ use super::{Pdp, TIMEOUT, json, pdp_error, send, with_retry_after};
 use crate::error::Result;
 use crate::settings::{PdpCredential, PdpSettings};
 
-/// How long a token is used whose issuer doesn't tell its lifetime, in seconds.
+/// The token lifetime, in seconds, if the response has no `expires_in`.
 const DEFAULT_LIFETIME: f64 = 60.0;
-/// The longest that a token is used, whatever the issuer says.
+/// The cap on a token's lifetime.
 const MAX_LIFETIME: Duration = Duration::from_secs(24 * 60 * 60);
-/// How long the token's end point has to answer: less than an evaluation, so that the error can say that it hangs.
-const FETCH_LIMIT: Duration = Duration::from_secs(3);
-/// How long a failure to get a token is shared instead of tried again.
-const FAILURE_PAUSE: Duration = Duration::from_secs(1);
-/// How long before its end a token is replaced, unless it lives for a short time only.
-const RENEW_BEFORE_END: Duration = Duration::from_secs(30);
+/// The token endpoint timeout. It is shorter than the evaluation timeout, so that the error names the right server.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a token failure is cached.
+const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
+/// How long before expiry a token is refreshed, up to a quarter of its lifetime.
+const REFRESH_MARGIN: Duration = Duration::from_secs(30);
 
-/// What a request is sent with.
+/// The `Authorization` header for a PDP request.
 pub(super) struct Authorization {
-    /// The value of the header.
     pub value: SecretString,
-    /// The end of a token that other requests were sent with before: after a 401, a new one may be accepted.
+    /// The token's expiry time, if it came from the cache. A 401 is then worth retrying with a new token.
     pub remembered: Option<Duration>,
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct TokenResponse {
     access_token: SecretString,
     token_type: String,
     expires_in: Option<f64>,
 }
 
 impl Pdp {
-    /// What a request is sent with, where there is a credential. If several requests need a token, one fetches it for
-    /// all.
+    /// Returns the `Authorization` header, if a credential is configured. Concurrent requests share one token fetch.
     pub(super) async fn authorization<H: Host>(&self, host: &H) -> Result<Option<Authorization>> {
         let bearer = |token: &SecretString| SecretString::from(format!("Bearer {}", token.expose_secret()));
         match &self.settings.credential {
             None => return Ok(None),
             Some(PdpCredential::Token(token)) => {
-                // With a scheme before it, it is the whole header: `Basic …`. No bearer token has a space.
+                // Bearer tokens have no spaces, so a value with one is a complete header, such as `Basic …`.
                 let is_whole = token.expose_secret().contains(' ');
                 let value = if is_whole { token.clone() } else { bearer(token) };
                 return Ok(Some(Authorization { value, remembered: None }));
@@ -58,10 +56,10 @@ impl Pdp {
         let mut is_new = false;
         let work = async {
             is_new = true;
-            let hangs = || Err(pdp_error("the server at PDP_TOKEN_URL did not answer within 3 s"));
-            match within(host, FETCH_LIMIT, fetch(host, &self.settings)).await.unwrap_or_else(hangs) {
+            let hangs = || Err(pdp_error("the server at PDP_TOKEN_URL did not respond within 3 s"));
+            match within(host, FETCH_TIMEOUT, fetch(host, &self.settings)).await.unwrap_or_else(hangs) {
                 Ok((token, until)) => (Ok(token), until),
-                Err(error) => (Err(error), host.now().monotonic.saturating_add(FAILURE_PAUSE)),
+                Err(error) => (Err(error), host.now().monotonic.saturating_add(FAILURE_BACKOFF)),
             }
         };
         let late = || pdp_error(format!("PDP_TOKEN_URL issued no token within {} s", TIMEOUT.as_secs()));
@@ -70,7 +68,7 @@ impl Pdp {
     }
 }
 
-/// A new token, and until when it is used.
+/// Fetches a token, and returns it with the time at which to refresh it.
 async fn fetch<H: Host>(host: &H, settings: &PdpSettings) -> Result<(SecretString, Duration)> {
     let Some(PdpCredential::Client { id, secret, token_url: url }) = &settings.credential else {
         return Err(pdp_error("no client is configured"));
@@ -90,35 +88,35 @@ async fn fetch<H: Host>(host: &H, settings: &PdpSettings) -> Result<(SecretStrin
         .with_header("accept", "application/json")
         .with_secret_header("authorization", SecretString::from(format!("Basic {}", *basic)))
         .with_body(Zeroizing::new(body.into_bytes()));
-    let whom = "the server at PDP_TOKEN_URL";
-    let response = send(host, request, whom).await?;
+    let peer = "the server at PDP_TOKEN_URL";
+    let response = send(host, request, peer).await?;
     match response.status() {
         200 => {}
         400 | 401 | 403 => {
-            return Err(pdp_error(format!("{whom} rejected PDP_CLIENT_ID and PDP_CLIENT_SECRET")));
+            return Err(pdp_error(format!("{peer} rejected PDP_CLIENT_ID and PDP_CLIENT_SECRET")));
         }
-        status => return Err(with_retry_after(pdp_error(format!("{whom} answered with status {status}")), &response)),
+        status => return Err(with_retry_after(pdp_error(format!("{peer} responded with status {status}")), &response)),
     }
-    let response = json(response, whom)?;
-    let malformed = |_| pdp_error(format!("{whom} answered without a token"));
-    let answer: Answer = serde_json::from_slice(response.body()).map_err(malformed)?;
+    let response = json(response, peer)?;
+    let malformed = |_| pdp_error(format!("{peer} responded without a token"));
+    let answer: TokenResponse = serde_json::from_slice(response.body()).map_err(malformed)?;
     let token = answer.access_token.expose_secret();
     if !answer.token_type.eq_ignore_ascii_case("bearer") {
-        return Err(pdp_error(format!("{whom} issued a token that is not a bearer token")));
+        return Err(pdp_error(format!("{peer} issued a token that is not a bearer token")));
     }
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(pdp_error(format!("{whom} issued a token that can't be sent in a header")));
+        return Err(pdp_error(format!("{peer} issued a token that can't be sent in a header")));
     }
     let lifetime = Duration::try_from_secs_f64(answer.expires_in.unwrap_or(DEFAULT_LIFETIME))
         .unwrap_or_default()
         .min(MAX_LIFETIME);
-    let until = sent.saturating_add(lifetime.saturating_sub(RENEW_BEFORE_END.min(lifetime / 4)));
+    let until = sent.saturating_add(lifetime.saturating_sub(REFRESH_MARGIN.min(lifetime / 4)));
     Ok((answer.access_token, until))
 }
 
-/// `application/x-www-form-urlencoded`.
+/// Encodes as `application/x-www-form-urlencoded`.
 fn form(text: &str) -> Zeroizing<String> {
-    // With its full capacity, since a growing text leaves copies in memory.
+    // Preallocate, since reallocating would leave copies of the secret in memory.
     let mut out = Zeroizing::new(String::with_capacity(text.len() * 3));
     for byte in text.bytes() {
         match byte {

@@ -1,4 +1,4 @@
-//! Finds a PDP's end points: in its metadata (AuthZEN 1.0, section 9), or at the standard paths.
+//! Discovers a PDP's endpoints from its metadata (AuthZEN 1.0, section 9), falling back to the standard paths.
 
 use baokit_core::Host;
 use baokit_core::http::{Method, Request};
@@ -10,11 +10,11 @@ use crate::settings::Endpoint;
 
 const WELL_KNOWN: &str = "/.well-known/authzen-configuration";
 
-/// The targets of requests to a PDP.
+/// The paths of a PDP's evaluation endpoints.
 #[derive(Clone)]
-pub(super) struct EndPoints {
+pub(super) struct Endpoints {
     pub one: String,
-    /// None where the PDP's metadata does not name it: it takes no batches.
+    /// The batch endpoint, or `None` if the PDP's metadata lists none.
     pub many: Option<String>,
 }
 
@@ -26,21 +26,20 @@ struct Metadata {
 }
 
 impl Pdp {
-    /// The end points, as they were found before or are found now. They are kept until one of them answers 401, 403,
-    /// 404 or 405.
-    pub(super) async fn end_points<H: Host>(&self, host: &H) -> Result<EndPoints> {
-        let known = self.known_end_points().clone();
+    /// Returns the endpoints, discovering them if needed. They are cached until one returns 401, 403, 404 or 405.
+    pub(super) async fn endpoints<H: Host>(&self, host: &H) -> Result<Endpoints> {
+        let known = self.cached_endpoints().clone();
         if let Some(known) = known {
             return Ok(known);
         }
         let found = self.discover(host).await?;
-        *self.known_end_points() = Some(found.clone());
+        *self.cached_endpoints() = Some(found.clone());
         Ok(found)
     }
 
-    /// Looks for metadata between host and path, as the standard has them (section 9.2), and below the path, as Keycloak
-    /// has them. Where there are none, the standard's paths count.
-    async fn discover<H: Host>(&self, host: &H) -> Result<EndPoints> {
+    /// Tries the well-known segment before the base path (section 9.2), then after it (Keycloak). Falls back to the
+    /// standard endpoints if there is no metadata.
+    async fn discover<H: Host>(&self, host: &H) -> Result<Endpoints> {
         let path = self.settings.url.path().trim_end_matches('/');
         let mut targets = vec![[WELL_KNOWN, path].concat()];
         if !path.is_empty() {
@@ -60,16 +59,16 @@ impl Pdp {
         Ok(self.standard())
     }
 
-    /// The paths that the standard names (section 10.1).
-    fn standard(&self) -> EndPoints {
+    /// Returns the standard endpoints (section 10.1).
+    fn standard(&self) -> Endpoints {
         let below = |path| self.settings.url.join(path);
-        EndPoints { one: below("/access/v1/evaluation"), many: Some(below("/access/v1/evaluations")) }
+        Endpoints { one: below("/access/v1/evaluation"), many: Some(below("/access/v1/evaluations")) }
     }
 
-    /// The end points in the metadata. Metadata of another PDP are ignored (section 9.2.3): Cerbos behind TLS still
-    /// calls itself http://. An end point of another origin is an error, since it would get questions and the
-    /// credential.
-    fn named(&self, metadata: &Metadata) -> Result<Option<EndPoints>> {
+    /// Extracts the endpoints from `metadata`. Metadata for a different PDP is ignored (section 9.2.3): Cerbos reports
+    /// an `http://` URL even behind TLS. A cross-origin endpoint is an error, since it would receive the requests and
+    /// the credential.
+    fn named(&self, metadata: &Metadata) -> Result<Option<Endpoints>> {
         let url = &self.settings.url;
         let bare = |endpoint: &Endpoint| endpoint.path().trim_end_matches('/').to_owned();
         let named = Endpoint::parse(&metadata.policy_decision_point).ok();
@@ -79,9 +78,9 @@ impl Pdp {
         }
         let target = |text: &str| match Endpoint::parse(text) {
             Ok(endpoint) if endpoint.origin() == url.origin() => Ok(endpoint.target()),
-            _ => Err(pdp_error("the PDP's metadata names an end point at another origin than PDP_URL")),
+            _ => Err(pdp_error("the PDP's metadata lists an endpoint with a different origin from PDP_URL")),
         };
-        Ok(Some(EndPoints {
+        Ok(Some(Endpoints {
             one: target(&metadata.access_evaluation_endpoint)?,
             many: metadata.access_evaluations_endpoint.as_deref().map(target).transpose()?,
         }))

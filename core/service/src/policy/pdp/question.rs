@@ -1,4 +1,4 @@
-//! The question to a PDP, and the JSON for it: AuthZEN 1.0, sections 5, 6.1 and 7.1.
+//! PDP evaluation requests and their JSON encoding (AuthZEN 1.0, sections 5, 6.1 and 7.1).
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::json::without_nulls;
 use crate::purpose::Purpose;
 
-/// Whether this caller may do this with this secret.
+/// An evaluation request, which asks whether a caller may access a secret for a purpose.
 ///
 /// ```json
 /// {
@@ -35,11 +35,11 @@ use crate::purpose::Purpose;
 /// }
 /// ```
 ///
-/// Unknown values are left out, never null. The attributes of the secret are there twice, in `context` and as `properties`
-/// of the resource (section 5.2.1), since Cerbos does not show `context` to its conditions.
+/// Unknown values are omitted, never null. The secret's attributes appear both in `context` and in the resource's
+/// `properties` (section 5.2.1), since Cerbos does not expose `context` to its conditions.
 ///
-/// `resource.id` is the whole secret, so that a denial of a secret holds for each of its keys and versions. With
-/// `PDP_RESOURCE_ID=sha256` it is the hash of that URI, which is the property `uri` then.
+/// `resource.id` identifies the whole secret, so that a denial covers all its keys and versions. With
+/// `PDP_RESOURCE_ID=sha256` it is the hash of that URI, and the URI moves to the `uri` property.
 #[derive(Clone, Debug)]
 pub struct Question<'a> {
     /// The tenant: `context.tenant_id`.
@@ -64,37 +64,37 @@ pub struct ResourceAttributes {
     /// The subject that wrote the first version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,
-    /// When that was: ISO 8601 in UTC.
+    /// The creation time, in ISO 8601 format (UTC).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<String>,
 }
 
 impl ResourceAttributes {
-    /// The keys of a secret's `custom_metadata` that have these names.
+    /// Extracts the attributes from a secret's `custom_metadata`.
     pub(crate) fn of(metadata: &BTreeMap<String, String>) -> Self {
         let of = |key: &str| metadata.get(key).cloned();
         Self { owner: of("owner"), created_by: of("created_by"), created_at: of("created_at") }
     }
 }
 
-/// The whole secret of a canonical URI, and its key and version where it names them. Inside names, `#` and `?` are escaped.
+/// Splits a canonical URI into secret, key and version. This is safe because `#` and `?` are escaped within names.
 pub(crate) fn parts(uri: &str) -> (&str, Option<&str>, Option<&str>) {
     let (uri, version) = uri.split_once("?version=").map_or((uri, None), |(uri, version)| (uri, Some(version)));
     uri.split_once('#').map_or((uri, None, version), |(whole, key)| (whole, Some(key), version))
 }
 
-/// A question as the standard has it. What is not known is left out.
+/// Encodes an AuthZEN evaluation, omitting unknown values.
 fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
     let Question { tenant_id, caller, purpose, resource, attributes } = question;
     let ResourceAttributes { owner, created_by, created_at } = attributes;
-    // The names of RFC 9449 and RFC 8705.
+    // The member names come from RFC 9449 and RFC 8705.
     let sender_key = caller.sender_key.as_ref().map(|key| match key {
         SenderKey::Jkt(thumbprint) => json!({"jkt": thumbprint}),
         SenderKey::CertificateThumbprint(thumbprint) => json!({"x5t#S256": thumbprint}),
     });
     let (uri, key, version) = parts(resource);
     let id = if has_opaque_id { lower::encode_string(&Sha256::digest(uri)) } else { uri.to_owned() };
-    // Other providers may have versions that are no numbers.
+    // Other providers may have non-numeric versions.
     let version = version.map(|text| parse::whole(text).map_or_else(|_| json!(text), |number| json!(number)));
     let known = |object: Value| Some(without_nulls(object)).filter(|object| *object != json!({}));
     json!({
@@ -115,7 +115,7 @@ fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
             "cnf_binding": sender_key,
             "issuer": caller.issuer,
             "client_id": caller.client_id,
-            // Always a list, though a token may have a text: policies need one type.
+            // Always a list, even if the token has a string, so that policies handle only one type.
             "aud": Some(&caller.audience).filter(|audience| !audience.is_empty()),
             "token_jti": caller.token_jti,
             "correlation_id": caller.context.correlation_id,
@@ -127,12 +127,12 @@ fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
     })
 }
 
-/// The body of one question.
+/// Encodes the body of a single evaluation request.
 pub(super) fn one(question: &Question<'_>, has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
     body(&evaluation(question, has_opaque_id))
 }
 
-/// Whether two questions are about one secret and give it different properties.
+/// Returns `true` if two requests give the same secret different properties.
 pub(super) fn is_ambiguous(questions: &[Question<'_>]) -> bool {
     let mut seen = BTreeMap::new();
     questions.iter().any(|question| {
@@ -141,12 +141,12 @@ pub(super) fn is_ambiguous(questions: &[Question<'_>]) -> bool {
     })
 }
 
-/// The body of several questions. Each is complete, so that the PDP's log is easy to read.
+/// Encodes the body of a batch request. Each evaluation is self-contained, which keeps the PDP's log readable.
 pub(super) fn many(questions: &[Question<'_>], has_opaque_id: bool) -> Result<Zeroizing<Vec<u8>>> {
     let all: Vec<_> = questions.iter().map(|question| evaluation(question, has_opaque_id)).collect();
     body(&json!({"evaluations": all}))
 }
 
 fn body(value: &Value) -> Result<Zeroizing<Vec<u8>>> {
-    baokit_core::to_json(value).map_err(|_| pdp_error("the request to the PDP can't be written as JSON"))
+    baokit_core::to_json(value).map_err(|_| pdp_error("the request to the PDP can't be serialised as JSON"))
 }

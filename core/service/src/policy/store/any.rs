@@ -1,4 +1,4 @@
-//! The store that the settings name.
+//! Selects a store from the settings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::{MemoryStore, OpenBaoStore, Remembered, Store, Taken};
 use crate::error::Result;
 use crate::policy::Key;
 
-/// The key of the shared store.
+/// The setting that configures the shared store.
 const KEY: &str = "SECRETS_STORE";
 
 /// A store in memory, or in OpenBao.
@@ -26,11 +26,11 @@ pub enum AnyStore<H> {
 }
 
 impl<H: Host> AnyStore<H> {
-    /// The store that `SECRETS_STORE` names: `openbao+kv2://mount/prefix`. This client reads and writes it. If it isn't set,
-    /// the store is in memory.
+    /// Creates the store configured by `SECRETS_STORE` (`openbao+kv2://mount/prefix`), accessed through `client`.
+    /// Defaults to an in-memory store.
     ///
     /// # Errors
-    /// [`Code::InvalidSetting`] and the codes for an illegal URI; each names the key.
+    /// [`Code::InvalidSetting`] or a URI parsing error, naming the setting.
     pub fn from_lookup(client: &Arc<Client<H>>, lookup: impl Fn(&str) -> Option<String>) -> baokit_core::Result<Self> {
         match parse::with_plain_values(&lookup, |plain| Ok(plain(KEY)))?.filter(|text| !text.is_empty()) {
             Some(text) => Self::at(client, &text).map_err(|error| error.about(KEY)),
@@ -48,11 +48,11 @@ impl<H: Host> AnyStore<H> {
         Self::shared(client, client, uri.mount_wire(), uri.path_wire())
     }
 
-    /// A store in OpenBao, which `client` reads and writes; see [`OpenBaoStore`]. `callers` is the client that serves callers.
+    /// Creates an [`OpenBaoStore`] accessed through `client`. `callers` is the client that serves callers' requests.
     ///
     /// # Errors
-    /// [`Code::IllegalSegment`] and the others of mounts and paths; [`Code::InvalidSetting`] for a mount that callers may
-    /// name, on whichever server.
+    /// [`Code::IllegalSegment`] and other mount or path errors; [`Code::InvalidSetting`] if callers are allowed to use
+    /// a mount of that name, even on another server.
     pub fn shared(
         callers: &Client<H>,
         client: &Arc<Client<H>>,

@@ -1,30 +1,30 @@
-//! The rules for remembered decisions, as pure functions that all stores share.
+//! The logic for stored decisions, as pure functions shared by all stores.
 
 use std::time::Duration;
 
 use super::{Remembered, Taken};
 use crate::policy::Key;
 
-/// The decision, unless it has expired.
-pub(super) fn unexpired(there: Option<&Remembered>, wall: Duration) -> Option<&Remembered> {
-    there.filter(|there| wall < there.until)
+/// Returns the decision unless it has expired.
+pub(super) fn unexpired(stored: Option<&Remembered>, wall: Duration) -> Option<&Remembered> {
+    stored.filter(|stored| wall < stored.until)
 }
 
-/// Takes a use of a grant for a caller with this sender key. Returns the result, and the decision to store instead.
-pub(super) fn take(there: Option<&Remembered>, sender: Option<&Key>, wall: Duration) -> (Taken, Option<Remembered>) {
-    let Some(there) = unexpired(there, wall) else { return (Taken::Nothing, None) };
-    match (there.uses, there.sender.as_ref() == sender) {
-        (None, true) => (Taken::Denied(there.clone()), None),
+/// Consumes one use of a grant bound to `sender`. Returns the result and, if it changed, the decision to store.
+pub(super) fn take(stored: Option<&Remembered>, sender: Option<&Key>, wall: Duration) -> (Taken, Option<Remembered>) {
+    let Some(stored) = unexpired(stored, wall) else { return (Taken::Nothing, None) };
+    match (stored.uses, stored.sender.as_ref() == sender) {
+        (None, true) => (Taken::Denied(stored.clone()), None),
         (Some(_), false) => (Taken::OtherSender, None),
         (None, false) | (Some(0), true) => (Taken::Nothing, None),
         (Some(uses), true) => {
-            let rest = Remembered { uses: Some(uses - 1), ..there.clone() };
+            let rest = Remembered { uses: Some(uses - 1), ..stored.clone() };
             (Taken::Use(rest.clone()), Some(rest))
         }
     }
 }
 
-/// Whether a new decision may replace the one that is stored.
-pub(super) fn may_replace(there: Option<&Remembered>, new: &Remembered, wall: Duration) -> bool {
-    unexpired(there, wall).is_none_or(|there| there.uses.is_none() || there.sender == new.sender)
+/// Returns `true` if `new` may replace the stored decision.
+pub(super) fn may_replace(stored: Option<&Remembered>, new: &Remembered, wall: Duration) -> bool {
+    unexpired(stored, wall).is_none_or(|stored| stored.uses.is_none() || stored.sender == new.sender)
 }

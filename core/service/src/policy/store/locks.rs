@@ -1,8 +1,7 @@
-//! Locks by name, for the documents of a store: in one process, one request at a time changes a document.
+//! Per-document locks, so that only one request in a process updates a document at a time.
 //!
-//! Of several that change it at once only one could succeed, and the others would read and write again for nothing. And
-//! OpenBao 2.7 with Raft storage stands still for good where more than 128 requests at once read and write one key:
-//! what each of them holds, another waits for.
+//! Only one of several concurrent updates can succeed, so the others would waste reads and writes. Also, OpenBao 2.7
+//! with Raft storage deadlocks permanently if more than 128 concurrent requests read and write the same key.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -10,21 +9,21 @@ use std::time::Duration;
 
 use baokit_core::{Host, Requester, SharedRequest};
 
-/// The locks that are held, by name.
+/// The currently held locks, by name.
 #[derive(Default)]
 pub(super) struct Locks(Mutex<BTreeMap<String, SharedRequest>>);
 
-/// A lock that is held until this is dropped.
+/// A guard that releases the lock when dropped.
 pub(super) struct Lock<'a> {
     locks: &'a Locks,
     name: &'a str,
     requester: Requester,
-    /// Whether others held it before, who may have changed the document.
+    /// Whether the lock was contended, in which case the document may have changed.
     pub has_waited: bool,
 }
 
 impl Locks {
-    /// Waits for a lock; none if it is not free within the limit.
+    /// Acquires the lock for `name`. Returns `None` if that takes longer than `limit`.
     pub async fn lock<'a, H: Host>(&'a self, host: &H, name: &'a str, limit: Duration) -> Option<Lock<'a>> {
         let end = host.now().monotonic.saturating_add(limit);
         let mut has_waited = false;

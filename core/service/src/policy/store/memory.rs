@@ -1,4 +1,4 @@
-//! The store of one process: three bounded tables behind a lock.
+//! The in-process store: three bounded tables behind a lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,15 +14,15 @@ use crate::policy::Key;
 
 /// Stores grants, denials, and used proofs and tokens in the memory of this process.
 ///
-/// **Each process counts for itself**, and so does each isolate of an edge runtime: a grant with `max_uses: 1` can be used
-/// once in each of them, and so can a DPoP proof. After a restart the store is empty, and proofs from before are refused.
-/// To share it, use an [`OpenBaoStore`](super::OpenBaoStore) or implement [`Store`].
+/// **State is not shared between processes**, or between isolates of an edge runtime: a DPoP proof or a grant with
+/// `max_uses: 1` can be used once in each. After a restart, the store is empty and earlier proofs are rejected. To
+/// share state, use an [`OpenBaoStore`](super::OpenBaoStore) or implement [`Store`].
 ///
-/// It holds [`MemoryStore::CAPACITY`] used proofs, as many used tokens, and as many grants and denials: about 100 MiB when
-/// full. If it is full of proofs or tokens, requests are refused until some expire; one caller can take half of the places
-/// at most. If it is full of grants, the one that ends first is dropped, and the PDP is asked again.
+/// It holds up to [`MemoryStore::CAPACITY`] each of used proofs, used tokens and decisions: about 100 MiB when full.
+/// When the proof or token table is full, requests are rejected until entries expire; one caller can fill at most half
+/// of it. When the decision table is full, the entry that expires first is evicted, and the PDP is queried again.
 ///
-/// A change of the system's clock neither extends a grant nor allows a replay.
+/// Changing the system clock neither extends a grant nor allows a replay.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -51,28 +51,28 @@ pub struct MemoryStore {
 #[derive(Default)]
 struct Tables {
     proofs: Uses,
-    /// Apart from the proofs, since they are kept longer.
+    /// Separate from the proofs, since tokens are kept longer.
     tokens: Uses,
     decisions: Table<Remembered>,
 }
 
-/// Proofs or tokens that were used, and may not be used again.
+/// A set of used proofs or tokens.
 #[derive(Default)]
 struct Uses {
     table: Table<Used>,
-    /// How many of them are each caller's.
+    /// The number of entries per caller.
     by: BTreeMap<Key, usize>,
-    /// The latest end that was forgotten, on the wall clock.
+    /// The latest wall-clock expiry time of any evicted entry.
     forgotten: Duration,
 }
 
 struct Used {
     by: Key,
-    /// On the wall clock.
+    /// The wall-clock expiry time.
     until: Duration,
 }
 
-/// Entries by their key, and by their end on the monotonic clock.
+/// Entries indexed by key and by monotonic expiry time.
 struct Table<T> {
     entries: BTreeMap<Key, (Duration, T)>,
     ends: BTreeSet<(Duration, Key)>,
@@ -110,8 +110,7 @@ impl<T> Table<T> {
 }
 
 impl Uses {
-    /// Forgets entries that have expired on both clocks. If the wall clock was set back, an entry stays until it has
-    /// expired there too.
+    /// Evicts entries that have expired on both clocks. If the wall clock was set back, an entry stays until it has
     fn sweep(&mut self, now: Now) {
         while let Some((end, key)) = self.table.ends.first().copied().filter(|(end, _)| *end <= now.monotonic) {
             self.table.ends.remove(&(end, key));
@@ -132,14 +131,14 @@ impl Uses {
 
     fn insert(&mut self, key: &Key, by: &Key, until: Duration, now: Now, capacity: usize) -> Result<bool> {
         self.sweep(now);
-        // It may be one that was forgotten: if the clock was set back, or its caller was delayed.
+        // If the clock was set back or the caller was delayed, the entry may already have been evicted.
         if until <= self.forgotten || self.table.get(key).is_some() {
             return Ok(false);
         }
         let left = capacity.saturating_sub(self.table.entries.len());
         if self.by.get(by).copied().unwrap_or_default() >= left {
             let first = self.table.ends.first().map_or(Duration::ZERO, |(end, _)| end.saturating_sub(now.monotonic));
-            // In whole seconds, as in the header, and at least one.
+            // Round up to whole seconds for the `Retry-After` header.
             let wait = Duration::from_secs(first.as_secs().saturating_add(1));
             return Err(Error::new(Code::ReplayStoreFull).with_retry_after(wait));
         }
@@ -150,31 +149,31 @@ impl Uses {
 }
 
 impl MemoryStore {
-    /// The default capacity, for each of: used proofs, used tokens, grants with denials.
+    /// The default capacity of each table: used proofs, used tokens, and decisions.
     pub const CAPACITY: usize = 131_072;
 
-    /// An empty store of the default capacity.
+    /// Creates an empty store with the default capacity.
     #[must_use]
     pub fn new() -> Self {
         Self::with_capacity(Self::CAPACITY)
     }
 
-    /// An empty store for so many used proofs, as many used tokens, and as many grants and denials.
+    /// Creates an empty store that holds up to `entries` each of used proofs, used tokens and decisions.
     ///
-    /// With DPoP and `n` requests per second it needs `120 × n` entries, and twice as many if all requests come from one
-    /// caller. If each token can be used once and lasts an hour, it needs `3600 × n`.
+    /// With DPoP, `n` requests per second need `120 × n` entries, or twice that if they all come from one caller.
+    /// Single-use tokens with a one-hour lifetime need `3600 × n`.
     #[must_use]
     pub fn with_capacity(entries: usize) -> Self {
         Self { tables: Mutex::default(), capacity: entries.max(1) }
     }
 
     fn tables(&self) -> MutexGuard<'_, Tables> {
-        // No step between lock and release can panic.
+        // Nothing can panic while the lock is held.
         self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// A moment of the wall clock on the monotonic one.
+/// Converts a wall-clock time to a monotonic time.
 fn monotonic(until: Duration, now: Now) -> Duration {
     now.monotonic.saturating_add(until.saturating_sub(now.wall))
 }
@@ -188,9 +187,9 @@ impl Default for MemoryStore {
 impl Store for MemoryStore {
     fn begin(&self, now: Now) -> bool {
         let forgotten = &mut self.tables().proofs.forgotten;
-        // A store that is in use already knows its proofs.
+        // A store that is already in use knows which proofs it has seen.
         if forgotten.is_zero() {
-            // Proofs end so long after they were made. They name whole seconds, and those of this one are let pass.
+            // A proof expires `LEEWAY` after its `iat`, which is in whole seconds. Accept proofs from this second on.
             let second = Duration::from_secs(now.wall.as_secs());
             *forgotten = second.saturating_add(LEEWAY).saturating_sub(Duration::from_nanos(1));
         }

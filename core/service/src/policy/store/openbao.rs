@@ -1,29 +1,29 @@
-//! The store of several processes: documents in a KVv2 mount of OpenBao, each changed under check-and-set.
+//! A store shared between processes: documents in an OpenBao KVv2 mount, updated with check-and-set.
 //!
-//! | path below `mount/data/prefix/` | what is there | a window is |
+//! | path below `mount/data/prefix/` | contents | window length |
 //! |---|---|---|
-//! | `used/WINDOW/HASH` | a proof that was used, by the end of its window | 10 minutes |
-//! | `tokens/WINDOW/HASH` | a token that was used, by the time of its use | a day |
-//! | `grants/WINDOW/HASH` | a grant or denial, by the time it was made | an hour |
+//! | `used/WINDOW/HASH` | a used proof, by expiry time | 10 minutes |
+//! | `tokens/WINDOW/HASH` | a used token, by time of use | a day |
+//! | `grants/WINDOW/HASH` | a grant or denial, by creation time | an hour |
 //!
-//! `WINDOW` is a number: seconds since 1970, divided by the window's length. `HASH` is the key in hexadecimal. A
-//! document holds hashes, numbers, and the PDP's names of decision and policy; no secret, no token, no URI:
+//! `WINDOW` is the Unix time divided by the window length, and `HASH` is the key in hex. A document holds hashes,
+//! numbers, the decision ID and the policy version, but no secret, token or URI:
 //!
 //! ```json
 //! {"kind": "grant", "until_ms": 1800000300000, "uses": 2, "sender": "9f86…", "decision_id": "d-1", "writer": "a1b2…"}
 //! ```
 //!
-//! `writer` is random for each operation. Without it two processes that take the last use at once would write equal
-//! documents, and one whose answer was lost would take the other's for its own.
+//! `writer` is random for each operation. Without it, two processes racing for the last use would write identical
+//! documents, and one that lost its response would mistake the other's write for its own.
 //!
-//! **One place for each step.** A proof's window comes from its own end, so all who show it write the same path, and
-//! `cas=0` lets one of them through. A token may be shown again and again: it is noted in the window before this
-//! one and in this one, in that order, so that two processes on different sides of midnight meet in the one that
-//! they share. A grant that is not found in this hour is looked for in the one before, and ends within an hour.
+//! **Racing writers always share a path.** A proof's window is derived from its expiry time, so every request with it
+//! writes the same path, and `cas=0` admits only one. A token can be presented at any time, so it is recorded in the
+//! previous window and then in the current one: processes on either side of midnight still collide in one of them. A
+//! grant expires within an hour, so it is looked up in the current window and then in the previous one.
 //!
-//! **Nothing grows for ever.** Each write also deletes up to two documents, with their metadata, of windows that
-//! are three older than this one; see [`super::sweep`]. Nobody reads or writes there any more, also with clocks
-//! that are some minutes apart, so a late deletion meets nothing that lives.
+//! **Storage is bounded.** Each write also deletes up to two documents, with their metadata, from windows at least
+//! three behind the current one; see [`super::sweep`]. Those windows are unused even with a few minutes of clock skew,
+//! so a delayed deletion can't remove a live entry.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -41,7 +41,7 @@ use super::{Remembered, Store, Taken, decision};
 use crate::error::{Code, Error, Result};
 use crate::policy::Key;
 
-/// A kind of documents, and how long one of its windows is, in seconds.
+/// A category of documents, and its window length in seconds.
 #[derive(Clone, Copy)]
 pub(super) struct Folder {
     pub name: &'static str,
@@ -62,36 +62,35 @@ impl Folder {
     }
 }
 
-/// How often a change is tried while others win the check-and-set, and the longest pause between two tries, in
-/// milliseconds.
-const TRIES: u32 = 20;
-const PAUSE: u64 = 40;
+/// The limits for retrying after a check-and-set conflict.
+const MAX_ATTEMPTS: u32 = 20;
+const MAX_BACKOFF_MS: u64 = 40;
 
-const FOREIGN: &str = "an entry of the store is malformed, or another program wrote it";
-const CONTENDED: &str = "too many requests change the same entry of the store";
+const MALFORMED: &str = "a store entry is malformed or was written by another application";
+const CONTENDED: &str = "too many requests are updating the same store entry";
 
 /// Stores grants, denials, and used proofs and tokens in OpenBao, for all processes that use the same mount and prefix.
 ///
-/// Use a separate KVv2 mount that callers may not name. The client's token needs these rights, for mount `pep` and prefix
-/// `state`:
+/// Use a separate KVv2 mount that callers can't access. For mount `pep` and prefix `state`, the client's token needs
+/// these capabilities:
 ///
 /// ```hcl
 /// path "pep/data/state/*"     { capabilities = ["create", "read", "update"] }
 /// path "pep/metadata/state/*" { capabilities = ["list", "delete"] }
 /// ```
 ///
-/// A DPoP proof costs one write, a request with a grant one read and one write, and a token that can be used once two
-/// writes. Expired entries are deleted with later writes. A grant or denial ends after an hour at most. The clocks of the
-/// processes may differ by some minutes.
+/// A DPoP proof costs one write, a request with a grant one read and one write, and a single-use token two writes.
+/// Expired entries are deleted during later writes. Grants and denials last at most an hour. A few minutes of clock
+/// skew between processes is tolerated.
 ///
 /// If OpenBao fails, the request fails with [`Code::StoreUnreachable`]. Don't set `delete_version_after` on the mount.
 ///
-/// `SECRETS_STORE` sets it. Rust programs can also use `shared_store` of the builder of `baokit::Enforcer`.
+/// Configure it with `SECRETS_STORE`, or in Rust with `shared_store` on the `baokit::Enforcer` builder.
 pub struct OpenBaoStore<H> {
     client: Arc<Client<H>>,
     mount: Mount,
     prefix: SecretPath,
-    /// The real mount, if its path has more segments than was assumed: `team/pep` for `team` and `pep/state`.
+    /// The actual mount, if it has more segments than assumed: `team/pep` for mount `team` and prefix `pep/state`.
     found: OnceLock<Mount>,
     sweeper: Sweeper,
     locks: Locks,
@@ -134,7 +133,7 @@ impl Document {
         Self { kind, until_ms: millis(until), uses, sender, decision_id, policy_version, writer: String::new() }
     }
 
-    /// The decision in the document; none if it holds something else, or is malformed.
+    /// Returns the document's decision, or `None` if it is malformed or of another kind.
     fn decision(&self) -> Option<Remembered> {
         let sender = match &self.sender {
             None => None,
@@ -158,7 +157,7 @@ fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A document as it was read, and its version for the check-and-set; version 0 if there is none.
+/// A document and its version for check-and-set. The version is 0 if the document doesn't exist.
 #[derive(Default)]
 struct Snapshot {
     document: Option<Document>,
@@ -166,10 +165,10 @@ struct Snapshot {
 }
 
 impl<H: Host> OpenBaoStore<H> {
-    /// A store below this prefix of a KVv2 mount. It sends nothing yet.
+    /// Creates a store below `prefix` in a KVv2 mount. No request is sent yet.
     ///
     /// # Errors
-    /// [`baokit_core::Code::IllegalSegment`] and the other codes for an illegal mount or prefix.
+    /// [`baokit_core::Code::IllegalSegment`] or a related code if the mount or prefix is invalid.
     pub fn new(client: Arc<Client<H>>, mount: &str, prefix: &str) -> baokit_core::Result<Self> {
         let prefix = prefix.trim_end_matches('/');
         if prefix.is_empty() {
@@ -189,13 +188,13 @@ impl<H: Host> OpenBaoStore<H> {
         format!("{}/{}/{window}/{}", self.prefix.wire(), folder.name, key.to_hex())
     }
 
-    /// The mount, and the rest of the path below it.
+    /// Returns the actual mount, and `path` relative to it.
     fn locate<'a>(&'a self, path: &'a str) -> (&'a str, &'a str) {
         let mount = self.found.get().unwrap_or(&self.mount).wire();
         (mount, path.get(mount.len().saturating_sub(self.mount.wire().len())..).unwrap_or_default())
     }
 
-    /// Looks for a mount with a longer path, after this one was not found: a URI doesn't say where its mount ends.
+    /// Looks for a longer mount path after `mount` wasn't found, since a URI doesn't show where its mount ends.
     async fn finds_other_mount(&self, mount: &str) -> bool {
         if self.locate("").0 != mount {
             return true;
@@ -212,13 +211,13 @@ impl<H: Host> OpenBaoStore<H> {
     async fn read(&self, path: &str) -> Result<Snapshot> {
         let (mount, below) = self.locate(path);
         let mut secret = self.client.kv2_read(mount, below, None, ReadOptions::new()).await;
-        if is_no_mount(&secret) && self.finds_other_mount(mount).await {
+        if may_be_missing_mount(&secret) && self.finds_other_mount(mount).await {
             let (mount, below) = self.locate(path);
             secret = self.client.kv2_read(mount, below, None, ReadOptions::new()).await;
         }
         match secret {
             Ok(secret) => {
-                let document = Document::deserialize(secret.expose()).map_err(|_| store_error(FOREIGN))?;
+                let document = Document::deserialize(secret.expose()).map_err(|_| store_error(MALFORMED))?;
                 Ok(Snapshot { document: Some(document), version: secret.version() })
             }
             Err(error) if error.code() == CoreCode::SecretNotFound => Ok(Snapshot::default()),
@@ -226,8 +225,8 @@ impl<H: Host> OpenBaoStore<H> {
         }
     }
 
-    /// Changes one document. `step` returns the answer and the new document, if any; it is called again if another
-    /// writer was faster. `seen` is what is assumed to be stored, to save the first read.
+    /// Updates one document atomically. `step` returns the result and the new document, if any, and is called again
+    /// after a conflict. `seen` is the assumed current state, which saves the first read.
     async fn change<T>(
         &self,
         path: &str,
@@ -235,18 +234,18 @@ impl<H: Host> OpenBaoStore<H> {
         step: impl Fn(Option<&Document>) -> Result<(T, Option<Document>)>,
     ) -> Result<T> {
         let host = self.client.host();
-        // The wait for the lock counts too: after a long one there is one try.
+        // Waiting for the lock counts towards the deadline, so a long wait leaves only one attempt.
         let begun = host.now().monotonic;
         let is_late = || host.now().monotonic.saturating_sub(begun) >= self.client.settings().deadline();
         let Some(lock) = self.locks.lock(host, path, self.client.settings().deadline()).await else {
             return Err(store_error(CONTENDED));
         };
         let mut bytes = [0; 16];
-        // With equal names, two processes would each take the other's write for their own.
+        // Writer IDs must be unique, or two processes could each mistake the other's write for their own.
         host.try_random(&mut bytes).map_err(|_| store_error("the system has no source of randomness"))?;
         let writer = lower::encode_string(&bytes);
         let (mut before, mut seen) = (None, seen.filter(|_| !lock.has_waited));
-        for tries in 1..=TRIES {
+        for attempt in 1..=MAX_ATTEMPTS {
             let Snapshot { document, version } = match seen.take() {
                 Some(seen) => seen,
                 None => self.read(path).await?,
@@ -254,27 +253,27 @@ impl<H: Host> OpenBaoStore<H> {
             if document.as_ref().is_some_and(|document| document.writer == writer)
                 && let Some(answer) = before
             {
-                // An earlier try succeeded, and its answer was lost.
+                // An earlier attempt succeeded, but its response was lost.
                 return Ok(answer);
             }
             let (answer, next) = step(document.as_ref())?;
             let Some(next) = next else { return Ok(answer) };
             let value = serde_json::to_value(Document { writer: writer.clone(), ..next });
-            let value = SecretValue::from(value.map_err(|_| store_error("an entry can't be written as JSON"))?);
+            let value = SecretValue::from(value.map_err(|_| store_error("an entry can't be serialised as JSON"))?);
             let (mount, below) = self.locate(path);
             let written = self.client.kv2_write(mount, below, &value, Some(version)).await;
-            if is_no_mount(&written) && self.finds_other_mount(mount).await {
+            if may_be_missing_mount(&written) && self.finds_other_mount(mount).await {
                 continue;
             }
             match written {
                 Ok(_) => return Ok(answer),
-                // Another writer was faster, or the outcome is not known: the next read will tell.
+                // Another writer won, or the outcome is unknown. The next read resolves both cases.
                 Err(error) if matches!(error.code(), CoreCode::CasConflict | CoreCode::Indeterminate) => {
                     if is_late() {
                         return Err(failed(&error));
                     }
                     before = Some(answer);
-                    self.pause(tries).await;
+                    self.back_off(attempt).await;
                 }
                 Err(error) => return Err(failed(&error)),
             }
@@ -282,19 +281,19 @@ impl<H: Host> OpenBaoStore<H> {
         Err(store_error(CONTENDED))
     }
 
-    async fn pause(&self, tries: u32) {
+    async fn back_off(&self, attempt: u32) {
         let mut byte = [0];
         self.client.host().random(&mut byte);
-        let most = PAUSE.min(1 << tries.min(6));
+        let most = MAX_BACKOFF_MS.min(1 << attempt.min(6));
         let [byte] = byte;
         self.client.host().sleep(Duration::from_millis(u64::from(byte) * most / 256)).await;
     }
 
-    /// Records a use in one document: true if there was no other that still counts.
+    /// Records a use at `path`. Returns `false` if an unexpired use is already recorded.
     async fn use_once(&self, path: &str, until: Duration, now: Now) -> Result<bool> {
-        // There is nearly always no document, so one request will do.
+        // The document almost never exists, so skip the read.
         self.change(path, Some(Snapshot::default()), |document| match document {
-            Some(document) if document.kind != Kind::Used => Err(store_error(FOREIGN)),
+            Some(document) if document.kind != Kind::Used => Err(store_error(MALFORMED)),
             Some(document) if now.wall < document.until() => Ok((false, None)),
             _ => Ok((true, Some(Document::used(until)))),
         })
@@ -310,12 +309,12 @@ impl<H: Host> OpenBaoStore<H> {
 }
 
 fn decision_of(document: Option<&Document>) -> Result<Option<Remembered>> {
-    let malformed = || store_error(FOREIGN);
+    let malformed = || store_error(MALFORMED);
     document.map(|document| document.decision().ok_or_else(malformed)).transpose()
 }
 
-/// Whether there may be no such mount: OpenBao checks the policies first.
-fn is_no_mount<T>(result: &baokit_core::Result<T>) -> bool {
+/// Returns `true` if the mount may not exist. That includes a denial, because OpenBao checks policies first.
+fn may_be_missing_mount<T>(result: &baokit_core::Result<T>) -> bool {
     result.as_ref().is_err_and(|error| matches!(error.code(), CoreCode::MountNotFound | CoreCode::PermissionDenied))
 }
 
@@ -347,7 +346,7 @@ impl<H: Host> Store for OpenBaoStore<H> {
     }
 
     async fn put(&self, key: &Key, mut new: Remembered, now: Now) -> Result<bool> {
-        // Later, nobody looks for it in this window.
+        // Cap the lifetime at one window, since lookups go back only one window.
         new.until = new.until.min(now.wall.saturating_add(GRANTS.length()));
         let path = self.path(GRANTS, GRANTS.window(now.wall), key);
         let is_put = self
@@ -363,16 +362,16 @@ impl<H: Host> Store for OpenBaoStore<H> {
     async fn take_use(&self, key: &Key, sender: Option<&Key>, now: Now) -> Result<Taken> {
         let window = GRANTS.window(now.wall);
         for window in [window, window.saturating_sub(1)] {
-            let (is_there, taken) = self
+            let (exists, taken) = self
                 .change(&self.path(GRANTS, window, key), None, |document| {
                     let old = decision_of(document)?;
                     let (taken, rest) = decision::take(old.as_ref(), sender, now.wall);
-                    let is_there = decision::unexpired(old.as_ref(), now.wall).is_some();
-                    Ok(((is_there, taken), rest.map(Document::of)))
+                    let exists = decision::unexpired(old.as_ref(), now.wall).is_some();
+                    Ok(((exists, taken), rest.map(Document::of)))
                 })
                 .await?;
-            // The newer of two counts, even if its uses are spent.
-            if is_there {
+            // The newer grant wins, even if it has no uses left.
+            if exists {
                 return Ok(taken);
             }
         }

@@ -1,7 +1,7 @@
 //! Deletes expired documents from OpenBao, a few with each write, so that no background task is needed.
 //!
-//! Documents lie in folders by windows of time. Where a window is three older than this one, nobody reads or writes
-//! it any more. A write adds one document and deletes two at most, so old windows get smaller.
+//! Documents are grouped into folders by time window. A window three or more behind the current one is no longer used.
+//! Each write adds one document and deletes up to two, so old windows drain.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,17 +12,16 @@ use base16ct::lower;
 
 use crate::policy::Key;
 
-/// After so many windows, a window is over for the clocks of all processes.
-const OLD: u64 = 3;
-/// How many documents one write deletes, and how many names it fetches when it has none.
-const DELETED: usize = 2;
-const PAGE: usize = 64;
-/// How many windows are looked at, of which the oldest come first.
-const WINDOWS: usize = 16;
-/// How long it may delay the request.
-const LIMIT: Duration = Duration::from_secs(1);
-/// How long it pauses after a failure.
-const PAUSE: Duration = Duration::from_secs(30);
+/// The number of windows after which no process uses a window, even with clock skew.
+const EXPIRED_AFTER_WINDOWS: u64 = 3;
+const DELETES_PER_WRITE: usize = 2;
+/// The number of names fetched when the deletion queue is empty.
+const PAGE_SIZE: usize = 64;
+/// The number of windows listed, oldest first.
+const MAX_WINDOWS: usize = 16;
+/// The maximum delay that a sweep adds to a request.
+const TIMEOUT: Duration = Duration::from_secs(1);
+const FAILURE_BACKOFF: Duration = Duration::from_secs(30);
 
 /// The documents to delete, by folder.
 #[derive(Default)]
@@ -30,13 +29,13 @@ pub(super) struct Sweeper(Mutex<BTreeMap<&'static str, Plan>>);
 
 #[derive(Default)]
 struct Plan {
-    /// Paths that are to be deleted.
+    /// The paths queued for deletion.
     paths: Vec<String>,
-    /// The window in which nothing was left to delete: there is nothing to do before the next one.
+    /// The window in which a sweep last found nothing. Sweeping resumes in the next window.
     done: Option<u64>,
-    /// When it may go on, on the monotonic clock, after OpenBao refused or was slow.
+    /// The monotonic time at which sweeping resumes after a failure or timeout.
     paused_until: Duration,
-    /// Whether the last page of names began in the middle of a folder. The next one begins at its start then.
+    /// Whether the last listing started at a random position. If so, the next one starts at the beginning.
     began_inside: bool,
 }
 
@@ -46,8 +45,7 @@ enum Job {
 }
 
 impl Sweeper {
-    /// Does one piece of work in a folder, in which this is the window of now. `root` is its path, with a slash behind
-    /// it.
+    /// Runs one sweep step in `folder`. `root` is its path with a trailing slash, and `now` is the current window.
     pub async fn sweep<H: Host>(&self, client: &Client<H>, mount: &str, root: &str, folder: &'static str, now: u64) {
         let host = client.host();
         let work = async {
@@ -65,9 +63,9 @@ impl Sweeper {
                 }
             }
         };
-        // Without the right to list or delete, or the time for it, other processes do it.
-        if !matches!(within(host, LIMIT, work).await, Some(Ok(()))) {
-            self.plan(folder, |plan| plan.paused_until = host.now().monotonic.saturating_add(PAUSE));
+        // After an error or timeout, back off and leave the work to other processes.
+        if !matches!(within(host, TIMEOUT, work).await, Some(Ok(()))) {
+            self.plan(folder, |plan| plan.paused_until = host.now().monotonic.saturating_add(FAILURE_BACKOFF));
         }
     }
 
@@ -83,7 +81,7 @@ impl Sweeper {
                 plan.began_inside = !plan.began_inside;
                 return Some(Job::Find { inside: plan.began_inside });
             }
-            let keep = plan.paths.len().saturating_sub(DELETED);
+            let keep = plan.paths.len().saturating_sub(DELETES_PER_WRITE);
             Some(Job::Delete(plan.paths.split_off(keep)))
         })
     }
@@ -93,7 +91,7 @@ impl Sweeper {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Plan>> {
-        // A panic leaves valid paths behind.
+        // The queued paths are still valid after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -105,8 +103,8 @@ async fn delete<H: Host>(client: &Client<H>, mount: &str, paths: &[String]) -> R
     Ok(())
 }
 
-/// A page of names in the oldest expired window, from its start or from a random place, so that several processes don't
-/// all delete the same documents.
+/// Lists a page of names in the oldest expired window. If `inside` is set, it starts at a random position, so that
+/// processes don't all delete the same documents.
 async fn find_expired<H: Host>(
     client: &Client<H>,
     mount: &str,
@@ -114,11 +112,11 @@ async fn find_expired<H: Host>(
     now: u64,
     inside: bool,
 ) -> Result<Vec<String>> {
-    let windows = client.kv2_list(mount, root)?.limit(WINDOWS).next(client).await?.unwrap_or_default();
+    let windows = client.kv2_list(mount, root)?.limit(MAX_WINDOWS).next(client).await?.unwrap_or_default();
     let old = windows.iter().filter_map(|name| name.strip_suffix('/')?.parse::<u64>().ok());
-    let Some(window) = old.filter(|window| window.saturating_add(OLD) <= now).min() else { return Ok(Vec::new()) };
+    let Some(window) = old.filter(|window| window.saturating_add(EXPIRED_AFTER_WINDOWS) <= now).min() else { return Ok(Vec::new()) };
     let folder = format!("{root}{window}/");
-    let mut pages = client.kv2_list(mount, &folder)?.limit(PAGE);
+    let mut pages = client.kv2_list(mount, &folder)?.limit(PAGE_SIZE);
     if inside {
         let mut byte = [0];
         client.host().random(&mut byte);
