@@ -1,5 +1,5 @@
-//! What a client of the cluster needs inside it: a KVv2 engine at `secret`, a policy that allows what baokit does
-//! there and nothing else, and an AppRole credential that is kept in `client.json`. And an audit device.
+//! Provisions the cluster for clients: a KVv2 engine at `secret`, a policy limited to baokit's operations on it, an
+//! AppRole credential (stored in `client.json`), and an audit device.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -13,41 +13,41 @@ use zeroize::Zeroizing;
 use crate::cluster::Cluster;
 use crate::config::AUDIT;
 use crate::folder::Folder;
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result, files};
 
-/// The engine's mount.
+/// The mount path of the KVv2 engine.
 pub(crate) const MOUNT: &str = "secret";
 
-/// The name of the policy, and of the role that has it.
+/// The name of the policy and of the AppRole that uses it.
 const NAME: &str = "crudservice";
 
-/// Where AppRole is mounted.
+/// The mount path of the AppRole auth method.
 const APP_ROLE: &str = "approle";
 
-/// How long a token lives at first, and at most with its renewals.
+/// The initial TTL of a token, and its maximum TTL including renewals.
 const TOKEN_TTL: Duration = Duration::from_secs(20 * 60);
 const TOKEN_MAX_TTL: Duration = Duration::from_secs(4 * 60 * 60);
 
-/// How long a secret id lives. `up` gives it its whole life again once half of it is over.
+/// The TTL of a secret ID. `up` resets it once half of it has elapsed.
 const SECRET_ID_TTL: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// How long a standby may be behind with a mount or a policy: a second, mostly.
-const KNOWN: Duration = Duration::from_secs(30);
+/// How long to wait for a mount or policy to reach the standbys. This usually takes a second.
+const REPLICATION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A path that is allowed and that nobody writes.
-const PROBE: &str = "ha-cluster/probe";
+/// A path that the policy allows and that is never written.
+const PROBE_PATH: &str = "ha-cluster/probe";
 
-/// The rights of a client, and a word to whoever finds them on the server.
+/// The client policy, with a header for operators who find it on the server.
 const POLICY: &str = concat!("# Written by ha-cluster up; changes are overwritten.\n", include_str!("policy.hcl"));
 
-/// What a client logs in with, by AppRole.
+/// The AppRole credential that clients log in with.
 #[derive(Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Credentials {
-    /// The role id.
+    /// The role ID.
     pub role_id: SecretValue,
-    /// The secret id.
+    /// The secret ID.
     pub secret_id: SecretValue,
 }
 
@@ -58,7 +58,7 @@ impl std::fmt::Debug for Credentials {
 }
 
 impl Credentials {
-    /// The credential in `client.json`; none where there is no such file, or it holds something else.
+    /// Loads `client.json`. Returns `None` if the file is missing or invalid.
     pub(crate) fn load(folder: &Folder) -> Result<Option<Self>> {
         let text = files::read(&folder.credentials())?.map(Zeroizing::new);
         let credentials: Option<Self> = text.and_then(|text| serde_json::from_str(&text).ok());
@@ -68,17 +68,17 @@ impl Credentials {
     fn save(&self, folder: &Folder) -> Result<()> {
         let text = serde_json::to_string_pretty(self)
             .map(Zeroizing::new)
-            .map_err(|_| Error::new("the client's credential could not be written as JSON", "run `up` again"))?;
+            .map_err(|_| Error::new("could not serialize the client credential", "run `up` again"))?;
         files::replace(&folder.credentials(), text.as_bytes())
     }
 }
 
-/// Brings all of it in order; says what was changed.
+/// Creates or repairs all of these resources, and returns a description of each change.
 pub(crate) async fn ensure(cluster: &Cluster) -> Result<Vec<&'static str>> {
     let operator = cluster.operator()?;
     let mut changed = Vec::new();
     if ensure_audit(cluster, &operator).await? {
-        changed.push("turned the audit on (audit.log of each node)");
+        changed.push("enabled auditing (audit.log on each node)");
     }
     if ensure_engine(&operator).await? {
         changed.push("enabled KVv2 at secret");
@@ -87,15 +87,15 @@ pub(crate) async fn ensure(cluster: &Cluster) -> Result<Vec<&'static str>> {
         changed.push("wrote the policy crudservice");
     }
     if ensure_role(&operator).await? {
-        changed.push("made the AppRole crudservice");
+        changed.push("created the AppRole crudservice");
     }
     changed.extend(ensure_credentials(cluster, &operator).await?);
-    known_everywhere(cluster).await?;
+    wait_for_replication(cluster).await?;
     Ok(changed)
 }
 
-/// A node that starts loads the audit device of its node.hcl. One that was running before `up` wrote it there is told to
-/// read the file again.
+/// Enables the audit device. Nodes load it from `node.hcl` at startup, so this reloads nodes that were already running
+/// when `up` added it to the file.
 async fn ensure_audit(cluster: &Cluster, operator: &Client) -> Result<bool> {
     let is_on = async || -> Result<bool> {
         let devices = operator.request("GET", "sys/audit", None).await?;
@@ -107,11 +107,11 @@ async fn ensure_audit(cluster: &Cluster, operator: &Client) -> Result<bool> {
     for (id, _) in cluster.nodes() {
         cluster.service(id)?.reload()?;
     }
-    let patience = Patience::of(KNOWN);
+    let poller = Poller::new(REPLICATION_TIMEOUT);
     while !is_on().await? {
-        if !patience.wait().await {
-            let what = format!("the nodes did not turn on the audit device {AUDIT} {}", patience.within());
-            return Err(Error::new(what, "see `logs`, mend what it names, and run `up` again"));
+        if !poller.wait().await {
+            let what = format!("the nodes did not enable the audit device {AUDIT} {}", poller.within());
+            return Err(Error::new(what, "check `logs`, fix the error, and run `up` again"));
         }
     }
     Ok(true)
@@ -121,7 +121,7 @@ async fn ensure_engine(operator: &Client) -> Result<bool> {
     match operator.sys().mounts().await?.get(&format!("{MOUNT}/")) {
         Some(mount) if mount.is_kv2() => Ok(false),
         Some(mount) => Err(Error::new(
-            format!("at {MOUNT} an engine of type {} is mounted, which is no KVv2", mount.kind),
+            format!("the engine mounted at {MOUNT} has type {} and is not KVv2", mount.kind),
             format!("move it elsewhere or disable it (`bao secrets disable {MOUNT}` deletes its content)"),
         )),
         None => {
@@ -146,7 +146,7 @@ async fn ensure_role(operator: &Client) -> Result<bool> {
         Some(auth) if auth.kind == APP_ROLE => {}
         Some(auth) => {
             return Err(Error::new(
-                format!("at auth/{APP_ROLE} the method {} is mounted, not AppRole", auth.kind),
+                format!("auth/{APP_ROLE} is the {} auth method, not AppRole", auth.kind),
                 format!("disable it (`bao auth disable {APP_ROLE}`), then run `up` again"),
             ));
         }
@@ -161,7 +161,7 @@ async fn ensure_role(operator: &Client) -> Result<bool> {
         Ok(role) if role == wanted => {}
         Err(error) if error.code() != Code::NotFound => return Err(error.into()),
         _ => {
-            // Otherwise, the server's limit counts for secret ids too: 32 days.
+            // Without this, the server's maximum TTL of 32 days would also cap secret IDs.
             let limit = json!({"max_lease_ttl": format!("{}s", SECRET_ID_TTL.as_secs())});
             operator.request("POST", &format!("sys/auth/{APP_ROLE}/tune"), Some(limit.into())).await?;
             app_role.put_role(NAME, &wanted).await?;
@@ -171,13 +171,14 @@ async fn ensure_role(operator: &Client) -> Result<bool> {
     Ok(changed)
 }
 
-/// Keeps a credential that works: programs that were given it go on. Says what was changed.
+/// Ensures that `client.json` holds a valid credential, and returns what changed. A working credential is kept, because
+/// applications may be using it.
 async fn ensure_credentials(cluster: &Cluster, operator: &Client) -> Result<Option<&'static str>> {
     if let Some(Credentials { secret_id, .. }) = Credentials::load(cluster.folder())? {
         match cluster.client_builder()?.build()?.lookup_self().await {
             Ok(_) => {
                 let is_extended = extend(operator, &secret_id).await?;
-                return Ok(is_extended.then_some("extended the secret id (client.json)"));
+                return Ok(is_extended.then_some("extended the secret ID (client.json)"));
             }
             Err(error) if error.code() == Code::AuthenticationFailed => {}
             Err(error) => return Err(error.into()),
@@ -187,12 +188,12 @@ async fn ensure_credentials(cluster: &Cluster, operator: &Client) -> Result<Opti
     let role_id = app_role.role_id(NAME).await?;
     let secret_id = app_role.secret_id(NAME).await?.secret_id;
     Credentials { role_id, secret_id }.save(cluster.folder())?;
-    Ok(Some("made a secret id (client.json)"))
+    Ok(Some("generated a secret ID (client.json)"))
 }
 
-/// Gives a secret id its whole life again where less than half is left, or where it has no end. OpenBao can't change
-/// its end, so it is removed and registered anew with the same value. A log-in in the few milliseconds between is
-/// refused.
+/// Resets the TTL of a secret ID that has less than half of it left or never expires. OpenBao can't change the expiry,
+/// so the secret ID is destroyed and registered again with the same value. Logins fail for the few milliseconds in
+/// between.
 async fn extend(operator: &Client, secret_id: &SecretValue) -> Result<bool> {
     let send = async |action: &str| {
         let body = json!({"secret_id": secret_id.expose_str()?}).into();
@@ -200,42 +201,42 @@ async fn extend(operator: &Client, secret_id: &SecretValue) -> Result<bool> {
     };
     let found = send("secret-id/lookup").await?;
     let end = found.expose().pointer("/data/expiration_time").and_then(|end| end.as_str()).unwrap_or_default();
-    // One without an end is said to end in the year 1.
+    // OpenBao reports the year 1 for a secret ID that never expires.
     if end >= day(SystemTime::now() + SECRET_ID_TTL / 2).as_str() {
         return Ok(false);
     }
-    let patience = Patience::of(KNOWN);
+    let poller = Poller::new(REPLICATION_TIMEOUT);
     loop {
-        // If the leader fails in between, both are sent again: programs were given this secret id.
+        // Retry both requests if the leader fails between them: applications depend on this secret ID.
         let _ = send("secret-id/destroy").await;
         match send("custom-secret-id").await {
             Ok(_) => return Ok(true),
-            Err(error) if !patience.wait().await => return Err(error.into()),
+            Err(error) if !poller.wait().await => return Err(error.into()),
             Err(_) => {}
         }
     }
 }
 
-/// The day of this moment in UTC, such as `2026-01-31`: OpenBao's times begin so.
+/// Formats the UTC date of `time`, such as `2026-01-31`. This is a prefix of OpenBao's timestamp format.
 fn day(time: SystemTime) -> String {
     let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     let date = ASN1Time::from_timestamp(i64::try_from(seconds).unwrap_or(i64::MAX)).map(|time| time.to_datetime());
     date.map(|date| date.date().to_string()).unwrap_or_default()
 }
 
-/// Waits until every node knows the engine, the policy and the role: a standby is a moment behind.
-async fn known_everywhere(cluster: &Cluster) -> Result<()> {
-    let patience = Patience::of(KNOWN);
+/// Waits until the engine, the policy and the role have replicated to every node.
+async fn wait_for_replication(cluster: &Cluster) -> Result<()> {
+    let poller = Poller::new(REPLICATION_TIMEOUT);
     for (id, url) in cluster.nodes() {
         let client = cluster.client_builder()?.urls([url]).build()?;
         loop {
-            let error = match client.kv2(MOUNT).read(PROBE).await {
+            let error = match client.kv2(MOUNT).read(PROBE_PATH).await {
                 Ok(_) => break,
                 Err(error) if error.code() == Code::SecretNotFound => break,
                 Err(error) => error,
             };
-            if !patience.wait().await {
-                let what = format!("{id} did not serve the client's credential {}", patience.within());
+            if !poller.wait().await {
+                let what = format!("a read with the client credential did not succeed on {id} {}", poller.within());
                 return Err(Error::from(error).during(what));
             }
         }

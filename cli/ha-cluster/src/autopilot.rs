@@ -1,26 +1,26 @@
-//! How well a cluster is, as its leader and its nodes see it: each node's lag, and how many nodes may fail now.
+//! Cluster health as reported by the leader and the nodes: replication lag and failure tolerance.
 
 use std::fmt;
 
 use baokit::{Client, Origin};
 use serde::Serialize;
 
-use crate::cluster::PROBE;
-use crate::remote::{ask_all, node_at};
+use crate::cluster::PROBE_TIMEOUT;
+use crate::remote::{query_all, node_at};
 use crate::snapshot::leader;
 use crate::{Error, Result};
 
-/// The members of a cluster, and how many of them may fail.
+/// The members of a cluster and its failure tolerance.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Autopilot {
-    /// Whether all members are well.
+    /// Whether all members are healthy.
     pub healthy: bool,
-    /// How many voters may fail now while the others can still write.
+    /// How many more voters can fail without losing the quorum.
     pub may_fail: usize,
-    /// How many voters must be up.
+    /// The number of voters needed for a quorum.
     pub quorum: usize,
-    /// The members, in the order of their ids.
+    /// The members, sorted by ID.
     pub members: Vec<Member>,
 }
 
@@ -28,38 +28,38 @@ pub struct Autopilot {
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Member {
-    /// Its Raft id.
+    /// The Raft node ID.
     pub id: String,
-    /// Its address for clients; none if it hasn't been heard of for long.
+    /// The API address, or `None` if the node has been out of contact for a long time.
     pub url: Option<String>,
-    /// Its version of OpenBao.
+    /// The OpenBao version.
     pub version: String,
-    /// Whether it leads.
+    /// Whether the node is the leader.
     pub leader: bool,
-    /// Whether it has a vote.
+    /// Whether the node is a voter.
     pub voter: bool,
-    /// Whether the leader hears of it, and it is unsealed where it can be asked.
+    /// Whether autopilot considers the node healthy and, if it was queried directly, it is unsealed.
     pub up: bool,
-    /// How many entries of the Raft log it lacks.
+    /// How many Raft log entries the node is behind the leader.
     pub lag: u64,
-    /// How long before now the leader heard of it, as `1.2s`.
+    /// The time since the leader's last contact with the node, such as `1.2s`.
     pub last_contact: String,
 }
 
 impl Autopilot {
-    /// Asks the client's cluster. [`connect`](crate::connect) makes a client that knows all nodes.
+    /// Queries the cluster. Use [`connect`](crate::connect) to get a client that knows all nodes.
     ///
-    /// Autopilot notices after some 10 s that a node is down. So the nodes are asked, too.
+    /// Autopilot takes about 10 s to notice that a node is down, so each node is also queried directly.
     ///
     /// # Errors
-    /// If there is no leader, or the client may not read `sys/storage/raft/autopilot/state`.
+    /// Fails if there is no leader, or the client may not read `sys/storage/raft/autopilot/state`.
     pub async fn look(client: &Client) -> Result<Self> {
         let (url, _) = leader(client).await?;
         let at_leader = client.sys().at(&url)?;
         let state = at_leader.raft().autopilot_state().await?;
         let nodes = at_leader.ha_status().await.unwrap_or_default();
-        let probe = client.timeout(PROBE);
-        let health = ask_all(&probe, |client, url| async move { client.sys().at(&url)?.health().await }).await;
+        let probe = client.timeout(PROBE_TIMEOUT);
+        let health = query_all(&probe, |client, url| async move { client.sys().at(&url)?.health().await }).await;
         let asked: Vec<&str> = client.settings().nodes().iter().map(Origin::as_str).collect();
         let newest = state.servers.get(&state.leader).map_or(0, |leader| leader.last_index);
 
@@ -93,24 +93,24 @@ impl Autopilot {
         })
     }
 
-    /// One JSON object.
+    /// Serializes the report as a JSON object.
     ///
     /// # Errors
-    /// None that should happen.
+    /// Fails only if serialization fails, which is a bug.
     pub fn to_json(&self) -> Result<String> {
         let text = serde_json::to_string_pretty(self);
         text.map(|text| text + "\n")
-            .map_err(|error| Error::new(format!("could not write JSON: {error}"), "report this"))
+            .map_err(|error| Error::new(format!("could not write JSON: {error}"), "please report this bug"))
     }
 }
 
-/// `2.026194082s` → `2s`.
-fn whole(duration: &str) -> String {
+/// Drops the fraction from a duration: `2.026194082s` → `2s`.
+fn truncate_fraction(duration: &str) -> String {
     let (whole, rest) = duration.split_once('.').unwrap_or((duration, ""));
     format!("{whole}{}", rest.trim_start_matches(|c: char| c.is_ascii_digit()))
 }
 
-/// A table for people.
+/// Formats the report as a table.
 impl fmt::Display for Autopilot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let width = self.members.iter().map(|member| member.id.len()).max().unwrap_or(0).max("node".len());
@@ -128,13 +128,13 @@ impl fmt::Display for Autopilot {
                 "{:width$}  {role:9}  {state:5}  {:>14}  {:>12}  {:7}  {url}",
                 member.id,
                 member.lag,
-                whole(&member.last_contact),
+                truncate_fraction(&member.last_contact),
                 member.version
             )?;
         }
         let voters = self.members.iter().filter(|member| member.voter);
         let (all, up) = (voters.clone().count(), voters.filter(|member| member.up).count());
         let nodes = if self.may_fail == 1 { "node" } else { "nodes" };
-        writeln!(f, "{} {nodes} may fail: {up} of {all} voters are up, and {} must be", self.may_fail, self.quorum)
+        writeln!(f, "{} {nodes} may fail: {up} of {all} voters are up, and the quorum is {}", self.may_fail, self.quorum)
     }
 }

@@ -1,10 +1,10 @@
-//! Replaces the private CA without cutting a client off.
+//! Rotates the private CA without interrupting clients.
 //!
-//! 1. `ca.crt` gets the new CA beside the old one, and HAProxy loads it.
-//! 2. The nodes get certificates of the new CA, one by one, by SIGHUP.
-//! 3. The old CA leaves `ca.crt`.
+//! 1. The new CA is added to `ca.crt`, and HAProxy is reloaded.
+//! 2. Each node in turn gets a certificate from the new CA and loads it on SIGHUP.
+//! 3. The old CA is removed from `ca.crt`.
 //!
-//! Each step looks at the files and at what the nodes show, so a change that was interrupted goes on where it was.
+//! Each step inspects the files and the certificates that the nodes present, so an interrupted rotation can be resumed.
 
 mod hosts;
 
@@ -13,19 +13,20 @@ use std::time::{Duration, SystemTime};
 use baokit::Client;
 
 pub use self::hosts::HostCertificates;
-use crate::cluster::{Cluster, PROBE};
+use crate::cluster::{Cluster, PROBE_TIMEOUT};
 use crate::node::NodeId;
 use crate::pki::{Authorities, Authority, Due};
 use crate::process::ProcessState;
 use crate::up::{Outcome, Step};
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result, balancer};
 
-/// How long clients have to read `ca.crt`: a handshake that began with the old file takes no longer.
-const READ: Duration = Duration::from_secs(5);
+/// How long clients get to pick up the new `ca.crt`. A handshake that began with the old file finishes within this
+/// time.
+const CLIENT_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
-/// How long a node may take to load its certificate. It needs a moment.
-const LOADS: Duration = Duration::from_secs(30);
+/// How long to wait for a node to load its certificate. This is normally almost immediate.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 type Progress<'a> = &'a (dyn Fn(&Step<'_>) + Send + Sync);
 
@@ -34,23 +35,23 @@ impl Cluster {
     /// [`Cluster::rotate_certificates`].
     ///
     /// # Errors
-    /// Where a node doesn't run, or HAProxy can't load the file.
+    /// Fails if a node is not running, or HAProxy can't load the file.
     pub async fn add_authority(&self, progress: Progress<'_>) -> Result<()> {
         let _lock = self.folder().lock().await?;
         add(&self.running()?, progress).await.map(drop)
     }
 
-    /// Replaces the private CA and the nodes' certificates while clients work. They need `ca.crt` as a file, which
-    /// baokit's clients read again by themselves. Takes about 10 s; a change that was interrupted goes on.
+    /// Rotates the private CA and the node certificates without downtime. Clients must be configured with the path of
+    /// `ca.crt`, which baokit reloads automatically. Takes about 10 s, and resumes an interrupted rotation.
     ///
     /// # Errors
-    /// Where a node doesn't run, or doesn't load its new certificate. Clients then still trust both CAs.
+    /// Fails if a node is not running or doesn't load its new certificate. Clients then still trust both CAs.
     pub async fn rotate_certificates(&self, progress: Progress<'_>) -> Result<()> {
         let _lock = self.folder().lock().await?;
         replace(&self.running()?, progress).await
     }
 
-    /// The cluster with the nodes that it has now. One that is down could not show that it has its new certificate.
+    /// Reloads the cluster state and checks that all nodes are running: a new certificate can't be verified otherwise.
     fn running(&self) -> Result<Self> {
         let cluster = Self::open(self.path())?;
         for (id, _) in cluster.nodes() {
@@ -64,11 +65,12 @@ impl Cluster {
     }
 }
 
-/// Does what `up` has to do about a CA that ends soon.
+/// Performs the rotation step that is due if the CA expires soon. Called by `up`.
 pub(crate) async fn renew(cluster: &Cluster, progress: Progress<'_>) -> Result<()> {
     let authorities = Authorities::load(cluster.folder())?;
     match authorities.due() {
-        // `up` has just made HAProxy read `ca.crt`. Otherwise the next `rotate-certs` would end this change, and make no CA.
+        // `up` has just made HAProxy load `ca.crt`, so finish the interrupted rotation. Otherwise the next
+        // `rotate-certs` would only finish it, without creating a new CA.
         Due::Nothing if authorities.has_changed() => authorities.remove_old_key(),
         Due::Nothing => Ok(()),
         Due::Add => add(cluster, progress).await.map(drop),
@@ -76,7 +78,7 @@ pub(crate) async fn renew(cluster: &Cluster, progress: Progress<'_>) -> Result<(
     }
 }
 
-fn say(progress: Progress<'_>, text: String, outcome: Outcome) {
+fn report(progress: Progress<'_>, text: String, outcome: Outcome) {
     progress(&Step { name: "certificates", text, outcome });
 }
 
@@ -86,10 +88,10 @@ async fn add(cluster: &Cluster, progress: Progress<'_>) -> Result<Authorities> {
     if is_new {
         authorities.add(cluster.name())?;
     }
-    // It reads the file only when it loads its configuration, which names the CAs.
+    // HAProxy reads `ca.crt` only with its configuration, which lists the CAs so that a new one triggers a reload.
     balancer::ensure(cluster).await?;
-    let text = format!("{} holds the old CA and the new one, and clients trust both", cluster.ca_file().display());
-    say(progress, text, if is_new { Outcome::Changed } else { Outcome::Unchanged });
+    let text = format!("{} contains the old and the new CA, and clients trust both", cluster.ca_file().display());
+    report(progress, text, if is_new { Outcome::Changed } else { Outcome::Unchanged });
     Ok(authorities)
 }
 
@@ -100,32 +102,32 @@ async fn replace(cluster: &Cluster, progress: Progress<'_>) -> Result<()> {
         wait_for_clients(cluster, progress).await;
         for (id, url) in cluster.nodes() {
             let outcome = renew_node(cluster, authorities.newest()?, id, &url).await?;
-            say(progress, format!("{id} shows a certificate of the new CA"), outcome);
+            report(progress, format!("{id} presents a certificate from the new CA"), outcome);
         }
     }
     authorities.remove_old()?;
     balancer::ensure(cluster).await?;
     authorities.remove_old_key()?;
     let text = format!(
-        "the old CA is gone from {}; the new one ends on {}",
+        "removed the old CA from {}; the new one expires on {}",
         cluster.ca_file().display(),
         authorities.newest()?.last_day()
     );
-    say(progress, text, Outcome::Changed);
+    report(progress, text, Outcome::Changed);
     Ok(())
 }
 
-/// Connections that are being made may have begun with the old file.
+/// Waits for handshakes that may have started with the old `ca.crt`.
 async fn wait_for_clients(cluster: &Cluster, progress: Progress<'_>) {
     let changed = std::fs::metadata(cluster.ca_file()).and_then(|file| file.modified());
     let age = changed.ok().and_then(|time| SystemTime::now().duration_since(time).ok()).unwrap_or_default();
-    if let Some(rest) = READ.checked_sub(age).filter(|rest| !rest.is_zero()) {
-        say(progress, format!("clients have {} s to read it", READ.as_secs()), Outcome::Waiting);
+    if let Some(rest) = CLIENT_GRACE_PERIOD.checked_sub(age).filter(|rest| !rest.is_zero()) {
+        report(progress, format!("giving clients {} s to reload it", CLIENT_GRACE_PERIOD.as_secs()), Outcome::Waiting);
         tokio::time::sleep(rest).await;
     }
 }
 
-/// Gives a node a certificate of this CA where it has none, and waits until the node shows it.
+/// Issues a certificate from `authority` unless the node has one, and waits until the node presents it.
 async fn renew_node(cluster: &Cluster, authority: &Authority, id: NodeId, url: &str) -> Result<Outcome> {
     let (service, mut outcome) = (cluster.service(id)?, Outcome::Unchanged);
     if !authority.has_signed(cluster.folder(), id)? {
@@ -133,16 +135,16 @@ async fn renew_node(cluster: &Cluster, authority: &Authority, id: NodeId, url: &
         service.reload()?;
         outcome = Outcome::Changed;
     }
-    let client = Client::builder().url(url).ca_pem(&authority.pem).without_credential().deadline(PROBE).build()?;
-    let patience = Patience::of(LOADS);
+    let client = Client::builder().url(url).ca_pem(&authority.pem).without_credential().deadline(PROBE_TIMEOUT).build()?;
+    let poller = Poller::new(RELOAD_TIMEOUT);
     while client.sys().seal_status().await.is_err() {
-        if !patience.wait().await {
+        if !poller.wait().await {
             return Err(Error::new(
-                format!("{id} does not show its new certificate {}; {}", patience.within(), service.last_words()),
-                "clients still trust both CAs: mend what the log names, then run the command again",
+                format!("{id} did not present its new certificate {}; {}", poller.within(), service.log_excerpt()),
+                "fix the error in the log, then run the command again; clients still trust both CAs",
             ));
         }
-        // Whoever wrote the files may have been interrupted before this.
+        // An earlier run may have been interrupted between writing the files and reloading.
         service.reload()?;
         outcome = Outcome::Changed;
     }

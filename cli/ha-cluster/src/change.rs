@@ -1,5 +1,5 @@
-//! Changes the nodes of a cluster, or their version, one node at a time while clients work: planned first, so that what
-//! can't end well is refused before anything is done.
+//! Rolling membership changes and upgrades without downtime. Each change is planned first, so that an unsafe one is
+//! rejected before anything is modified.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,72 +7,73 @@ use std::time::Duration;
 use semver::Version;
 
 use crate::cluster::Cluster;
-use crate::keys::is_refused;
+use crate::keys::is_token_rejected;
 use crate::node::NodeId;
 use crate::process::ProcessState;
 use crate::state::Node;
 use crate::status::members;
 use crate::up::{Outcome, Step, bring_up, write_configurations};
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result, balancer, files, ports, server};
 
-/// The highest number of a node that is added: there are ports for so many.
-const MOST: u8 = 9;
+/// The highest node number that `add` assigns, limited by the size of the cluster's port block.
+const MAX_NODES: u8 = 9;
 
-/// The fewest nodes that survive the failure of one.
-const FEWEST: usize = 3;
+/// The smallest cluster that tolerates a node failure.
+const MIN_NODES: usize = 3;
 
-/// How long a node may take to finish its requests, and to end.
-const FINISHES: Duration = Duration::from_secs(30);
+/// How long a node may take to drain its requests and exit.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long OpenBao sleeps after a step-down. The node serves as a standby meanwhile; one that is sealed or told to end
-/// would refuse all requests until the sleep is over.
-const RESTS: Duration = Duration::from_secs(10);
+/// How long OpenBao sleeps after a step-down. The node serves as a standby meanwhile, but if it were sealed or
+/// terminated, it would reject all requests until the sleep ends.
+const STEP_DOWN_SLEEP: Duration = Duration::from_secs(10);
 
 /// How long the leader may take to remove a member.
-const LEAVES: Duration = Duration::from_secs(30);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How often a leader is asked to step down that is elected again.
-const STEPS_DOWN: u8 = 3;
+/// The maximum number of step-downs if the same leader keeps being re-elected.
+const MAX_STEP_DOWNS: u8 = 3;
 
-/// What is to become of the nodes of a cluster. See [`Cluster::change`].
+/// A change to a cluster's nodes. See [`Cluster::change`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// One more node, with the lowest free number.
+    /// Adds a node with the lowest free number.
     Add,
-    /// A new node with the name and ports of this one. Its data is moved aside, so that may be broken or lost.
+    /// Replaces a node with a new one that has the same name and ports. The old data is moved aside, so this works even
+    /// if it is corrupt or lost.
     Replace(NodeId),
-    /// This node leaves the cluster.
+    /// Removes a node from the cluster.
     Remove(NodeId),
-    /// All nodes get this version of OpenBao; the newest that is found where nothing is given.
+    /// Upgrades all nodes to this OpenBao version, or to the newest one installed if `None`.
     Upgrade(Option<String>),
 }
 
-/// What a [`Change`] will do, step by step, with the usual time of each.
+/// The steps of a [`Change`], with their typical durations.
 #[derive(Clone, Debug)]
 pub struct Plan(Vec<Action>);
 
 #[derive(Clone, Debug)]
 enum Action {
     Snapshot,
-    /// The node, and whether it leads.
+    /// Stops a node. The flag is `true` for the leader.
     Stop(NodeId, bool),
     Leave(NodeId),
     Forget(NodeId),
-    /// The node, and whether it is a new one.
+    /// Starts a node. The flag is `true` for a new node.
     Start(Node, bool),
 }
 
 impl Plan {
-    /// Whether there is nothing to do.
+    /// Returns `true` if there is nothing to do.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }
 
-/// A numbered list.
+/// Formats the plan as a numbered list.
 impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (number, action) in (1..).zip(&self.0) {
@@ -84,7 +85,7 @@ impl fmt::Display for Plan {
 }
 
 impl Action {
-    /// How long it usually takes.
+    /// Returns the typical duration.
     fn seconds(&self) -> u16 {
         match self {
             Self::Snapshot | Self::Leave(_) | Self::Forget(_) => 1,
@@ -101,26 +102,26 @@ impl fmt::Display for Action {
         match self {
             Self::Snapshot => f.write_str("save a snapshot"),
             Self::Stop(id, false) => write!(f, "stop {id} once it has finished its requests"),
-            Self::Stop(id, true) => write!(f, "let another node lead, and stop {id} once it has finished its requests"),
-            Self::Leave(id) => write!(f, "remove {id} from the cluster, and move its data aside"),
+            Self::Stop(id, true) => write!(f, "stop {id} after draining its requests"),
+            Self::Leave(id) => write!(f, "transfer leadership, and stop {id} after draining its requests"),
             Self::Forget(id) => write!(f, "remove {id} from cluster.json"),
             Self::Start(node, is_new) => {
                 write!(f, "start {} with OpenBao {} on port {}", node.id, node.version, node.port)?;
-                f.write_str(if *is_new { ", and wait until it votes" } else { ", and wait until it has caught up" })
+                f.write_str(if *is_new { ", and wait until it is a voter" } else { ", and wait until it has caught up" })
             }
         }
     }
 }
 
 impl Cluster {
-    /// Says what a change will do, and does nothing.
+    /// Plans a change without applying it.
     ///
     /// # Errors
-    /// Where the change would cost the cluster its quorum, or can't be made: there is no such node, no such server, or an
-    /// older version is asked for.
+    /// Fails if the cluster would lose its quorum, the node or the server binary doesn't exist, or the change is a
+    /// downgrade.
     pub async fn plan(&self, change: &Change) -> Result<Plan> {
         let actions = match change {
-            Change::Add => vec![Action::Start(self.another().await?, true)],
+            Change::Add => vec![Action::Start(self.next_node().await?, true)],
             Change::Replace(id) => {
                 let node = self.state().node(*id)?.clone();
                 self.require_quorum_without(*id).await?;
@@ -129,10 +130,10 @@ impl Cluster {
             Change::Remove(id) => {
                 self.state().node(*id)?;
                 let (is_well, voters) = self.require_quorum_without(*id).await?;
-                if is_well && voters <= FEWEST {
+                if is_well && voters <= MIN_NODES {
                     return Err(Error::new(
-                        format!("without {id}, the cluster has {} nodes, and stops when one fails", voters - 1),
-                        format!("run `add` first, or `replace {id}` for a new node in its place"),
+                        format!("without {id}, the cluster would have {} nodes and tolerate no failure", voters - 1),
+                        format!("run `add` first, or `replace {id}` to swap it for a new node"),
                     ));
                 }
                 vec![self.stopping(*id).await, Action::Leave(*id), Action::Forget(*id)]
@@ -142,8 +143,8 @@ impl Cluster {
         Ok(Plan(actions))
     }
 
-    /// Changes the nodes while clients work. `progress` hears of every step. Where it is interrupted, `up` brings the
-    /// cluster to a whole state, and the same change can be made again.
+    /// Applies a change without downtime, calling `progress` for each step. After an interruption, run `up` to repair
+    /// the cluster, then repeat the change.
     ///
     /// ```no_run
     /// # async fn example(mut cluster: ha_cluster::Cluster) -> ha_cluster::Result<()> {
@@ -156,7 +157,7 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Cluster::plan`], before anything was changed; and where a step fails.
+    /// Fails like [`Cluster::plan`] before anything is modified, or if a step fails.
     pub async fn change(&mut self, change: &Change, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
         let _lock = self.folder().lock().await?;
         *self = Self::open(self.path())?;
@@ -166,7 +167,7 @@ impl Cluster {
             let name = format!("step {number} of {total}");
             let text = format!("{action}; usually {} s", action.seconds());
             progress(&Step { name: &name, text, outcome: Outcome::Waiting });
-            self.carry_out(action, &|step| {
+            self.execute(action, &|step| {
                 if step.outcome == Outcome::Changed {
                     progress(step);
                 }
@@ -176,7 +177,7 @@ impl Cluster {
         Ok(())
     }
 
-    async fn carry_out(&mut self, action: Action, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
+    async fn execute(&mut self, action: Action, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
         let done = |text: String| progress(&Step { name: "saved", text, outcome: Outcome::Changed });
         match action {
             Action::Snapshot => done(self.snapshot_before("upgrade").await?.path.display().to_string()),
@@ -207,7 +208,7 @@ impl Cluster {
         Action::Stop(id, self.leader().await.is_ok_and(|leader| leader == id))
     }
 
-    /// Gives a new node the user's own configuration: all nodes must have the same audit devices.
+    /// Copies the user's `extra.hcl` to a new node, because all nodes must have the same audit devices.
     fn copy_extra_config(&self, id: NodeId) -> Result<()> {
         let extra = |id| self.folder().node(id).extra_config();
         let mut others = self.state().node_ids().map(extra).filter(|path| path.exists());
@@ -221,18 +222,18 @@ impl Cluster {
         Ok(())
     }
 
-    /// One more node, as it will be.
-    async fn another(&self) -> Result<Node> {
+    /// Chooses the ID, ports and binary for a new node.
+    async fn next_node(&self) -> Result<Node> {
         let status = self.status().await?;
         if !status.is_healthy() {
             return Err(Error::new(
-                format!("the cluster isn't whole: {}", status.problems.join("; ")),
+                format!("the cluster is not healthy: {}", status.problems.join("; ")),
                 "run `up` first, then this command again",
             ));
         }
-        let free = (1..=MOST).filter_map(|number| NodeId::new(number).ok());
+        let free = (1..=MAX_NODES).filter_map(|number| NodeId::new(number).ok());
         let Some(id) = free.into_iter().find(|id| self.state().node(*id).is_err()) else {
-            return Err(Error::new(format!("the cluster has {MOST} nodes, and no more"), "remove one first"));
+            return Err(Error::new(format!("the cluster already has the maximum of {MAX_NODES} nodes"), "remove one first"));
         };
         let (port, cluster_port) = ports::beside(self.state().balancer_port, id)?;
         let version = self.version().to_owned();
@@ -241,17 +242,17 @@ impl Cluster {
         Ok(Node { id, port, cluster_port, version, program })
     }
 
-    /// The standbys first, and among them those that are down: a run that was interrupted left them so.
+    /// Plans an upgrade: standbys before the leader, starting with any that an interrupted run left down.
     async fn upgrade(&self, version: Option<&str>) -> Result<Vec<Action>> {
         let versions = || self.state().nodes.iter().map(|node| (node.id, node.version.as_str()));
         let server = match version.map(server::checked_version).transpose()? {
             Some(version) => {
-                refuse_older(&version, versions())?;
+                reject_downgrade(&version, versions())?;
                 server::find(Some(&version), None).await?
             }
             None => server::newest().await?,
         };
-        refuse_older(&server.version, versions())?;
+        reject_downgrade(&server.version, versions())?;
         let status = self.status().await?;
         let leader = self.leader().await?;
         let is_well = |id: NodeId| status.nodes.iter().any(|node| node.id == id && node.sealed == Some(false));
@@ -275,8 +276,8 @@ impl Cluster {
         Ok(actions)
     }
 
-    /// Refuses where the other nodes alone have no majority. Returns whether the node itself is a voter that works, and how
-    /// many voters there are.
+    /// Checks that the other nodes have a quorum without `id`. Returns whether `id` is a healthy voter, and the number
+    /// of voters.
     async fn require_quorum_without(&self, id: NodeId) -> Result<(bool, usize)> {
         let client = self.operator_builder()?.deadline(Duration::from_secs(5)).build()?;
         let ask = async || {
@@ -285,7 +286,7 @@ impl Cluster {
             Ok((autopilot, members))
         };
         let (autopilot, members) = ask().await.map_err(|error| {
-            let what = format!("{id} can't be changed, because no leader says who votes");
+            let what = format!("{id} can't be changed, because the voters could not be read from a leader");
             self.operator_error(error).during(what)
         })?;
         let status = self.status().await?;
@@ -297,13 +298,12 @@ impl Cluster {
         let voters: Vec<&str> =
             members.iter().filter(|member| member.voter).map(|member| member.node_id.as_str()).collect();
         let others = voters.iter().filter(|voter| **voter != name && is_well(voter)).count();
-        let next = "run `up`, which brings the others back, then this command again";
+        let next = "run `up` to restore the other nodes, then this command again";
         require_majority(id, others, voters.len(), next)?;
         Ok((voters.contains(&name.as_str()) && is_well(&name), voters.len()))
     }
 
-    /// Ends a node so that clients notice nothing: another one leads, new connections go elsewhere, and it finishes the
-    /// requests that it has.
+    /// Stops a node gracefully: transfers leadership, takes the node out of the load balancer, and drains its requests.
     async fn retire(&self, id: NodeId) -> Result<()> {
         let service = self.service(id)?;
         if service.find().state() != ProcessState::Running {
@@ -311,40 +311,40 @@ impl Cluster {
         }
         self.require_quorum_without(id).await?;
         balancer::leave_out(self, id).await?;
-        for turn in 1..=STEPS_DOWN {
+        for attempt in 1..=MAX_STEP_DOWNS {
             if self.leader().await? != id {
                 break;
             }
             match self.step_down().await {
-                Ok(_) => tokio::time::sleep(RESTS).await,
-                Err(error) if turn == STEPS_DOWN => return Err(error),
+                Ok(_) => tokio::time::sleep(STEP_DOWN_SLEEP).await,
+                Err(error) if attempt == MAX_STEP_DOWNS => return Err(error),
                 Err(_) => {}
             }
         }
         self.finish_requests(id).await?;
         service.terminate()?;
-        match service.settle(ProcessState::Down, FINISHES).await {
+        match service.settle(ProcessState::Down, DRAIN_TIMEOUT).await {
             Ok(()) => Ok(()),
             Err(_) => service.ensure_down().await,
         }
     }
 
-    /// Seals a node, which finishes its requests first. A signal alone would cut them off.
+    /// Drains a node's requests by sealing it. A signal alone would abort them.
     async fn finish_requests(&self, id: NodeId) -> Result<()> {
-        let client = self.operator_builder()?.deadline(FINISHES).build()?;
+        let client = self.operator_builder()?.deadline(DRAIN_TIMEOUT).build()?;
         match client.sys().at(&self.url(id)?)?.seal().await {
-            Err(error) if is_refused(&error) => Err(self.operator_error(error)),
-            // One that can't be sealed, or is already, is ended all the same.
+            Err(error) if is_token_rejected(&error) => Err(self.operator_error(error)),
+            // Stop the node anyway if it can't be sealed or already is.
             _ => Ok(()),
         }
     }
 
-    /// Removes a node that is down from the members.
+    /// Removes a stopped node from the Raft configuration.
     async fn leave(&self, id: NodeId) -> Result<()> {
         let leader = self.url(self.wait_for_leader().await?)?;
         let client = self.operator()?;
         let raft = client.sys().at(&leader)?.raft();
-        let (name, patience) = (id.to_string(), Patience::of(LEAVES));
+        let (name, poller) = (id.to_string(), Poller::new(REMOVE_TIMEOUT));
         loop {
             raft.remove_peer(&name).await.map_err(|error| self.operator_error(error))?;
             // Autopilot promotes nodes based on a cached state, which adds a removed node back as a voter. The removal is
@@ -353,25 +353,25 @@ impl Cluster {
             if !is_cached && raft.configuration().await?.servers.iter().all(|member| member.node_id != name) {
                 return Ok(());
             }
-            if !patience.wait().await {
-                let what = format!("the leader did not remove {id} {}", patience.within());
-                return Err(Error::new(what, "run `up`, which starts it again, then this command again"));
+            if !poller.wait().await {
+                let what = format!("the leader did not remove {id} {}", poller.within());
+                return Err(Error::new(what, "run `up` to restart the node, then this command again"));
             }
         }
     }
 }
 
-/// Refuses a change that leaves the other voters without a majority.
+/// Fails if the remaining voters would not form a quorum.
 pub(crate) fn require_majority(without: impl fmt::Display, others: usize, voters: usize, next: &str) -> Result<()> {
     let needed = voters / 2 + 1;
     if others >= needed {
         return Ok(());
     }
-    Err(Error::new(format!("without {without}, {others} of {voters} voters work, and {needed} are needed"), next))
+    Err(Error::new(format!("without {without}, {others} of {voters} voters are healthy; the quorum is {needed}"), next))
 }
 
-/// Refuses a version of OpenBao that is older than that of one of these nodes.
-pub(crate) fn refuse_older<'a>(
+/// Fails if `version` is older than the version of any of `nodes`.
+pub(crate) fn reject_downgrade<'a>(
     version: &str,
     nodes: impl IntoIterator<Item = (impl fmt::Display, &'a str)>,
 ) -> Result<()> {
@@ -379,8 +379,8 @@ pub(crate) fn refuse_older<'a>(
     match nodes.into_iter().find(|(_, newer)| order(newer) > order(version)) {
         None => Ok(()),
         Some((id, newer)) => Err(Error::new(
-            format!("{id} has OpenBao {newer}, and {version} is older: it can't read what a newer version stored"),
-            "to go back, restore the snapshot from before the upgrade into a new cluster of the older version",
+            format!("{id} runs OpenBao {newer}, and {version} is older: it can't read a newer version's data"),
+            "to downgrade, restore the pre-upgrade snapshot into a new cluster of the older version",
         )),
     }
 }

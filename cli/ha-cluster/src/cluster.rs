@@ -1,4 +1,4 @@
-//! A cluster as a program sees it: what it is made of, clients for it, and the faults that tests inject.
+//! The [`Cluster`] handle: cluster properties, clients, and fault injection for tests.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -11,72 +11,72 @@ use tokio::task::JoinSet;
 use crate::access::{Credentials, MOUNT};
 use crate::environment::Environment;
 use crate::folder::Folder;
-use crate::keys::{Keys, is_refused, refused};
+use crate::keys::{Keys, is_token_rejected, root_token_error};
 use crate::node::NodeId;
 use crate::process::{ProcessState, Service};
 use crate::state::{State, url};
 use crate::status::Status;
 use crate::up::{Options, Step};
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result, files, nodes, ports, status, up};
 
-/// How long one question to a node may take. A stopped node accepts and never answers.
-pub(crate) const PROBE: Duration = Duration::from_secs(2);
+/// The timeout for one probe of a node. A paused node accepts connections but never responds.
+pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a node may take over a share: the last one opens its storage.
-const UNSEAL: Duration = Duration::from_secs(10);
+/// The timeout for one unseal request. The last key share also opens the storage.
+const UNSEAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long processes may take to end when they are asked to.
-const ENDS: Duration = Duration::from_secs(15);
+/// How long processes may take to exit after SIGTERM.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How long a leader may take to obey; an election takes up to 20 s.
-const OBEYS: Duration = Duration::from_secs(20);
+/// How long a leader may take to step down. An election takes up to 20 s.
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A cluster in a folder. It lives in processes of its own, so dropping this value ends nothing.
+/// A cluster stored in a folder. It runs in separate processes, so dropping this value doesn't stop it.
 #[derive(Clone)]
 pub struct Cluster {
     folder: Folder,
     state: State,
 }
 
-/// Where a client of the cluster connects.
+/// How a client connects to the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// To the load balancer, as programs in production do.
+    /// Through the load balancer, as in production.
     Balancer,
-    /// To the nodes themselves.
+    /// Directly to the nodes.
     Nodes,
 }
 
 impl Cluster {
-    /// The folder of the cluster with this name: `$XDG_STATE_HOME/baokit/ha-cluster/NAME`, else the same below
-    /// `$HOME/.local/state`. Nothing is made.
+    /// Returns the folder for the cluster `name`, without creating it: `$XDG_STATE_HOME/baokit/ha-cluster/NAME`, with
+    /// `$HOME/.local/state` as the fallback for `$XDG_STATE_HOME`.
     ///
     /// # Errors
-    /// For a name that is no plain one of 1 to 64 letters, and where neither variable is set.
+    /// Fails if the name is not 1 to 64 letters, digits, `-`, `_` or `.`, or if neither variable is set.
     pub fn folder_of(name: &str) -> Result<PathBuf> {
         Folder::of_name(name)
     }
 
-    /// The cluster in this folder, running or not. Nothing is started or changed.
+    /// Opens the cluster in `folder`, whether or not it is running. Starts and changes nothing.
     ///
     /// # Errors
-    /// Where the folder holds no cluster, or one of another program version.
+    /// Fails if the folder contains no cluster, or one from an incompatible version of ha-cluster.
     pub fn open(folder: impl AsRef<Path>) -> Result<Self> {
         let folder = Folder::existing(folder.as_ref())?;
         match folder.load()? {
             Some(state) => Ok(Self { folder, state }),
-            None => Err(Error::new("the folder was removed meanwhile", "run `up` again")),
+            None => Err(Error::new("the folder was removed while it was being opened", "run `up` again")),
         }
     }
 
-    /// Brings the cluster in this folder up: makes, starts, initialises and unseals what is not yet, and changes
-    /// nothing that is right already. `progress` hears of every step. Takes about a quarter of a minute for a new cluster.
+    /// Brings up the cluster in `folder`: creates, starts, initialises and unseals whatever needs it, calling
+    /// `progress` for each step. Takes about 15 s for a new cluster.
     ///
-    /// A run that was interrupted at any moment is carried on by the next one.
+    /// This is idempotent, and resumes a run that was interrupted at any point.
     ///
     /// # Errors
-    /// Where a step fails; the text names the node or file and what to do. What was done until then stays.
+    /// Fails if a step fails. The message names the node or file and what to do. Completed steps are not undone.
     pub async fn up(
         folder: impl AsRef<Path>,
         options: &Options,
@@ -101,90 +101,90 @@ impl Cluster {
         &mut self.state
     }
 
-    /// What the user calls it.
+    /// Returns the cluster's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.state.name
     }
 
-    /// The version of OpenBao, such as `2.7.2`; the oldest one while nodes are upgraded.
+    /// Returns the OpenBao version, such as `2.7.2`. During an upgrade, this is the oldest version of any node.
     #[must_use]
     pub fn version(&self) -> &str {
         self.state.version()
     }
 
-    /// Its folder, as an absolute path without links.
+    /// Returns the canonical path of the cluster's folder.
     #[must_use]
     pub fn path(&self) -> &Path {
         self.folder.path()
     }
 
-    /// The nodes' names and addresses, in the order of their numbers.
+    /// Returns the ID and address of each node, sorted by ID.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, String)> {
         self.state.nodes.iter().map(|node| (node.id, node.url()))
     }
 
-    /// The nodes' addresses: `https://127.0.0.1:port`.
+    /// Returns the node addresses, in the form `https://127.0.0.1:port`.
     #[must_use]
     pub fn urls(&self) -> Vec<String> {
         self.nodes().map(|(_, url)| url).collect()
     }
 
-    /// The address of one node.
+    /// Returns the address of a node.
     ///
     /// # Errors
-    /// Where the cluster has no such node.
+    /// Fails if the node doesn't exist.
     pub fn url(&self, id: NodeId) -> Result<String> {
         self.state.node(id).map(crate::state::Node::url)
     }
 
-    /// The address of the load balancer.
+    /// Returns the address of the load balancer.
     #[must_use]
     pub fn balancer_url(&self) -> String {
         url(self.state.balancer_port)
     }
 
-    /// The file with the certificate of the private authority.
+    /// Returns the path of the private CA's certificate.
     #[must_use]
     pub fn ca_file(&self) -> PathBuf {
         self.folder.ca()
     }
 
-    /// The certificate of the private authority.
+    /// Returns the private CA's certificate as PEM.
     ///
     /// # Errors
-    /// Where `up` has not made it yet.
+    /// Fails if `up` has not created it yet.
     pub fn ca_pem(&self) -> Result<String> {
         files::read(&self.folder.ca())?
-            .ok_or_else(|| Error::new("the cluster has no certificates yet", "run `up`, which makes them"))
+            .ok_or_else(|| Error::new("the cluster has no certificates yet", "run `up` to create them"))
     }
 
-    /// The path of the same. A client that lives on needs the file, to follow a change of the CA.
+    /// Returns the path of the CA file if it exists. Long-lived clients need the path to follow a CA rotation.
     fn existing_ca(&self) -> Result<String> {
         self.ca_pem().map(|_| self.ca_file().display().to_string())
     }
 
-    /// The client's AppRole credential.
+    /// Returns the AppRole credential for clients.
     ///
     /// # Errors
-    /// Where `up` has not made it yet.
+    /// Fails if `up` has not created it yet.
     pub fn credentials(&self) -> Result<Credentials> {
         Credentials::load(&self.folder)?
-            .ok_or_else(|| Error::new("the cluster has no credential for clients yet", "run `up`, which makes it"))
+            .ok_or_else(|| Error::new("the cluster has no credential for clients yet", "run `up` to create it"))
     }
 
-    /// The token that may do everything.
+    /// Returns the root token.
     ///
     /// # Errors
-    /// Where the cluster is not initialised yet, or `keys.json` can't be used.
+    /// Fails if the cluster is not initialised yet, or `keys.json` is unreadable or invalid.
     pub fn root_token(&self) -> Result<SecretValue> {
         Ok(Keys::load(&self.folder)?.root_token().clone())
     }
 
-    /// What a client needs, for a shell or a program's settings.
+    /// Returns the environment variables that a client needs.
     ///
     /// # Errors
-    /// Those of [`Cluster::credentials`].
+    /// See [`Cluster::credentials`].
     pub fn environment(&self, reach: Reach) -> Result<Environment> {
         let credentials = self.credentials()?;
         let url = match reach {
@@ -200,20 +200,21 @@ impl Cluster {
         ]))
     }
 
-    /// A client of the nodes with the AppRole credential, to be completed in code: with other `urls`, say.
+    /// Returns a client builder preset with the node addresses and the AppRole credential. Any setting, such as `urls`,
+    /// can be overridden.
     ///
     /// # Errors
-    /// Those of [`Cluster::credentials`] and [`Cluster::ca_pem`].
+    /// See [`Cluster::credentials`] and [`Cluster::ca_pem`].
     pub fn client_builder(&self) -> Result<Builder> {
         let Credentials { role_id, secret_id } = self.credentials()?;
         let builder = Client::builder().urls(self.urls()).ca_path(self.existing_ca()?).allowed_mounts([MOUNT]);
         Ok(builder.app_role(role_id.expose_str()?, secret_id.expose_str()?))
     }
 
-    /// A client of the nodes with the root token.
+    /// Returns a client that connects to the nodes with the root token.
     ///
     /// # Errors
-    /// Those of [`Cluster::root_token`] and [`Cluster::ca_pem`].
+    /// See [`Cluster::root_token`] and [`Cluster::ca_pem`].
     pub fn operator(&self) -> Result<Client> {
         Ok(self.operator_builder()?.build()?)
     }
@@ -223,21 +224,21 @@ impl Cluster {
         Ok(Client::builder().urls(self.urls()).ca_path(self.existing_ca()?).token(root.expose_str()?))
     }
 
-    /// What an answer to a client with the root token means.
+    /// Converts an error from the operator client, adding recovery advice if the root token was rejected.
     pub(crate) fn operator_error(&self, error: baokit::Error) -> Error {
-        if is_refused(&error) { refused(&self.folder) } else { error.into() }
+        if is_token_rejected(&error) { root_token_error(&self.folder) } else { error.into() }
     }
 
-    /// A client for questions that need no credential.
+    /// Returns a client for unauthenticated probes.
     pub(crate) fn probe(&self, urls: impl IntoIterator<Item = String>) -> Result<Client> {
         let builder = Client::builder().urls(urls).ca_pem(self.ca_pem()?).without_credential();
-        Ok(builder.deadline(PROBE).build()?)
+        Ok(builder.deadline(PROBE_TIMEOUT).build()?)
     }
 
-    /// A client for one node that is to be unsealed.
-    pub(crate) fn opener(&self, id: NodeId) -> Result<Client> {
+    /// Returns a client for unsealing one node.
+    pub(crate) fn unseal_client(&self, id: NodeId) -> Result<Client> {
         let builder = Client::builder().url(self.url(id)?).ca_pem(self.ca_pem()?).without_credential();
-        Ok(builder.deadline(UNSEAL).build()?)
+        Ok(builder.deadline(UNSEAL_TIMEOUT).build()?)
     }
 
     pub(crate) fn service(&self, id: NodeId) -> Result<Service> {
@@ -251,61 +252,61 @@ impl Cluster {
         Service::balancer(&config, self.path().to_owned(), log)
     }
 
-    /// The file that a node writes its log to.
+    /// Returns the path of a node's log file.
     ///
     /// # Errors
-    /// Where the cluster has no such node.
+    /// Fails if the node doesn't exist.
     pub fn log_file(&self, id: NodeId) -> Result<PathBuf> {
         Ok(self.folder.node(self.state.node(id)?.id).log())
     }
 
-    /// The file that the load balancer writes its log to.
+    /// Returns the path of the load balancer's log file.
     #[must_use]
     pub fn balancer_log_file(&self) -> PathBuf {
         self.folder.balancer_log()
     }
 
-    /// How the nodes and the load balancer are. Ends within about 5 s, also where nodes are stopped.
+    /// Returns the status of the nodes and the load balancer. Completes within about 5 s, even if nodes are paused.
     ///
     /// # Errors
-    /// Where files of the cluster can't be used. A cluster that is down is no error.
+    /// Fails if the cluster's files are unusable. A cluster that is down is not an error.
     pub async fn status(&self) -> Result<Status> {
         status::look(self).await
     }
 
-    /// Whether a node's process runs.
+    /// Returns the state of a node's process.
     ///
     /// # Errors
-    /// Where the cluster has no such node.
+    /// Fails if the node doesn't exist.
     pub fn process_state(&self, id: NodeId) -> Result<ProcessState> {
         Ok(self.service(id)?.find().state())
     }
 
-    /// The ids of a node's processes, mostly one; none where it is down.
+    /// Returns a node's process IDs: usually one, and none if the node is down.
     ///
     /// # Errors
-    /// As [`Cluster::process_state`].
+    /// See [`Cluster::process_state`].
     pub fn process_ids(&self, id: NodeId) -> Result<Vec<i32>> {
         Ok(self.service(id)?.find().pids().to_vec())
     }
 
-    /// The leader, as most of the nodes see it that answer. Where as many name another, the one that can store
-    /// something: a leader that was deposed without knowing still names itself.
+    /// Returns the leader reported by most of the responding nodes. A tie is broken with a test write, because a
+    /// deposed leader may still report itself.
     ///
     /// # Errors
-    /// Where no node knows of a leader: they are down or sealed, or an election is under way.
+    /// Fails if no node knows a leader: the nodes are down or sealed, or an election is in progress.
     pub async fn leader(&self) -> Result<NodeId> {
-        let named = self.named_leaders().await?;
+        let named = self.reported_leaders().await?;
         let most = named.first().map_or(0, |(_, votes)| *votes);
         let mut best = named.iter().filter(|(_, votes)| *votes == most).map(|(id, _)| *id);
         match (best.next(), best.next()) {
             (Some(only), None) => Ok(only),
-            _ => self.proven(named.iter().map(|(id, _)| *id)).await,
+            _ => self.verified_leader(named.iter().map(|(id, _)| *id)).await,
         }
     }
 
-    /// The nodes that others, or they themselves, call the leader, with how many do, the most first.
-    async fn named_leaders(&self) -> Result<Vec<(NodeId, usize)>> {
+    /// Returns each reported leader and the number of nodes that report it, in descending order.
+    async fn reported_leaders(&self) -> Result<Vec<(NodeId, usize)>> {
         let client = self.probe(self.urls())?;
         let mut questions = JoinSet::new();
         for (_, url) in self.nodes() {
@@ -322,121 +323,121 @@ impl Cluster {
         Ok(count(self.nodes(), &votes))
     }
 
-    /// The first of these that proves to lead.
-    async fn proven(&self, named: impl Iterator<Item = NodeId>) -> Result<NodeId> {
+    /// Returns the first candidate that passes a test write.
+    async fn verified_leader(&self, named: impl Iterator<Item = NodeId>) -> Result<NodeId> {
         let mut tried = Vec::new();
         for id in named {
-            if self.can_store(id).await? {
+            if self.can_write(id).await? {
                 return Ok(id);
             }
             tried.push(id.to_string());
         }
         let what = match tried.as_slice() {
             [] => format!("no node of the cluster {} knows of a leader", self.name()),
-            tried => format!("{} is called the leader and can't store anything", tried.join(", and so is ")),
+            tried => format!("{} is reported as the leader but can't write", tried.join(", and so is ")),
         };
-        Err(Error::new(what, "wait some seconds where an election is under way; else see `status`"))
+        Err(Error::new(what, "if an election is in progress, wait a few seconds; otherwise check `status`"))
     }
 
-    /// Whether a node can store something, as only a real leader can. What it stores is gone in a minute.
-    async fn can_store(&self, id: NodeId) -> Result<bool> {
-        let client = self.operator_builder()?.deadline(PROBE).build()?;
+    /// Checks whether a node can write, which only the real leader can. The test data expires after a minute.
+    async fn can_write(&self, id: NodeId) -> Result<bool> {
+        let client = self.operator_builder()?.deadline(PROBE_TIMEOUT).build()?;
         let nothing = serde_json::json!({});
         match client.sys().at(&self.url(id)?)?.wrap(nothing, Duration::from_secs(60)).await {
             Ok(_) => Ok(true),
-            Err(error) if is_refused(&error) => Err(self.operator_error(error)),
+            Err(error) if is_token_rejected(&error) => Err(self.operator_error(error)),
             Err(_) => Ok(false),
         }
     }
 
-    /// Ends a node at once, as a crash would (`SIGKILL`). Its data stays.
+    /// Kills a node with `SIGKILL` to simulate a crash. Its data is kept.
     ///
     /// # Errors
-    /// Where it does not run.
+    /// Fails if the node is not running.
     pub async fn kill(&self, id: NodeId) -> Result<()> {
         self.service(id)?.kill().await
     }
 
-    /// Stops a node (`SIGSTOP`), as a machine that hangs would: its ports accept, and nothing answers.
+    /// Pauses a node with `SIGSTOP` to simulate a hung machine: it accepts connections but never responds.
     ///
     /// # Errors
-    /// Where it does not run.
+    /// Fails if the node is not running.
     pub async fn stop(&self, id: NodeId) -> Result<()> {
         self.service(id)?.stop().await
     }
 
-    /// Lets a stopped node go on (`SIGCONT`).
+    /// Resumes a paused node with `SIGCONT`.
     ///
     /// # Errors
-    /// Where it does not run.
+    /// Fails if the node is not running.
     pub async fn continue_(&self, id: NodeId) -> Result<()> {
         self.service(id)?.resume().await
     }
 
-    /// Starts a node that is down, or continues one that is stopped, and unseals it. Other nodes are left as they are.
-    /// Returns when it is unsealed; where no other node is up, it has no leader yet then.
+    /// Starts or resumes one node and unseals it, without touching the others. Returns once it is unsealed; if no other
+    /// node is up, there is no leader yet at that point.
     ///
     /// # Errors
-    /// Where it does not come up, or the cluster is not initialised.
+    /// Fails if the node doesn't come up, or the cluster is not initialised.
     pub async fn start(&self, id: NodeId) -> Result<()> {
         let keys = Keys::load(&self.folder)?;
         nodes::ensure_running(self, id).await?;
-        nodes::answers(self, id).await?;
+        nodes::wait_for_response(self, id).await?;
         nodes::open(self, &keys, &[id]).await.map(drop)
     }
 
-    /// Makes the leader give up its place, and waits until another one leads. Returns the leaders before and after.
+    /// Makes the leader step down and waits for its successor. Returns the old and the new leader.
     ///
     /// # Errors
-    /// Where no node proves to lead, before or within a minute after, and where the same one leads still or again.
+    /// Fails if there is no verified leader beforehand or within a minute afterwards, or if the leader doesn't change.
     pub async fn step_down(&self) -> Result<(NodeId, NodeId)> {
-        // One that was deposed obeys gladly.
-        let named = self.named_leaders().await?;
-        let before = self.proven(named.into_iter().map(|(id, _)| id)).await?;
+        // Verify the leader first: a deposed one would accept the request too.
+        let named = self.reported_leaders().await?;
+        let before = self.verified_leader(named.into_iter().map(|(id, _)| id)).await?;
         let told = self.operator()?.sys().at(&self.url(before)?)?.step_down().await;
         told.map_err(|error| self.operator_error(error))?;
-        let (patience, obeys) = (Patience::of(nodes::ELECTS), Instant::now() + OBEYS);
+        let (poller, give_up_at) = (Poller::new(nodes::ELECTION_TIMEOUT), Instant::now() + STEP_DOWN_TIMEOUT);
         loop {
             match self.leader().await {
-                Ok(id) if id != before && self.can_store(id).await? => return Ok((before, id)),
-                Ok(id) if id == before && Instant::now() > obeys => {
+                Ok(id) if id != before && self.can_write(id).await? => return Ok((before, id)),
+                Ok(id) if id == before && Instant::now() > give_up_at => {
                     return Err(Error::new(
-                        format!("the step-down had no effect: {before} leads still, or was elected again"),
-                        "see `status`: another node must be up, unsealed and a voter; then run it again",
+                        format!("the step-down had no effect: {before} is still the leader, or was re-elected"),
+                        "check in `status` that another voter is up and unsealed, then try again",
                     ));
                 }
                 _ => {}
             }
-            if !patience.wait().await {
-                return Err(no_leader(&patience));
+            if !poller.wait().await {
+                return Err(no_leader(&poller));
             }
         }
     }
 
-    /// Waits until a node says of itself that it leads.
+    /// Waits until a node reports itself as the leader.
     pub(crate) async fn wait_for_leader(&self) -> Result<NodeId> {
         let client = self.probe(self.urls())?;
-        let patience = Patience::of(nodes::ELECTS);
+        let poller = Poller::new(nodes::ELECTION_TIMEOUT);
         loop {
             if let Ok(id) = self.leader().await
                 && client.sys().at(&self.url(id)?)?.health().await.is_ok_and(|health| !health.standby)
             {
                 return Ok(id);
             }
-            if !patience.wait().await {
-                return Err(no_leader(&patience));
+            if !poller.wait().await {
+                return Err(no_leader(&poller));
             }
         }
     }
 
-    /// Ends every process of the cluster. Its files stay, so that `up` brings it back; with `delete_data` they are
-    /// removed, and those in the folder that are not of the cluster are returned.
+    /// Stops all processes of the cluster. Its files are kept for the next `up`, unless `delete_data` is set. In that
+    /// case, returns the files that were left in the folder because they don't belong to the cluster.
     ///
     /// # Errors
-    /// Where another command is at work in the folder, a process does not end, or somebody else holds its ports.
+    /// Fails if another command holds the folder's lock, a process doesn't exit, or another process uses its ports.
     pub async fn down(mut self, delete_data: bool) -> Result<Vec<PathBuf>> {
         let _lock = self.folder.lock().await?;
-        // Nodes may have been added since this value was made.
+        // Nodes may have been added since the cluster was opened.
         if let Some(state) = self.folder.load()? {
             self.state = state;
         }
@@ -448,7 +449,7 @@ impl Cluster {
             service.terminate()?;
         }
         for service in &services {
-            if service.settle(ProcessState::Down, ENDS).await.is_err() {
+            if service.settle(ProcessState::Down, SHUTDOWN_TIMEOUT).await.is_err() {
                 service.ensure_down().await?;
             }
         }
@@ -456,26 +457,27 @@ impl Cluster {
         if delete_data { self.folder.delete() } else { Ok(Vec::new()) }
     }
 
-    /// Refuses to call the cluster down while somebody still listens where it did.
+    /// Fails if a process is still listening on one of the cluster's ports.
     async fn require_free_ports(&self) -> Result<()> {
         let used = ports::used(self.state.ports()).await;
         let Some(port) = used.first() else { return Ok(()) };
-        let what = format!("no process of {} runs any more, and port {port} is still in use", self.path().display());
+        let what = format!("all processes of {} have exited, but port {port} is still in use", self.path().display());
         Err(Error::new(
             what,
-            format!("end what listens there (`lsof -i :{port}` names it), then run `down` again. No file was removed"),
+            format!("stop the process that listens on it (see `lsof -i :{port}`), then run `down` again. No file was \
+                     removed"),
         ))
     }
 }
 
-fn no_leader(patience: &Patience) -> Error {
+fn no_leader(poller: &Poller) -> Error {
     Error::new(
-        format!("the nodes elected no leader {}", patience.within()),
-        "see `status`: more than half of the nodes must be up and unsealed",
+        format!("the nodes elected no leader {}", poller.within()),
+        "check `status`: a majority of the nodes must be up and unsealed",
     )
 }
 
-/// The nodes that have votes, each an address, the most first.
+/// Counts how often each node's address appears in `votes`. Omits nodes with no votes and sorts by descending count.
 fn count(nodes: impl Iterator<Item = (NodeId, String)>, votes: &[String]) -> Vec<(NodeId, usize)> {
     let of = |url: &String| votes.iter().filter(|vote| *vote == url).count();
     let mut named: Vec<_> = nodes.map(|(id, url)| (id, of(&url))).filter(|(_, votes)| *votes > 0).collect();
@@ -495,7 +497,7 @@ mod tests {
     use crate::ports::Ports;
 
     #[tokio::test]
-    async fn down_ends_nodes_that_were_added_since_the_cluster_was_opened() {
+    async fn down_stops_nodes_added_after_open() {
         let path = std::env::temp_dir().join(format!("ha-cluster-down-{}", std::process::id()));
         let folder = Folder::make(&path).unwrap();
         let base = Ports::choose(folder.path(), 4).unwrap().0.base();
@@ -507,11 +509,11 @@ mod tests {
         let (opened, grown) = (save(3), save(4));
         let added = NodeId::new(4).unwrap();
         folder.make_node(added).unwrap();
-        // The shell takes the argument `server` for the name of a script.
+        // The shell treats the argument `server` as a script name.
         std::fs::write(folder.node(added).path().join("server"), "while :; do sleep 0.1; done").unwrap();
         let service = grown.service(added).unwrap();
         service.start(Path::new("/bin/sh"), &[]).unwrap();
-        service.settle(ProcessState::Running, ENDS).await.unwrap();
+        service.settle(ProcessState::Running, SHUTDOWN_TIMEOUT).await.unwrap();
 
         opened.down(true).await.unwrap();
         let state = service.find().state();
@@ -521,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn whom_most_name_comes_first_and_who_is_named_by_nobody_not_at_all() {
+    fn leader_votes_are_sorted_and_omit_unreported_nodes() {
         let ids: Vec<NodeId> = (1..=3).map(|number| NodeId::new(number).unwrap()).collect();
         let named = |votes: &[u16]| {
             let votes: Vec<String> = votes.iter().map(|port| url(*port)).collect();

@@ -1,4 +1,4 @@
-//! The configuration files of OpenBao and HAProxy, as text.
+//! Generates the configuration files for OpenBao and HAProxy.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -7,15 +7,15 @@ use crate::folder::Folder;
 use crate::pki;
 use crate::state::{Node, State};
 
-/// The name of the nodes' audit device. `file` is left to devices of the user's own.
+/// The name of the nodes' audit device. The default name, `file`, is left free for the user's own device.
 pub(crate) const AUDIT: &str = "ha-cluster";
 
-/// A text in double quotes. [`Folder`] takes no path that would need more than that, in HCL or in HAProxy's language.
+/// Wraps a path in double quotes. [`Folder`] rejects paths that would need escaping in HCL or HAProxy's syntax.
 fn quoted(path: &Path) -> String {
     format!("\"{}\"", path.display())
 }
 
-/// A node's `node.hcl`, as in OpenBao's guide for production with Raft and TLS.
+/// Generates a node's `node.hcl`, following OpenBao's production guide for Raft with TLS.
 pub(crate) fn node(folder: &Folder, state: &State, node: &Node) -> String {
     let files = folder.node(node.id);
     let mut joins = String::new();
@@ -69,8 +69,8 @@ audit "file" "{AUDIT}" {{
     )
 }
 
-/// `haproxy.cfg`. TLS ends at the nodes, so HAProxy passes connections on and sees nothing. Every unsealed node serves:
-/// a standby forwards what only the leader can do.
+/// Generates `haproxy.cfg`. TLS terminates at the nodes, so HAProxy only forwards TCP connections. Every unsealed node
+/// gets traffic, because standbys forward requests that need the leader.
 pub(crate) fn balancer(folder: &Folder, state: &State) -> String {
     let mut servers = String::new();
     for node in &state.nodes {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_joins_the_others_over_tls() {
+    fn node_joins_peers_over_tls() {
         with_cluster(|folder, state| {
             let text = node(folder, state, &state.nodes[1]);
             assert_eq!(text.matches("retry_join").count(), 2);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_balancer_asks_every_node_for_its_health_and_trusts_our_authority_alone() {
+    fn balancer_checks_node_health_and_trusts_only_private_ca() {
         with_cluster(|folder, state| {
             let text = balancer(folder, state);
             for line in [

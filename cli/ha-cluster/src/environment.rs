@@ -1,11 +1,10 @@
-//! The environment that a client of the cluster needs, as shell text or JSON.
+//! The environment variables for a client of the cluster, as shell commands or JSON.
 
 use std::fmt;
 
 use zeroize::Zeroizing;
 
-/// Settings for a client, in the order in which they are shown. Two of them are the AppRole credential, so `Debug`
-/// shows names only.
+/// Client settings, in output order. They include the AppRole credential, so `Debug` prints only the names.
 pub struct Environment(Vec<(&'static str, Zeroizing<String>)>);
 
 impl Environment {
@@ -13,18 +12,18 @@ impl Environment {
         Self(settings.into_iter().map(|(key, value)| (key, Zeroizing::new(value))).collect())
     }
 
-    /// Names and values.
+    /// Returns an iterator over the names and values.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(key, value)| (*key, value.as_str()))
     }
 
-    /// Lines for a shell's `eval`: `export NAME='value'`.
+    /// Formats the settings as `export NAME='value'` lines for a shell's `eval`.
     #[must_use]
     pub fn to_shell(&self) -> String {
         self.iter().map(|(key, value)| format!("export {key}={}\n", quoted(value))).collect()
     }
 
-    /// One JSON object.
+    /// Formats the settings as a JSON object.
     #[must_use]
     pub fn to_json(&self) -> String {
         let object: serde_json::Map<_, _> = self.iter().map(|(key, value)| (key.to_owned(), value.into())).collect();
@@ -38,7 +37,7 @@ impl fmt::Debug for Environment {
     }
 }
 
-/// A word that every shell takes literally: in single quotes, which can't hold one themselves.
+/// Single-quotes a value for a POSIX shell, escaping any single quotes in it.
 pub(crate) fn quoted(value: &str) -> String {
     format!("'{}'", value.replace('\'', r"'\''"))
 }
@@ -49,7 +48,7 @@ mod tests {
     use std::process::Command;
 
     #[test]
-    fn a_shell_gets_back_what_was_quoted() {
+    fn quoted_values_round_trip_through_shell() {
         let hard = "a'b \"c\" $(id) `id` \\ ü\n;#";
         let environment = Environment::new([("ONE", hard.to_owned()), ("TWO", String::new())]);
         let script = format!("{}printf %s \"$ONE|$TWO\"", environment.to_shell());
@@ -60,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn debug_shows_no_value() {
+    fn debug_omits_values() {
         let environment = Environment::new([("OPENBAO_SECRET_ID", "canary".to_owned())]);
         assert_eq!(format!("{environment:?}"), r#"{"OPENBAO_SECRET_ID"}"#);
     }

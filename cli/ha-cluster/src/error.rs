@@ -1,13 +1,13 @@
-//! What went wrong, and what to do next: every error of this crate has both halves.
+//! The crate's error type. Every error states what failed and what to do next.
 
 use std::fmt;
 use std::io;
 use std::path::Path;
 
-/// The result of everything here that can fail.
+/// A result with this crate's [`Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// A failure in words: what failed, on which node or file, and what to do next. Never a secret.
+/// An error message that states what failed, on which node or file, and what to do next. It never contains a secret.
 #[derive(Clone, Debug)]
 pub struct Error {
     what: String,
@@ -16,41 +16,41 @@ pub struct Error {
 }
 
 impl Error {
-    /// Both halves: what failed, and what to do next.
+    /// Creates an error from `what` failed and what to do `next`.
     pub fn new(what: impl Into<String>, next: impl Into<String>) -> Self {
         Self { what: what.into(), next: next.into(), is_usage: false }
     }
 
-    /// An argument that can't be right, whatever there is on this machine.
+    /// Creates a usage error: an argument that is invalid regardless of the machine's state.
     pub(crate) fn usage(what: impl Into<String>, next: impl Into<String>) -> Self {
         Self { is_usage: true, ..Self::new(what, next) }
     }
 
-    /// Whether the caller gave an argument that can't be right, whatever there is on this machine.
+    /// Returns `true` if an argument was invalid regardless of the machine's state.
     #[must_use]
     pub fn is_usage(&self) -> bool {
         self.is_usage
     }
 
-    /// A file or folder that could not be used; the reason is the system's.
+    /// Wraps an I/O error on a file or folder.
     pub(crate) fn file(action: &str, path: &Path, error: &io::Error) -> Self {
         let next = match error.kind() {
-            io::ErrorKind::PermissionDenied => "check who owns it, and whether you may write there",
+            io::ErrorKind::PermissionDenied => "check its owner and permissions",
             io::ErrorKind::StorageFull => "free some space, then run the command again",
             io::ErrorKind::NotFound => {
-                "see whether it, or a folder above it, was moved or removed, then run the command again"
+                "check whether it or a parent folder was moved or removed, then run the command again"
             }
-            _ => "mend that, then run the command again",
+            _ => "fix the cause, then run the command again",
         };
         Self::new(format!("could not {action} {}: {error}", path.display()), next)
     }
 
-    /// The first half.
+    /// Returns the message without the advice.
     pub(crate) fn what(&self) -> &str {
         &self.what
     }
 
-    /// The same failure, with what was being done written before it.
+    /// Prefixes the message with context.
     pub(crate) fn during(self, what: impl fmt::Display) -> Self {
         Self { what: format!("{what}: {}", self.what), ..self }
     }
@@ -64,7 +64,7 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// baokit's errors name the node and hold their advice after the last semicolon.
+/// Splits a baokit error, which names the node and ends with advice after the last semicolon.
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
         let text = error.to_string();

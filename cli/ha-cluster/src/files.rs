@@ -1,4 +1,4 @@
-//! Files that must be whole or absent: written beside their place, flushed, then renamed.
+//! Atomic file writes: write a temporary file next to the target, sync it, then rename it.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -7,33 +7,33 @@ use std::path::{Path, PathBuf};
 
 use crate::{Error, Result};
 
-/// Readable by the owner alone.
+/// The file mode for owner-only access.
 pub(crate) const PRIVATE: u32 = 0o600;
 
-/// What the name of a file begins with that was not finished.
+/// The name prefix of temporary files.
 const UNFINISHED: &str = ".ha-cluster.";
 
-/// Where a file is written before it takes its place.
+/// Returns the path of the temporary file for `path`.
 pub(crate) fn unfinished(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     path.with_file_name(format!("{UNFINISHED}{name}.new"))
 }
 
-/// Replaces a file as a whole, readable by its owner alone. After a power cut it is the old or the new one.
+/// Atomically replaces a file, with owner-only access. After a power failure, it has either the old or the new content.
 pub(crate) fn replace(path: &Path, content: &[u8]) -> Result<()> {
     begin(path)?.finish(content)
 }
 
-/// A file that is open for writing and not yet in its place.
+/// An open temporary file that has not been renamed yet.
 pub(crate) struct Pending {
     file: File,
     path: PathBuf,
 }
 
-/// Opens the place beside `path`: what keeps a file from being written shows here, before anything is done whose
-/// result could then not be kept.
+/// Creates the temporary file for `path`, so that a write error surfaces before the caller produces something that it
+/// then couldn't save.
 ///
-/// Always a new file, with our own mode: what is there may be a link to somebody's file, or open to others.
+/// The file is always newly created: an existing one could be a symlink to another file, or readable by others.
 pub(crate) fn begin(path: &Path) -> Result<Pending> {
     let beside = unfinished(path);
     remove(&beside)?;
@@ -43,7 +43,7 @@ pub(crate) fn begin(path: &Path) -> Result<Pending> {
 }
 
 impl Pending {
-    /// Writes, flushes to the disk and puts the file in its place.
+    /// Writes `content`, syncs it to disk and renames the file to its target.
     pub(crate) fn finish(mut self, content: &[u8]) -> Result<()> {
         let mut write = || -> io::Result<()> {
             self.file.write_all(content)?;
@@ -60,7 +60,7 @@ fn put_in_place(path: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }
 
-/// Puts a file in its place that was written in full and not renamed: whoever wrote it was killed.
+/// Renames a fully written temporary file whose writer was killed before the rename.
 pub(crate) fn adopt(path: &Path) -> Result<()> {
     let beside = unfinished(path);
     let adopt = || -> io::Result<()> {
@@ -71,13 +71,13 @@ pub(crate) fn adopt(path: &Path) -> Result<()> {
     adopt().map_err(|error| Error::file("write", path, &error))
 }
 
-/// Whether a file is there, and not a link to one, nor anything else.
+/// Returns `true` if `path` is a regular file. Symlinks are not followed.
 pub(crate) fn is_regular(path: &Path) -> bool {
     fs::symlink_metadata(path).is_ok_and(|metadata| metadata.is_file())
 }
 
-/// Brings a file to this content; says whether it had to be changed.
-pub(crate) fn bring_to(path: &Path, content: &str) -> Result<bool> {
+/// Writes `content` unless the file already has it. Returns `true` if the file changed.
+pub(crate) fn write_if_changed(path: &Path, content: &str) -> Result<bool> {
     if read(path)?.as_deref() == Some(content) {
         return Ok(false);
     }
@@ -85,7 +85,7 @@ pub(crate) fn bring_to(path: &Path, content: &str) -> Result<bool> {
     Ok(true)
 }
 
-/// A file's text; none where there is no such file.
+/// Reads a file as a string. Returns `None` if it doesn't exist.
 pub(crate) fn read(path: &Path) -> Result<Option<String>> {
     match fs::read_to_string(path) {
         Ok(text) => Ok(Some(text)),
@@ -94,7 +94,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>> {
     }
 }
 
-/// Removes a file; one that is not there is no error.
+/// Removes a file if it exists.
 pub(crate) fn remove(path: &Path) -> Result<()> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::file("remove", path, &error)),
@@ -108,7 +108,7 @@ mod tests {
     use std::os::unix::fs::symlink;
 
     #[test]
-    fn what_is_in_the_place_of_an_unfinished_file_is_neither_written_to_nor_kept() {
+    fn existing_temporary_file_is_never_reused() {
         let folder = std::env::temp_dir().join(format!("ha-cluster-files-{}", std::process::id()));
         fs::create_dir_all(&folder).unwrap();
         let (path, theirs) = (folder.join("keys.json"), folder.join("theirs"));
@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(fs::read_to_string(&theirs).unwrap(), "mine");
         assert!(is_regular(&path));
 
-        // One that others may read, and somebody may hold open.
+        // A world-readable file that another process holds open.
         fs::write(unfinished(&path), "old").unwrap();
         fs::set_permissions(unfinished(&path), fs::Permissions::from_mode(0o666)).unwrap();
         let mut held = File::open(unfinished(&path)).unwrap();
@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(mode(&path) & 0o777, PRIVATE);
         assert_eq!(io::read_to_string(&mut held).unwrap(), "old");
 
-        // What is no file is not removed.
+        // A folder at that path is not removed.
         fs::create_dir(unfinished(&path)).unwrap();
         assert!(replace(&path, b"keys").is_err());
         fs::remove_dir_all(&folder).unwrap();

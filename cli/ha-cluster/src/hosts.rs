@@ -1,5 +1,5 @@
-//! Changes of a cluster on real hosts. A program can't start servers there, so it writes the commands for each host down,
-//! and checks afterwards what became of them. Removing a member needs OpenBao's API only.
+//! Membership changes for a remote cluster. ha-cluster can't start servers on other hosts, so it prints the commands
+//! for each host and checks the result afterwards. Only removing a member is done directly, through OpenBao's API.
 
 use std::fmt::Write;
 use std::net::IpAddr;
@@ -9,33 +9,33 @@ use baokit::sys::{AutopilotState, RaftServer};
 use baokit::{Client, Code, Origin};
 use semver::Version;
 
-use crate::change::{refuse_older, require_majority};
-use crate::cluster::PROBE;
-use crate::remote::{host_in, node_at, usual_url};
-use crate::wait::Patience;
+use crate::change::{reject_downgrade, require_majority};
+use crate::cluster::PROBE_TIMEOUT;
+use crate::remote::{host_in, node_at, default_url};
+use crate::wait::Poller;
 use crate::{Error, Result};
 
 /// How long the leader may take to remove a member.
-const LEAVES: Duration = Duration::from_secs(10);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a new leader may take to hear from the others.
-const KNOWS: Duration = Duration::from_secs(15);
+/// How long a new leader may take to contact the other nodes.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The members of a cluster on real hosts, as its leader sees them.
+/// The members of a remote cluster, as reported by its leader.
 #[derive(Clone, Debug)]
 pub struct Members {
     client: Client,
     members: Vec<Member>,
-    /// How many people unseal a node.
+    /// The number of key shares needed to unseal a node.
     threshold: u8,
 }
 
 #[derive(Clone, Debug)]
 struct Member {
     id: String,
-    /// The address for clients, where the node is up.
+    /// The API address, if the node is up.
     url: Option<String>,
-    /// The address for other nodes, such as `openbao-1.internal:8201`.
+    /// The cluster address, such as `openbao-1.internal:8201`.
     address: String,
     leads: bool,
     votes: bool,
@@ -48,25 +48,25 @@ impl Member {
         host_in(&self.address)
     }
 
-    /// Where people unseal it.
+    /// Returns the API address, or a guess if the node is down.
     fn api(&self) -> String {
-        self.url.clone().unwrap_or_else(|| usual_url(&self.address))
+        self.url.clone().unwrap_or_else(|| default_url(&self.address))
     }
 }
 
 impl Members {
-    /// Asks the cluster of a client, such as that of [`connect`](crate::connect).
+    /// Queries the cluster's members. The client usually comes from [`connect`](crate::connect).
     ///
     /// # Errors
-    /// Where no node leads, or the client may not ask about the members.
+    /// Fails if there is no leader, or the client may not list the members.
     pub async fn look(client: Client) -> Result<Self> {
         let mut autopilot = client.sys().raft().autopilot_state().await?;
-        // A leader that has just taken over calls all others unwell for some seconds.
+        // A newly elected leader reports all other nodes as unhealthy for a few seconds.
         let is_new = |state: &AutopilotState| {
             state.servers.len() > 1 && state.servers.values().all(|server| server.id == state.leader || !server.healthy)
         };
-        let patience = Patience::of(KNOWS);
-        while is_new(&autopilot) && patience.wait().await {
+        let poller = Poller::new(CONTACT_TIMEOUT);
+        while is_new(&autopilot) && poller.wait().await {
             autopilot = client.sys().raft().autopilot_state().await?;
         }
         let servers = client.sys().raft().configuration().await?.servers;
@@ -87,11 +87,11 @@ impl Members {
         Ok(Self { members: servers.into_iter().map(member).collect(), client, threshold })
     }
 
-    /// Refuses where a member has no vote, is unwell, or has another version than this one, or than the others. Returns
-    /// how things are, in one line.
+    /// Checks that all members are healthy voters on `version` (by default, the newest among them), and that `id`, if
+    /// given, is a member. Returns a one-line summary.
     ///
     /// # Errors
-    /// Those.
+    /// Fails if any of these checks fails.
     pub fn check(&self, id: Option<&str>, version: Option<&str>) -> Result<String> {
         if let Some(id) = id {
             self.member(id)?;
@@ -103,21 +103,21 @@ impl Members {
             if !member.healthy {
                 problems.push(format!("{} is down or behind", member.id));
             } else if !member.votes {
-                problems.push(format!("{} does not vote yet", member.id));
+                problems.push(format!("{} is not a voter yet", member.id));
             } else if member.version != version {
-                problems.push(format!("{} has OpenBao {}, not {version}", member.id, member.version));
+                problems.push(format!("{} runs OpenBao {}, not {version}", member.id, member.version));
             }
         }
         if problems.is_empty() {
-            return Ok(format!("{} nodes vote and are well, all with OpenBao {version}\n", self.members.len()));
+            return Ok(format!("{} nodes are healthy voters, all on OpenBao {version}\n", self.members.len()));
         }
-        Err(Error::new(problems.join("; "), "mend that, or wait where a node has just been started; then check again"))
+        Err(Error::new(problems.join("; "), "fix the node, or wait if it has just started; then check again"))
     }
 
-    /// Checks the cluster after a member was removed. Returns how things are, in one line.
+    /// Checks the cluster after a member was removed. Returns a one-line summary.
     ///
     /// # Errors
-    /// If `id` is still a member, or [`Members::check`] fails.
+    /// Fails if `id` is still a member, or [`Members::check`] fails.
     pub fn check_removed(&self, id: &str) -> Result<String> {
         if self.member(id).is_ok() {
             return Err(Error::new(format!("{id} is still a member"), "run the command without --check to remove it"));
@@ -128,26 +128,26 @@ impl Members {
     /// Removes a member whose server was stopped.
     ///
     /// # Errors
-    /// Where it still runs, since it would go on answering with old secrets; where the others have no majority; and where
-    /// fewer than three nodes would be left of a cluster that is well.
+    /// Fails if the member is still running, since it would keep serving stale secrets; if the others have no quorum;
+    /// or if a healthy cluster would be left with fewer than three nodes.
     pub async fn remove(&self, id: &str) -> Result<String> {
         self.removable(id).await?;
         let raft = self.client.sys().raft();
         raft.remove_peer(id).await?;
-        let patience = Patience::of(LEAVES);
+        let poller = Poller::new(REMOVE_TIMEOUT);
         while raft.configuration().await?.servers.iter().any(|server| server.node_id == id) {
-            if !patience.wait().await {
-                let what = format!("the leader did not remove {id} {}", patience.within());
+            if !poller.wait().await {
+                let what = format!("the leader did not remove {id} {}", poller.within());
                 return Err(Error::new(what, "run the command again"));
             }
         }
-        Ok(format!("{id} is removed; {} nodes are left\n", self.members.len() - 1))
+        Ok(format!("removed {id}; {} nodes are left\n", self.members.len() - 1))
     }
 
-    /// Refuses as [`Members::remove`] does, and changes nothing.
+    /// Performs the checks of [`Members::remove`] without changing anything.
     ///
     /// # Errors
-    /// Those.
+    /// See [`Members::remove`].
     pub async fn removable(&self, id: &str) -> Result<()> {
         let member = self.member(id)?;
         self.require_quorum_without(id)?;
@@ -157,12 +157,12 @@ impl Members {
         let voters = self.members.iter().filter(|member| member.votes).count();
         if member.votes && voters <= 3 {
             return Err(Error::new(
-                format!("without {id}, the cluster has {} voters, and stops when one fails", voters - 1),
+                format!("without {id}, the cluster would have {} voters and tolerate no failure", voters - 1),
                 "add a node first, or replace this one",
             ));
         }
         Err(Error::new(
-            format!("{id} still runs: once removed, it would go on answering with old secrets"),
+            format!("{id} is still running: once removed, it would keep serving stale secrets"),
             format!(
                 "stop it first (`ssh {} sudo systemctl disable --now openbao`), then run this again after 10 s",
                 member.host()
@@ -170,42 +170,43 @@ impl Members {
         ))
     }
 
-    /// Whether a member still runs. If that can't be seen from here, the leader knows: it misses a node after 10 s.
+    /// Checks whether a member is still running. If a direct probe is inconclusive, relies on the leader, which notices
+    /// a missing node after 10 s.
     async fn runs(&self, member: &Member) -> Result<bool> {
         let Some(url) = &member.url else { return Ok(member.healthy) };
-        // The same authority and client certificate as for the cluster.
-        let client = Client::builder_from_env().urls([url]).without_credential().deadline(PROBE).build()?;
+        // Use the same CA and client certificate as for the cluster.
+        let client = Client::builder_from_env().urls([url]).without_credential().deadline(PROBE_TIMEOUT).build()?;
         let known: Vec<&str> = self.client.settings().nodes().iter().map(Origin::as_str).collect();
         let mut others = self.members.iter().filter(|other| other.id != member.id).filter_map(|it| it.url.as_deref());
         let reaches_others = others.any(|url| known.contains(&url));
         Ok(match client.sys().health().await {
             Ok(_) => true,
-            // Nothing listens there.
+            // The other nodes are reachable from here, so this one is down.
             Err(error) if error.code() == Code::ServerUnreachable && reaches_others => false,
             Err(_) => member.healthy,
         })
     }
 
-    /// The id that a new node on this host gets: the host's name without its domain, or the whole IP address.
+    /// Returns the ID for a new node on `host`: the first label of a host name, or the whole IP address.
     #[must_use]
     pub fn id_on(host: &str) -> &str {
         if host.parse::<IpAddr>().is_ok() { host } else { host.split('.').next().unwrap_or(host) }
     }
 
-    /// The commands that add a node on this host.
+    /// Returns the commands that add a node on `host`.
     ///
     /// # Errors
-    /// Where a member on another host has its id: the new node would take that member's place.
+    /// Fails if a member on another host has the same ID, because the new node would replace it.
     pub fn to_add(&self, host: &str) -> Result<String> {
         let id = Self::id_on(host);
         if let Some(member) = self.members.iter().find(|member| member.id == id && member.host() != host) {
             return Err(Error::new(
-                format!("{id} is a member already, on {}", member.host()),
-                "name a host whose first label no member has as its id",
+                format!("{id} is already a member, on {}", member.host()),
+                "choose a host whose first label is not the ID of a member",
             ));
         }
         let mut text = format!(
-            "{}\n# Its /etc/openbao/openbao.hcl is that of the other nodes, with its own certificate and these lines:\n\
+            "{}\n# Copy /etc/openbao/openbao.hcl from another node, and change the certificate and these lines:\n\
              #   api_addr     = \"https://{host}:8200\"\n\
              #   cluster_addr = \"https://{host}:8201\"\n\
              #   node_id      = \"{id}\"\n\
@@ -217,15 +218,15 @@ impl Members {
         Ok(text)
     }
 
-    /// The commands that put a new node in the place of one.
+    /// Returns the commands that replace member `id` with a new node.
     ///
     /// # Errors
-    /// Where there is no such member, or the others have no majority without it.
+    /// Fails if there is no such member, or the others have no quorum without it.
     pub fn to_replace(&self, id: &str) -> Result<String> {
         let member = self.member(id)?;
         self.require_quorum_without(id)?;
         let host = member.host();
-        // Not this one, which is stopped before it is removed.
+        // Address another node, because this one is stopped before it is removed.
         let other = self.members.iter().find(|other| other.id != id && other.healthy).unwrap_or(member);
         let mut text = format!("export BAO_ADDR={}\n", other.api());
         Self::stop(&mut text, member);
@@ -237,17 +238,17 @@ impl Members {
         Ok(text)
     }
 
-    /// The commands that bring all nodes to a version, standbys first. They stop at the first failure, and wait until all
-    /// nodes are well before they stop the next one.
+    /// Returns the commands that upgrade all nodes to `version`, standbys first. The script exits on the first failure,
+    /// and waits until all nodes are healthy before it stops the next one.
     ///
     /// # Errors
-    /// Where a node has a newer version, one is unwell, or the others have no majority while one restarts.
+    /// Fails if a node runs a newer version or is unhealthy, or if restarting a node would lose the quorum.
     pub fn to_upgrade(&self, version: &str) -> Result<String> {
         let version = &crate::server::checked_version(version)?;
-        refuse_older(version, self.members.iter().map(|member| (&member.id, member.version.as_str())))?;
+        reject_downgrade(version, self.members.iter().map(|member| (&member.id, member.version.as_str())))?;
         let mut members: Vec<&Member> = self.members.iter().filter(|member| member.version != *version).collect();
         if members.is_empty() {
-            return Ok(format!("# All nodes have OpenBao {version}.\n"));
+            return Ok(format!("# All nodes run OpenBao {version}.\n"));
         }
         for member in &members {
             self.require_quorum_without(&member.id)?;
@@ -255,12 +256,13 @@ impl Members {
         if let Some(member) = self.members.iter().find(|member| !member.healthy) {
             return Err(Error::new(
                 format!("{} is down or behind", member.id),
-                "mend that first: every node is needed",
+                "fix it first: an upgrade needs every node",
             ));
         }
         members.sort_by_key(|member| member.leads);
         let mut text = format!(
-            "(\nset -e\n{}\n# The only way back:\nha-cluster snapshot --url $BAO_ADDR before-upgrade-$(date +%s).snap\n",
+            "(\nset -e\n{}\n# The only way to roll back:\nha-cluster snapshot --url $BAO_ADDR before-upgrade-$(date \
+             +%s).snap\n",
             self.address()
         );
         for member in members {
@@ -273,10 +275,10 @@ impl Members {
         Ok(text + ")\n")
     }
 
-    /// Has a node finish its requests, which a stop alone cuts off, and stops it.
+    /// Appends the commands that drain a node and stop it. Stopping alone would abort its requests.
     fn stop(text: &mut String, member: &Member) {
         if member.leads {
-            text.push_str("bao operator step-down\nsleep 10 # until then, OpenBao couldn't finish its requests\n");
+            text.push_str("bao operator step-down\nsleep 10 # OpenBao can't drain requests right after a step-down\n");
         }
         let _ = writeln!(text, "bao operator seal -address={}", member.api());
         let _ = writeln!(text, "ssh {} sudo systemctl stop openbao", member.host());
@@ -284,11 +286,11 @@ impl Members {
 
     fn start(&self, text: &mut String, host: &str, url: &str) {
         let _ = writeln!(text, "ssh {host} sudo systemctl enable --now openbao");
-        let _ = writeln!(text, "# {} people, each with another key:", self.threshold);
+        let _ = writeln!(text, "# Run by {} key holders, each with their own key:", self.threshold);
         let _ = writeln!(text, "bao operator unseal -address={url}");
     }
 
-    /// Where the commands find the cluster: any node passes on what it can't do.
+    /// Returns the `BAO_ADDR` export. Any node will do, because standbys forward requests to the leader.
     fn address(&self) -> String {
         let node = self.client.settings().nodes().first().map(|node| node.as_str().to_owned());
         format!("export BAO_ADDR={}", node.unwrap_or_default())
@@ -302,13 +304,13 @@ impl Members {
     fn member(&self, id: &str) -> Result<&Member> {
         self.members.iter().find(|member| member.id == id).ok_or_else(|| {
             let names: Vec<&str> = self.members.iter().map(|member| member.id.as_str()).collect();
-            Error::new(format!("{id} is no member of the cluster"), format!("name one of {}", names.join(", ")))
+            Error::new(format!("{id} is not a member of the cluster"), format!("specify one of {}", names.join(", ")))
         })
     }
 
     fn require_quorum_without(&self, id: &str) -> Result<()> {
         let voters = self.members.iter().filter(|member| member.votes).count();
         let others = self.members.iter().filter(|member| member.votes && member.healthy && member.id != id).count();
-        require_majority(id, others, voters, "bring the others back first, or add nodes")
+        require_majority(id, others, voters, "restore the other nodes first, or add nodes")
     }
 }

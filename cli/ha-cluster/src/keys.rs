@@ -1,5 +1,5 @@
-//! `keys.json`: what opens the cluster. It is written before anything else can be done with the cluster, readable by
-//! its owner alone, in the form of `bao operator init -format=json`.
+//! `keys.json`: the unseal keys and root token, in the format of `bao operator init -format=json`. The file is written
+//! immediately after initialisation and is readable only by its owner.
 
 use baokit::sys::{Initialization, SealStatus};
 use baokit::{Client, Code, SecretValue};
@@ -10,9 +10,9 @@ use crate::files::{self, Pending};
 use crate::folder::Folder;
 use crate::{Error, Result};
 
-/// Shares of the unseal key, and how many of them open a node: what OpenBao's guides use.
+/// The number of unseal key shares. This and the threshold follow OpenBao's guides.
 pub(crate) const SHARES: u8 = 5;
-/// See [`SHARES`].
+/// The number of shares needed to unseal a node.
 pub(crate) const THRESHOLD: u8 = 3;
 
 /// The unseal keys and the root token.
@@ -23,46 +23,46 @@ pub(crate) struct Keys {
     root_token: SecretValue,
 }
 
-/// What is known of the keys.
-pub(crate) enum Found {
-    /// They are there.
+/// The state of `keys.json`.
+pub(crate) enum KeysState {
+    /// The file exists.
     Keys(Keys),
-    /// They were written in full, and the `up` that did so ended before it put them in their place.
+    /// The temporary file is complete, but `up` was interrupted before renaming it.
     Unplaced(Keys),
-    /// An `up` was about to initialise node-1 and ended before the keys were kept, if there were any.
+    /// `up` was interrupted while initialising node-1, before any keys were saved.
     Interrupted,
-    /// Nobody began.
+    /// Initialisation has not started.
     Nothing,
 }
 
 impl Keys {
-    /// The keys of a cluster that is initialised.
+    /// Loads the keys of an initialised cluster.
     pub(crate) fn load(folder: &Folder) -> Result<Self> {
         match Self::find(folder)? {
-            Found::Keys(keys) | Found::Unplaced(keys) => Ok(keys),
-            Found::Interrupted | Found::Nothing => Err(Error::new(
+            KeysState::Keys(keys) | KeysState::Unplaced(keys) => Ok(keys),
+            KeysState::Interrupted | KeysState::Nothing => Err(Error::new(
                 format!("the cluster has no keys yet: {} is not there", folder.keys().display()),
-                "run `up`, which initialises the cluster",
+                "run `up` to initialise the cluster",
             )),
         }
     }
 
-    /// Looks for the keys and changes nothing: an `up` may be writing them.
-    pub(crate) fn find(folder: &Folder) -> Result<Found> {
+    /// Looks for the keys without modifying any file, because `up` may be writing them.
+    pub(crate) fn find(folder: &Folder) -> Result<KeysState> {
         if let Some(keys) = Self::in_place(folder)? {
-            return Ok(Found::Keys(keys));
+            return Ok(KeysState::Keys(keys));
         }
         let beside = files::unfinished(&folder.keys());
         let text = if files::is_regular(&beside) { files::read(&beside)?.map(Zeroizing::new) } else { None };
-        // It may have been put in its place between the two looks.
+        // The file may have been renamed since the first check.
         if let Some(keys) = Self::in_place(folder)? {
-            return Ok(Found::Keys(keys));
+            return Ok(KeysState::Keys(keys));
         }
-        let Some(text) = text else { return Ok(Found::Nothing) };
-        Ok(Self::parse(&text).map_or(Found::Interrupted, Found::Unplaced))
+        let Some(text) = text else { return Ok(KeysState::Nothing) };
+        Ok(Self::parse(&text).map_or(KeysState::Interrupted, KeysState::Unplaced))
     }
 
-    /// Puts keys in their place that were found beside it. For `up` alone, which holds the lock.
+    /// Renames the temporary file to `keys.json`. Only `up` may call this, while holding the lock.
     pub(crate) fn place(folder: &Folder) -> Result<()> {
         files::adopt(&folder.keys())
     }
@@ -72,26 +72,26 @@ impl Keys {
         let Some(text) = files::read(&path)?.map(Zeroizing::new) else { return Ok(None) };
         Self::parse(&text).map(Some).ok_or_else(|| {
             let what = if text.is_empty() { "is empty" } else { "holds no unseal keys" };
-            Error::new(format!("{} {what}", path.display()), lost_keys())
+            Error::new(format!("{} {what}", path.display()), lost_keys_advice())
         })
     }
 
-    /// Prepares for keys: what keeps them from being kept shows before they are made.
+    /// Creates the temporary file, so that a write error surfaces before the keys are generated.
     pub(crate) fn begin(folder: &Folder) -> Result<Pending> {
         files::begin(&folder.keys())
     }
 
-    /// Keeps what an initialisation told.
+    /// Saves the keys returned by initialisation.
     pub(crate) fn keep(pending: Pending, told: Initialization) -> Result<Self> {
         let keys = Self { unseal_keys_b64: told.shares, unseal_threshold: THRESHOLD, root_token: told.root_token };
         let text = serde_json::to_string_pretty(&keys).map(Zeroizing::new).map_err(|_| {
-            Error::new("the keys could not be written as JSON", "remove the cluster with `down --delete-data`")
+            Error::new("could not serialize the keys", "remove the cluster with `down --delete-data`")
         })?;
         pending.finish(text.as_bytes())?;
         Ok(keys)
     }
 
-    /// None where a part is missing. It never repeats what is there: that may be a key.
+    /// Returns `None` if a field is missing or invalid. Parse errors are discarded because they could quote a key.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let keys: Self = serde_json::from_str(text).ok()?;
         let enough = (1..=keys.unseal_keys_b64.len()).contains(&usize::from(keys.unseal_threshold));
@@ -100,15 +100,15 @@ impl Keys {
         (enough && whole).then_some(keys)
     }
 
-    /// As many shares as open a node.
+    /// Returns just enough shares to unseal a node.
     pub(crate) fn shares(&self) -> impl Iterator<Item = &SecretValue> {
         self.unseal_keys_b64.iter().take(usize::from(self.unseal_threshold))
     }
 
-    /// Gives a sealed node as many shares as it needs.
+    /// Submits shares to a node until it is unsealed.
     pub(crate) async fn open(&self, client: &Client, url: &str) -> baokit::Result<SealStatus> {
         let node = client.sys().at(url)?;
-        // Shares that an interrupted `up` gave, or somebody else, are forgotten first.
+        // Discard any shares submitted earlier, such as by an interrupted `up`.
         let mut status = node.reset_unseal().await?;
         for share in self.shares() {
             if status.sealed {
@@ -118,31 +118,30 @@ impl Keys {
         Ok(status)
     }
 
-    /// The token that may do everything.
     pub(crate) fn root_token(&self) -> &SecretValue {
         &self.root_token
     }
 }
 
-/// What to do where a cluster can't be unsealed any more.
-pub(crate) fn lost_keys() -> String {
-    "put the right keys.json back: without it nobody can unseal the cluster. To give the cluster and its data up, run \
-     `down --delete-data`, then `up`"
+/// Returns the advice for a cluster that can no longer be unsealed.
+pub(crate) fn lost_keys_advice() -> String {
+    "restore the correct keys.json: the cluster can't be unsealed without it. To discard the cluster and its data, \
+     run `down --delete-data`, then `up`"
         .to_owned()
 }
 
-/// Whether an answer means that the root token is none: it is wrong, was revoked, or may not do everything.
-pub(crate) fn is_refused(error: &baokit::Error) -> bool {
+/// Returns `true` if the error means that the root token is invalid, revoked, or lacks root permissions.
+pub(crate) fn is_token_rejected(error: &baokit::Error) -> bool {
     matches!(error.code(), Code::AuthenticationFailed | Code::PermissionDenied)
 }
 
-/// What to do where the nodes refuse the root token.
-pub(crate) fn refused(folder: &Folder) -> Error {
+/// Returns the error for a rejected root token, with recovery advice.
+pub(crate) fn root_token_error(folder: &Folder) -> Error {
     let path = folder.keys();
     Error::new(
         format!("the nodes refuse the root token in {}: it is wrong, or was revoked", path.display()),
         format!(
-            "put the right keys.json back; or generate a root token with {THRESHOLD} of the unseal keys in that file, \
+            "restore the correct keys.json; or generate a root token with {THRESHOLD} of the unseal keys in that file, \
              write it there as root_token, and run the command again. `bao operator generate-root -init` needs an \
              administrator's token; without one, follow \"Lost root token\" in cli/ha-cluster/README.md"
         ),
@@ -155,21 +154,21 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn keys_are_found_whole_or_not_at_all() {
+    fn find_accepts_only_complete_keys() {
         let path = std::env::temp_dir().join(format!("ha-cluster-keys-{}", std::process::id()));
         let folder = Folder::make(&path).unwrap();
-        assert!(matches!(Keys::find(&folder).unwrap(), Found::Nothing));
+        assert!(matches!(Keys::find(&folder).unwrap(), KeysState::Nothing));
         drop(Keys::begin(&folder).unwrap());
-        assert!(matches!(Keys::find(&folder).unwrap(), Found::Interrupted));
+        assert!(matches!(Keys::find(&folder).unwrap(), KeysState::Interrupted));
         let good = r#"{"unseal_keys_b64":["a","b","c"],"unseal_threshold":3,"root_token":"s.x"}"#;
-        // Killed between writing and renaming. Who only reads leaves it so.
+        // Simulate a kill between the write and the rename. Readers must not rename the file.
         fs::write(files::unfinished(&folder.keys()), good).unwrap();
-        let Found::Unplaced(keys) = Keys::find(&folder).unwrap() else { panic!() };
+        let KeysState::Unplaced(keys) = Keys::find(&folder).unwrap() else { panic!() };
         assert_eq!(keys.shares().count(), 3);
         assert_eq!(Keys::load(&folder).unwrap().root_token().expose_str().unwrap(), "s.x");
         assert!(!folder.keys().exists());
         Keys::place(&folder).unwrap();
-        assert!(matches!(Keys::find(&folder).unwrap(), Found::Keys(_)));
+        assert!(matches!(Keys::find(&folder).unwrap(), KeysState::Keys(_)));
         assert_eq!(fs::read_to_string(folder.keys()).unwrap(), good);
         assert!(!files::unfinished(&folder.keys()).exists());
         for broken in ["", "{}", &good.replace("3", "4"), &good.replace("3", "0"), &good.replace("s.x", "")] {

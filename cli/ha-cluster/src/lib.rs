@@ -1,5 +1,5 @@
-//! A real OpenBao cluster on this machine: Raft nodes with TLS behind HAProxy, as in OpenBao's guide for production,
-//! made by one call and driven by baokit's own operator API.
+//! Runs a real OpenBao cluster locally: Raft nodes with TLS behind HAProxy, following OpenBao's production guide. One
+//! call creates the cluster, using baokit's operator API.
 //!
 //! ```no_run
 //! # async fn example() -> ha_cluster::Result<()> {
@@ -8,7 +8,7 @@
 //! let cluster = Cluster::up("/tmp/my-cluster", &Options::default(), &|step| eprintln!("{}", step.text)).await?;
 //! let client = cluster.client_builder()?.build()?;
 //! let leader = cluster.leader().await?;
-//! cluster.kill(leader).await?; // as a crash would
+//! cluster.kill(leader).await?; // simulate a crash
 //! client.write("openbao+kv2://secret/app/api#token", "value").await?;
 //! cluster.start(leader).await?;
 //! cluster.down(true).await?;
@@ -16,27 +16,27 @@
 //! # }
 //! ```
 //!
-//! The cluster lives in processes of its own and in one folder: it outlives the program that made it, and any other
-//! program opens it by its folder. Several clusters run side by side.
+//! A cluster consists of separate processes and one folder. It outlives the application that created it, and other
+//! applications can open it by its folder. Several clusters can run side by side.
 //!
-//! | file | what it is about |
+//! | module | purpose |
 //! |---|---|
-//! | `cluster` | the cluster as a program sees it: clients, faults, down |
-//! | `hosts` | the same for a cluster on real hosts |
-//! | `up` | the steps of `up`, in their order |
-//! | `change` | nodes that come, go, and get a newer version |
-//! | `voters` | waiting until every node votes and has caught up |
-//! | `nodes` | one node: started, answering, unsealed |
-//! | `access` | the engine, the policy and the credential inside the cluster |
+//! | `cluster` | the `Cluster` handle: clients, fault injection, shutdown |
+//! | `hosts` | membership changes for a remote cluster |
+//! | `up` | the steps of `up`, in order |
+//! | `change` | adding, replacing, removing and upgrading nodes |
+//! | `voters` | waiting until every node is a voter and has caught up |
+//! | `nodes` | starting and unsealing a node |
+//! | `access` | the engine, policy and credential for clients |
 //! | `balancer` | HAProxy |
-//! | `certificates` | a new CA while clients work |
-//! | `status` | how everything is |
-//! | `environment` | the settings that a client needs |
-//! | `snapshot`, `restore` | the cluster's content in a file, and back |
-//! | `autopilot` | each node's lag, and how many nodes may fail |
-//! | `remote` | a client for a cluster on other hosts |
-//! | `folder`, `files`, `state`, `keys` | what lies where, whole or not at all, and for whose eyes |
-//! | `server`, `ports`, `pki`, `config`, `process` | programs, ports, certificates, configurations, processes |
+//! | `certificates` | CA rotation without downtime |
+//! | `status` | the health report |
+//! | `environment` | client settings |
+//! | `snapshot`, `restore` | backup and restore |
+//! | `autopilot` | replication lag and failure tolerance |
+//! | `remote` | a client for a remote cluster |
+//! | `folder`, `files`, `state`, `keys` | file layout, atomic writes and permissions |
+//! | `server`, `ports`, `pki`, `config`, `process` | binaries, ports, certificates, configuration, processes |
 
 mod access;
 mod autopilot;

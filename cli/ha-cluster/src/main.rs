@@ -1,4 +1,4 @@
-//! The command line of ha-cluster: reads arguments, calls the library, prints.
+//! The ha-cluster command line.
 
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -16,30 +16,31 @@ mod cli {
     pub mod members;
 }
 
-/// The name of a cluster that nobody named.
+/// The default cluster name.
 const DEFAULT: &str = "default";
 
-/// A real OpenBao cluster on this machine: Raft nodes with TLS behind HAProxy.
+/// Runs a real OpenBao cluster locally: Raft nodes with TLS behind HAProxy.
 #[derive(Parser)]
 #[command(name = "ha-cluster", after_help = AFTER)]
 struct Cli {
     #[command(flatten)]
-    place: Place,
+    location: Location,
     #[command(subcommand)]
     command: Command,
 }
 
 const AFTER: &str = "\
-The exit status is 0 where the command did what it says, 1 where it failed (`status`: where the cluster is not healthy), \
-and 2 for wrong arguments.
+The exit status is 0 on success, 1 on failure (for `status`: if the cluster is not healthy), and 2 for invalid \
+arguments.
 
   eval \"$(ha-cluster env)\" && cargo run -p quickstart
 
-BAO_BIN and HAPROXY_BIN name the programs where PATH does not find the right ones.";
+Set BAO_BIN and HAPROXY_BIN to override the binaries found on PATH.";
 
 #[derive(Args)]
-struct Place {
-    /// Which cluster: its folder is $XDG_STATE_HOME/baokit/ha-cluster/NAME, or below $HOME/.local/state [default: default]
+struct Location {
+    /// The cluster's name; its folder is baokit/ha-cluster/NAME under $XDG_STATE_HOME or $HOME/.local/state [default:
+    /// default]
     #[arg(long, global = true)]
     name: Option<String>,
     /// The cluster's folder, instead of a name
@@ -49,19 +50,19 @@ struct Place {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Bring the cluster up, or carry on where it is half up; prints the environment for a client
+    /// Start or repair the cluster, and print the environment for a client
     Up {
-        /// How many nodes [default: 3]
+        /// The number of nodes [default: 3]
         #[arg(long, value_parser = ["3", "5"])]
         nodes: Option<String>,
-        /// The version of OpenBao, such as 2.7.2 or 2.6.2 [default: what BAO_BIN or PATH has, else 2.7.2]
+        /// The OpenBao version, such as 2.7.2 or 2.6.2 [default: that of BAO_BIN or PATH, otherwise 2.7.2]
         #[arg(long)]
         version: Option<String>,
-        /// The load balancer's port; node N listens 10 times N further, and on the port after that [default: free ones]
+        /// The load balancer's port; node N uses this port + 10*N and the next one [default: free ports]
         #[arg(long)]
         port_base: Option<u16>,
     },
-    /// Show how nodes and load balancer are; the exit status says whether all is well
+    /// Show the status of the nodes and the load balancer; exits with 0 only if the cluster is healthy
     Status {
         #[arg(long, value_enum, default_value_t)]
         format: StatusFormat,
@@ -70,28 +71,28 @@ enum Command {
     Env {
         #[arg(long, value_enum, default_value_t)]
         format: EnvironmentFormat,
-        /// The list of the nodes' addresses instead of the load balancer's
+        /// Print the node addresses instead of the load balancer's
         #[arg(long)]
         nodes: bool,
     },
-    /// End a node at once (SIGKILL); `up` brings it back
-    Kill { node: Which },
-    /// Stop a node (SIGSTOP): it accepts and never answers
-    Stop { node: Which },
-    /// Let a stopped node go on (SIGCONT)
-    Continue { node: Which },
-    /// Make the leader give up its place
+    /// Kill a node (SIGKILL); `up` restarts it
+    Kill { node: NodeArg },
+    /// Pause a node (SIGSTOP): it accepts connections but never responds
+    Stop { node: NodeArg },
+    /// Resume a paused node (SIGCONT)
+    Continue { node: NodeArg },
+    /// Make the leader step down
     StepDown,
-    /// Show the last lines of the logs, of one node or of all and the load balancer
+    /// Show the last log lines of one node, or of all nodes and the load balancer
     Logs {
-        node: Option<Which>,
-        /// How many lines of each
+        node: Option<NodeArg>,
+        /// The number of lines per log
         #[arg(long, default_value_t = 50)]
         lines: usize,
     },
-    /// End everything; the data stays, and `up` goes on with it
+    /// Stop all processes; the data is kept for the next `up`
     Down {
-        /// Remove the cluster's files as well, with all secrets in them
+        /// Also delete the cluster's files, including all secrets
         #[arg(long)]
         delete_data: bool,
     },
@@ -107,60 +108,60 @@ enum Command {
 
 #[derive(Clone, Copy, Default, ValueEnum)]
 enum EnvironmentFormat {
-    /// Lines for eval
+    /// Commands for a shell's eval
     #[default]
     Shell,
-    /// One object
+    /// A JSON object
     Json,
 }
 
 #[derive(Clone, Copy, Default, ValueEnum)]
 enum StatusFormat {
-    /// For people
+    /// A human-readable table
     #[default]
     Table,
-    /// One object
+    /// A JSON object
     Json,
 }
 
-/// A node by its name, or the one that leads.
+/// A node argument: a node name or `leader`.
 #[derive(Clone, Copy)]
-enum Which {
+enum NodeArg {
     Node(NodeId),
     Leader,
 }
 
-impl FromStr for Which {
+impl FromStr for NodeArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
             "leader" => Ok(Self::Leader),
-            _ => text.parse().map(Self::Node).map_err(|_| "name node-1, node-2 and so on, or leader".to_owned()),
+            _ => text.parse().map(Self::Node).map_err(|_| "expected node-1, node-2 and so on, or leader".to_owned()),
         }
     }
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let Cli { place, command } = Cli::parse();
-    match run(&place, command).await {
+    let Cli { location, command } = Cli::parse();
+    match run(&location, command).await {
         Ok(status) => status,
         Err(error) => {
-            tell(&format!("ha-cluster: {error}"));
+            eprint_line(&format!("ha-cluster: {error}"));
             if error.is_usage() { ExitCode::from(2) } else { ExitCode::FAILURE }
         }
     }
 }
 
-async fn run(place: &Place, command: Command) -> Result<ExitCode> {
-    let folder = place.folder()?;
+async fn run(location: &Location, command: Command) -> Result<ExitCode> {
+    let folder = location.folder()?;
     let open = || Cluster::open(&folder);
     match command {
         Command::Up { nodes, version, port_base } => {
             let nodes = nodes.and_then(|nodes| nodes.parse().ok());
-            let options = Options { name: place.name_of_cluster(), nodes, version, port_base };
-            let cluster = Cluster::up(&folder, &options, &show).await?;
+            let options = Options { name: location.name_of_cluster(), nodes, version, port_base };
+            let cluster = Cluster::up(&folder, &options, &print_step).await?;
             print(&cluster.environment(Reach::Balancer)?.to_shell())?;
         }
         Command::Status { format } => {
@@ -182,23 +183,23 @@ async fn run(place: &Place, command: Command) -> Result<ExitCode> {
             let cluster = open()?;
             let id = node.find(&cluster).await?;
             cluster.kill(id).await?;
-            print(&format!("killed {id}; `up` brings it back\n"))?;
+            print(&format!("killed {id}; `up` restarts it\n"))?;
         }
         Command::Stop { node } => {
             let cluster = open()?;
             let id = node.find(&cluster).await?;
             cluster.stop(id).await?;
-            print(&format!("stopped {id}; `continue {id}` lets it go on\n"))?;
+            print(&format!("stopped {id}; `continue {id}` resumes it\n"))?;
         }
         Command::Continue { node } => {
             let cluster = open()?;
             let id = node.find(&cluster).await?;
             cluster.continue_(id).await?;
-            print(&format!("{id} goes on\n"))?;
+            print(&format!("resumed {id}\n"))?;
         }
         Command::StepDown => {
             let (before, after) = open()?.step_down().await?;
-            print(&format!("{before} gave up its place; {after} leads\n"))?;
+            print(&format!("{before} stepped down; {after} is the leader\n"))?;
         }
         Command::Logs { node, lines } => logs(&open()?, node, lines).await?,
         Command::Down { delete_data } => {
@@ -207,18 +208,18 @@ async fn run(place: &Place, command: Command) -> Result<ExitCode> {
                 if delete_data { "the cluster is down and its files are removed" } else { "the cluster is down" };
             print(&format!("{text}\n"))?;
             for path in left {
-                print(&format!("left, since it is not the cluster's: {}\n", path.display()))?;
+                print(&format!("kept a file that doesn't belong to the cluster: {}\n", path.display()))?;
             }
         }
-        Command::Members(command) => return command.run(place).await,
-        Command::Certificates(command) => return command.run(place).await,
-        Command::Backup(command) => return command.run(place).await,
-        Command::Doctor(command) => return command.run(place).await,
+        Command::Members(command) => return command.run(location).await,
+        Command::Certificates(command) => return command.run(location).await,
+        Command::Backup(command) => return command.run(location).await,
+        Command::Doctor(command) => return command.run(location).await,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-impl Place {
+impl Location {
     fn folder(&self) -> Result<PathBuf> {
         match &self.dir {
             Some(dir) => Ok(dir.clone()),
@@ -226,13 +227,13 @@ impl Place {
         }
     }
 
-    /// A folder that is named says nothing about the name.
+    /// Returns `None` with `--dir`, which doesn't imply a name.
     fn name_of_cluster(&self) -> Option<String> {
         if self.dir.is_some() { None } else { Some(self.name.clone().unwrap_or_else(|| DEFAULT.to_owned())) }
     }
 }
 
-impl Which {
+impl NodeArg {
     async fn find(self, cluster: &Cluster) -> Result<NodeId> {
         match self {
             Self::Node(id) => Ok(id),
@@ -241,22 +242,22 @@ impl Which {
     }
 }
 
-/// Progress is for people; what programs read goes to the standard output.
-fn show(step: &Step<'_>) {
+/// Prints progress to stderr, keeping stdout for machine-readable output.
+fn print_step(step: &Step<'_>) {
     let mark = match step.outcome {
         Outcome::Changed => "done",
         Outcome::Unchanged => "ok",
         Outcome::Waiting => "...",
     };
-    tell(&format!("{mark:>6}  {:<13}  {}", step.name, step.text));
+    eprint_line(&format!("{mark:>6}  {:<13}  {}", step.name, step.text));
 }
 
-/// Like `eprintln!`, but work that is under way goes on where nobody reads, or the disk is full.
-fn tell(text: &str) {
+/// Like `eprintln!`, but ignores write errors, so that a closed pipe or a full disk doesn't abort the command.
+fn eprint_line(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
-async fn logs(cluster: &Cluster, node: Option<Which>, lines: usize) -> Result<()> {
+async fn logs(cluster: &Cluster, node: Option<NodeArg>, lines: usize) -> Result<()> {
     let files = match node {
         Some(which) => vec![cluster.log_file(which.find(cluster).await?)?],
         None => {
@@ -272,23 +273,23 @@ async fn logs(cluster: &Cluster, node: Option<Which>, lines: usize) -> Result<()
 }
 
 fn last_lines(path: &Path, lines: usize) -> Result<String> {
-    match File::open(path).and_then(|file| end_of(file, lines)) {
+    match File::open(path).and_then(|file| tail(file, lines)) {
         Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok("(nothing yet)\n".to_owned()),
         Err(error) => {
-            let next = "check who owns it";
+            let next = "check its owner and permissions";
             Err(Error::new(format!("could not read {}: {error}", path.display()), next))
         }
     }
 }
 
-/// The last lines of a file, which is read from its end: a log may be large.
-fn end_of(mut file: impl Read + Seek, lines: usize) -> io::Result<Vec<u8>> {
+/// Returns the last lines of a file, reading backwards because logs can be large.
+fn tail(mut file: impl Read + Seek, lines: usize) -> io::Result<Vec<u8>> {
     const BLOCK: u64 = 64 * 1024;
     let mut start = file.seek(SeekFrom::End(0))?;
     let mut end = Vec::new();
     let begin_of_lines = loop {
-        // The line feed at the very end begins no line.
+        // A trailing line feed doesn't start a new line.
         let feeds = end.iter().enumerate().rev().skip(1).filter(|(_, byte)| **byte == b'\n');
         match feeds.map(|(at, _)| at + 1).nth(lines.saturating_sub(1)) {
             _ if lines == 0 => break end.len(),
@@ -311,12 +312,12 @@ fn end_of(mut file: impl Read + Seek, lines: usize) -> io::Result<Vec<u8>> {
     Ok(text)
 }
 
-/// Like `print!`, but a reader that has seen enough (`| head`) is no failure.
+/// Like `print!`, but ignores a broken pipe (`| head`).
 fn print(text: &str) -> Result<()> {
     let mut out = io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-            Err(Error::new(format!("could not write the output: {error}"), "see where the output goes"))
+            Err(Error::new(format!("could not write the output: {error}"), "check where stdout is redirected"))
         }
         _ => Ok(()),
     }
@@ -330,22 +331,22 @@ mod tests {
     use std::io::Cursor;
 
     #[test]
-    fn the_last_lines_are_those_of_the_whole_text() {
+    fn tail_matches_last_lines_of_full_text() {
         let long: String = (0..40_000).map(|number| format!("line {number}\n")).collect();
         for text in ["", "\n", "a", "a\n", "a\nb", "\n\na\n", &long, &format!("{long}{}", "x".repeat(200_000))] {
             let all: Vec<&str> = text.lines().collect();
             for lines in [0, 1, 2, 3, 30_000, 100_000] {
                 let last = all.iter().skip(all.len().saturating_sub(lines));
                 let expected: String = last.map(|line| format!("{line}\n")).collect();
-                let found = end_of(Cursor::new(text), lines).unwrap();
+                let found = tail(Cursor::new(text), lines).unwrap();
                 assert!(found == expected.as_bytes(), "{lines} of {} bytes", text.len());
             }
         }
     }
 
     #[test]
-    fn the_begin_of_a_large_log_is_not_read() {
-        /// Counts what is read.
+    fn tail_reads_only_end_of_large_log() {
+        /// Counts the bytes read.
         struct Counted(Cursor<Vec<u8>>, usize);
         impl Read for Counted {
             fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
@@ -360,7 +361,7 @@ mod tests {
             }
         }
         let mut log = Counted(Cursor::new(b"a line of a log\n".repeat(1_000_000)), 0);
-        assert_eq!(end_of(&mut log, 50).unwrap().len(), 50 * 16);
+        assert_eq!(tail(&mut log, 50).unwrap().len(), 50 * 16);
         assert!(log.1 <= 64 * 1024, "{}", log.1);
     }
 }

@@ -1,4 +1,4 @@
-//! The names of nodes: `node-1`, `node-2`, ….
+//! Node names: `node-1`, `node-2`, ….
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,19 +7,19 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Error, Result};
 
-/// A node's name, `node-1` to `node-99`. It is the Raft node id and the name of the node's folder.
+/// A node's name, `node-1` to `node-99`. It is also the Raft node ID and the name of the node's folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeId(u8);
 
 impl NodeId {
-    /// The highest number.
+    /// The highest node number.
     pub const MAX: u8 = 99;
 
-    /// The node of this number.
+    /// Creates the ID for node `number`.
     ///
     /// # Errors
-    /// Where the number is not 1 to [`NodeId::MAX`].
+    /// Fails if `number` is not between 1 and [`NodeId::MAX`].
     pub fn new(number: u8) -> Result<Self> {
         if (1..=Self::MAX).contains(&number) {
             Ok(Self(number))
@@ -28,7 +28,7 @@ impl NodeId {
         }
     }
 
-    /// Its number, from 1.
+    /// Returns the node number, starting at 1.
     #[must_use]
     pub fn number(self) -> u8 {
         self.0
@@ -47,9 +47,9 @@ impl FromStr for NodeId {
     fn from_str(text: &str) -> Result<Self> {
         let number = text.strip_prefix("node-").and_then(|number| number.parse().ok());
         match number.map(Self::new) {
-            // One spelling for each: not `node-01`, not `node-+1`.
+            // Accept only the canonical form, not `node-01` or `node-+1`.
             Some(Ok(id)) if id.to_string() == text => Ok(id),
-            _ => Err(Error::new(format!("{text:?} is no node"), "name node-1, node-2 and so on")),
+            _ => Err(Error::new(format!("{text:?} is not a node name"), "use node-1, node-2 and so on")),
         }
     }
 }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_one_spelling() {
+    fn only_canonical_node_names_parse() {
         assert_eq!("node-3".parse::<NodeId>().unwrap().number(), 3);
         for wrong in ["node-0", "node-01", "node-+1", "node-100", "node-", "3", "leader", "node-1/.."] {
             assert!(wrong.parse::<NodeId>().is_err(), "{wrong}");

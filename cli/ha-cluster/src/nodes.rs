@@ -1,4 +1,4 @@
-//! One node at a time: started, answering, unsealed.
+//! Starts individual nodes, waits for them to respond, and unseals them.
 
 use std::time::{Duration, Instant};
 
@@ -6,36 +6,36 @@ use baokit::sys::SealStatus;
 use baokit::{Client, Code};
 
 use crate::cluster::Cluster;
-use crate::keys::{Keys, lost_keys};
+use crate::keys::{Keys, lost_keys_advice};
 use crate::node::NodeId;
 use crate::process::ProcessState;
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result};
 
-/// How long a node may take to answer after its start, on a busy machine.
-const ANSWERS: Duration = Duration::from_secs(60);
+/// How long a node may take to respond after starting on a busy machine.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long nodes may take to join and to be unsealed; joining takes 2 to 4 s.
-const OPENS: Duration = Duration::from_secs(60);
+/// How long nodes may take to join and unseal. Joining takes 2 to 4 s.
+const UNSEAL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long unsealed nodes may take to agree on a leader; an election takes up to 20 s.
-pub(crate) const ELECTS: Duration = Duration::from_secs(60);
+/// How long unsealed nodes may take to elect a leader. An election takes up to 20 s.
+pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// When shares are given once more to a node that took them and stayed sealed.
-const AGAIN: Duration = Duration::from_secs(5);
+/// The delay before shares are resubmitted to a node that accepted them but stayed sealed.
+const RESUBMIT_DELAY: Duration = Duration::from_secs(5);
 
-/// How often a node must refuse the shares before that is believed: in the moment in which it joins, OpenBao calls good
-/// ones an invalid key.
-const REFUSALS: u8 = 3;
+/// How many rejections of the shares count as a failure. While a node is joining, OpenBao reports valid shares as an
+/// invalid key.
+const MAX_REJECTIONS: u8 = 3;
 
-/// What is seen of a node that holds no data.
+/// The status message for an uninitialised node.
 const NOT_JOINED: &str = "did not join the cluster";
 
-/// Starts a node's process where there is none, and continues one that was stopped. Says what was done.
+/// Starts a node that is down, or resumes a paused one. Returns the action taken, if any.
 pub(crate) async fn ensure_running(cluster: &Cluster, id: NodeId) -> Result<Option<&'static str>> {
     let service = cluster.service(id)?;
     let state = service.find().state();
-    if cluster.folder().node(id).turn_audit_log()? && state != ProcessState::Down {
+    if cluster.folder().node(id).rotate_audit_log()? && state != ProcessState::Down {
         service.reload()?;
     }
     match state {
@@ -48,7 +48,7 @@ pub(crate) async fn ensure_running(cluster: &Cluster, id: NodeId) -> Result<Opti
             cluster.folder().require_space()?;
             let node = cluster.state().node(id)?;
             node.check_ports().await?;
-            // OpenBao refuses to start where a file that it is given is missing.
+            // OpenBao fails to start if a `-config` file is missing.
             let extra = Some(cluster.folder().node(id).extra_config()).filter(|path| path.exists());
             let extra: Vec<String> = extra.iter().map(|path| format!("-config={}", path.display())).collect();
             service.start(&node.program, &extra)?;
@@ -57,48 +57,48 @@ pub(crate) async fn ensure_running(cluster: &Cluster, id: NodeId) -> Result<Opti
     }
 }
 
-/// Waits until a node answers, in whatever state it is.
-pub(crate) async fn answers(cluster: &Cluster, id: NodeId) -> Result<SealStatus> {
+/// Waits until a node responds, and returns its seal status.
+pub(crate) async fn wait_for_response(cluster: &Cluster, id: NodeId) -> Result<SealStatus> {
     let service = cluster.service(id)?;
     let client = cluster.probe([cluster.url(id)?])?;
-    let patience = Patience::of(ANSWERS);
+    let poller = Poller::new(STARTUP_TIMEOUT);
     let mut was_down = false;
     loop {
         let error = match client.sys().seal_status().await {
             Ok(status) => return Ok(status),
             Err(error) => error,
         };
-        // The system does not show a process by its name yet at the very moment at which it begins.
+        // A process that has just been spawned isn't listed under its name yet, so check twice.
         let is_down = service.find().state() == ProcessState::Down;
         if is_down && std::mem::replace(&mut was_down, true) {
             cluster.folder().require_space()?;
             return Err(Error::new(
-                format!("{id} ended after it was started; {}", service.last_words()),
+                format!("{id} exited after it was started; {}", service.log_excerpt()),
                 format!(
-                    "mend what the log names and run `up` again; where the node's data is broken, run `replace {id}`: the \
-                     node gets it anew from the others"
+                    "fix the error in the log and run `up` again; if the node's data is corrupt, run `replace {id}` \
+                     to resync it from the other nodes"
                 ),
             ));
         }
         if error.code() == Code::TlsFailed {
-            // It still shows a certificate that was made anew meanwhile.
+            // The node may still be presenting a certificate that has since been reissued.
             service.reload()?;
         }
-        if !patience.wait().await {
-            let what = format!("{id} does not answer {}: {error}; {}", patience.within(), service.last_words());
-            return Err(Error::new(what, format!("end it with `kill {id}`, then run `up` again")));
+        if !poller.wait().await {
+            let what = format!("{id} did not respond {}: {error}; {}", poller.within(), service.log_excerpt());
+            return Err(Error::new(what, format!("run `kill {id}`, then `up` again")));
         }
     }
 }
 
-/// Waits until these nodes have joined the cluster, unsealing each as soon as it has. Returns those that were sealed.
+/// Waits for the nodes to join the cluster and unseals each one as it joins. Returns the nodes that were sealed.
 pub(crate) async fn open(cluster: &Cluster, keys: &Keys, ids: &[NodeId]) -> Result<Vec<NodeId>> {
-    open_within(cluster, keys, ids, OPENS).await
+    open_within(cluster, keys, ids, UNSEAL_TIMEOUT).await
 }
 
 async fn open_within(cluster: &Cluster, keys: &Keys, ids: &[NodeId], limit: Duration) -> Result<Vec<NodeId>> {
     let client = cluster.probe(cluster.urls())?;
-    let patience = Patience::of(limit);
+    let poller = Poller::new(limit);
     let mut waiting: Vec<Waiting> =
         ids.iter().map(|id| Waiting { id: *id, given: None, refusals: 0, seen: String::new() }).collect();
     let mut opened = Vec::new();
@@ -113,10 +113,10 @@ async fn open_within(cluster: &Cluster, keys: &Keys, ids: &[NodeId], limit: Dura
         }
         waiting = still;
         if let Some(node) = waiting.first()
-            && !patience.wait().await
+            && !poller.wait().await
         {
             cluster.folder().require_space()?;
-            return Err(node.late(cluster, &patience));
+            return Err(node.timeout_error(cluster, &poller));
         }
     }
     opened.sort();
@@ -128,14 +128,14 @@ enum Progress {
     Waiting,
 }
 
-/// A node that is not open yet.
+/// A node that is not unsealed yet.
 struct Waiting {
     id: NodeId,
-    /// When it was given shares.
+    /// When shares were last submitted.
     given: Option<Instant>,
-    /// How often it refused them.
+    /// How many times the node rejected them.
     refusals: u8,
-    /// What was seen last, for messages.
+    /// The last observed state, for error messages.
     seen: String,
 }
 
@@ -145,7 +145,7 @@ impl Waiting {
         let status = match sys.seal_status().await {
             Ok(status) => status,
             Err(error) => {
-                self.seen = format!("does not answer: {}", Error::from(error).what());
+                self.seen = format!("does not respond: {}", Error::from(error).what());
                 return Ok(Progress::Waiting);
             }
         };
@@ -156,25 +156,25 @@ impl Waiting {
         if !status.sealed {
             return Ok(Progress::Open);
         }
-        "was given the unseal keys and stayed sealed".clone_into(&mut self.seen);
-        if self.given.is_none_or(|at| at.elapsed() >= AGAIN) {
+        "accepted the unseal keys but stayed sealed".clone_into(&mut self.seen);
+        if self.given.is_none_or(|at| at.elapsed() >= RESUBMIT_DELAY) {
             self.given = Some(Instant::now());
             self.unseal(cluster, keys).await?;
         }
         Ok(Progress::Waiting)
     }
 
-    /// Gives a node as many shares as it needs.
+    /// Submits the unseal key shares to the node.
     async fn unseal(&mut self, cluster: &Cluster, keys: &Keys) -> Result<()> {
-        let client = cluster.opener(self.id)?;
+        let client = cluster.unseal_client(self.id)?;
         match keys.open(&client, &cluster.url(self.id)?).await {
             Ok(_) => Ok(()),
-            Err(error) if error.code() == Code::RequestRejected && self.refusals + 1 == REFUSALS => {
-                // A node that can't write calls good keys invalid, too.
+            Err(error) if error.code() == Code::RequestRejected && self.refusals + 1 == MAX_REJECTIONS => {
+                // A node that can't write to disk also reports valid keys as invalid.
                 cluster.folder().require_space()?;
-                Err(self.refused(cluster, error))
+                Err(self.keys_rejected_error(cluster, error))
             }
-            // It is looked at again, and given the shares again.
+            // The next poll retries.
             Err(error) => {
                 self.refusals += u8::from(error.code() == Code::RequestRejected);
                 self.seen = format!("could not be unsealed: {}", Error::from(error).what());
@@ -183,37 +183,37 @@ impl Waiting {
         }
     }
 
-    fn refused(&self, cluster: &Cluster, error: baokit::Error) -> Error {
+    fn keys_rejected_error(&self, cluster: &Cluster, error: baokit::Error) -> Error {
         let data = cluster.folder().node(self.id).data();
         Error::new(
             format!(
-                "{} refuses the unseal keys of this cluster: {} holds the data of another cluster, or keys.json the \
-                 keys of another one: {}",
+                "{} rejected this cluster's unseal keys: either {} contains the data of another cluster, or keys.json \
+                 belongs to another one: {}",
                 self.id,
                 data.display(),
                 Error::from(error).what()
             ),
             format!(
-                "where only this node refuses, run `replace {}`: that data is moved aside, and the node joins as a new \
-                 one. Else {}",
+                "if only this node rejects them, run `replace {}` to move its data aside and rejoin it as a new node. \
+                 Otherwise, {}",
                 self.id,
-                lost_keys()
+                lost_keys_advice()
             ),
         )
     }
 
-    fn late(&self, cluster: &Cluster, patience: &Patience) -> Error {
-        let words = cluster.service(self.id).map(|service| service.last_words()).unwrap_or_default();
-        let what = format!("{} {} ({}); {words}", self.id, self.seen, patience.within());
+    fn timeout_error(&self, cluster: &Cluster, poller: &Poller) -> Error {
+        let words = cluster.service(self.id).map(|service| service.log_excerpt()).unwrap_or_default();
+        let what = format!("{} {} ({}); {words}", self.id, self.seen, poller.within());
         if self.seen == NOT_JOINED {
-            let next = "mend what the log names and run `up` again. Only a leader lets a node in, and one is elected where \
-                        more than half of the members run and hold their data: put `data` folders back that were moved \
+            let next = "fix the error in the log and run `up` again. Joining needs a leader, and an election needs a \
+                        majority of the members running with their data: put back any `data` folders that were moved \
                         away";
             return Error::new(what, next);
         }
         Error::new(
             what,
-            format!("mend what the log names and run `up` again; or run `replace {}`: it joins as a new one", self.id),
+            format!("fix the error in the log and run `up` again, or run `replace {}` to rejoin it as a new node", self.id),
         )
     }
 }
@@ -227,7 +227,7 @@ mod tests {
     use crate::{config, files, pki, server};
 
     #[tokio::test]
-    async fn a_node_that_finds_nobody_to_join_is_named_with_what_its_log_says() {
+    async fn join_timeout_names_node_and_quotes_log() {
         let path = std::env::temp_dir().join(format!("ha-cluster-join-{}", std::process::id()));
         let folder = Folder::make(&path).unwrap();
         let found = server::find(Some("2.7.2"), None).await.unwrap();
@@ -237,14 +237,14 @@ mod tests {
         folder.make_node(id).unwrap();
         pki::ensure(&folder, "join", [id].into_iter()).unwrap();
         let text = config::node(&folder, &state, state.node(id).unwrap());
-        files::bring_to(&folder.node(id).config(), &text).unwrap();
+        files::write_if_changed(&folder.node(id).config(), &text).unwrap();
         let keys = r#"{"unseal_keys_b64":["a"],"unseal_threshold":1,"root_token":"s.x"}"#;
-        files::bring_to(&folder.keys(), keys).unwrap();
+        files::write_if_changed(&folder.keys(), keys).unwrap();
         let keys = Keys::load(&folder).unwrap();
 
         let cluster = Cluster::new(folder, state);
         ensure_running(&cluster, id).await.unwrap();
-        let answered = answers(&cluster, id).await;
+        let answered = wait_for_response(&cluster, id).await;
         let opened = open_within(&cluster, &keys, &[id], Duration::from_secs(1)).await;
         cluster.service(id).unwrap().ensure_down().await.unwrap();
         assert!(!answered.unwrap().initialized);

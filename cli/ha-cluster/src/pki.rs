@@ -1,7 +1,7 @@
-//! The private CA and the nodes' certificates.
+//! The private CA and the node certificates.
 //!
-//! `ca.crt` holds every CA that clients trust, and `ca.key` the keys of our own. While the CA is replaced, there are two
-//! of each, the old one first.
+//! `ca.crt` contains every CA that clients trust, and `ca.key` the keys of the cluster's own CAs. During a rotation,
+//! each file has two entries, the old one first.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -19,46 +19,46 @@ use crate::{Error, Result, files};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How long a CA is valid.
+/// The validity period of a CA.
 const AUTHORITY_DAYS: u32 = 3650;
 
-/// When `up` adds the next CA to `ca.crt`, in days before the end of the old one. Programs that read the file only when
-/// they start have the time until [`REPLACE_DAYS`].
+/// How many days before the CA expires `up` adds the next one to `ca.crt`. Applications that read the file only at
+/// startup have until [`REPLACE_DAYS`] to restart.
 const ADD_DAYS: u32 = 400;
 
-/// When `up` replaces the CA, in days before its end.
+/// How many days before the CA expires `up` replaces it.
 const REPLACE_DAYS: u32 = 60;
 
-/// How long a node's certificate is valid: browsers and Apple's systems refuse more than 398 days.
+/// The validity period of a node certificate. Browsers and Apple platforms reject more than 398 days.
 const NODE_DAYS: u32 = 365;
 
-/// When `up` renews a node's certificate, in days before its end.
+/// How many days before a node certificate expires `up` renews it.
 const RENEW_DAYS: u32 = 30;
 
-/// Clocks differ.
+/// How far certificates are backdated to allow for clock skew.
 const LEEWAY: Duration = Duration::from_secs(60 * 60);
 
-/// The names under which every node is reached, and which the load balancer asks for.
+/// The subject alternative names of every node, including the one that the load balancer verifies.
 const NAMES: [&str; 2] = ["127.0.0.1", "localhost"];
 
-/// What the name of each CA of ours begins with.
-const OURS: &str = "baokit ha-cluster ";
+/// The common name prefix of the CAs that ha-cluster creates.
+const CA_NAME_PREFIX: &str = "baokit ha-cluster ";
 
-/// What was made.
+/// The certificates that [`ensure`] generated.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Made {
+pub(crate) struct Generated {
     pub authority: bool,
     pub nodes: Vec<NodeId>,
 }
 
-/// Makes what is missing or broken, and renews the nodes' certificates before they expire.
-pub(crate) fn ensure(folder: &Folder, name: &str, nodes: impl Iterator<Item = NodeId>) -> Result<Made> {
+/// Generates missing or invalid certificates, and renews node certificates before they expire.
+pub(crate) fn ensure(folder: &Folder, name: &str, nodes: impl Iterator<Item = NodeId>) -> Result<Generated> {
     let mut authorities = Authorities::load(folder)?;
-    let mut made = Made { authority: authorities.own.is_empty(), nodes: Vec::new() };
+    let mut made = Generated { authority: authorities.own.is_empty(), nodes: Vec::new() };
     if made.authority {
         authorities.add(name)?;
     }
-    // Every client knows the oldest one.
+    // Sign with the oldest CA, which every client already trusts.
     let Some(oldest) = authorities.own.first() else { return Ok(made) };
     for id in nodes {
         if !authorities.trusted.iter().any(|authority| has_signed(authority, folder, id).unwrap_or(false)) {
@@ -69,24 +69,24 @@ pub(crate) fn ensure(folder: &Folder, name: &str, nodes: impl Iterator<Item = No
     Ok(made)
 }
 
-/// What `up` has to do about the CA.
+/// The CA rotation step that `up` must perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Due {
     Nothing,
-    /// The next one must be added to `ca.crt`.
+    /// Add the next CA to `ca.crt`.
     Add,
-    /// The old one must be replaced.
+    /// Replace the old CA.
     Replace,
 }
 
-/// The authorities of a cluster.
+/// The CAs of a cluster.
 pub(crate) struct Authorities {
     folder: Folder,
-    /// The certificates in `ca.crt`, without those that have expired.
+    /// The unexpired certificates in `ca.crt`.
     trusted: Vec<String>,
-    /// Those of them whose keys are there, the oldest first.
+    /// The trusted CAs whose keys are available, oldest first.
     own: Vec<Authority>,
-    /// `ca.key` begins with a key whose certificate is gone from `ca.crt`.
+    /// Whether `ca.key` starts with a key whose certificate has been removed from `ca.crt`.
     has_old_key: bool,
 }
 
@@ -127,28 +127,28 @@ impl Authorities {
         }
     }
 
-    /// Whether `ca.crt` holds both the old CA and the new one.
+    /// Returns `true` if `ca.crt` contains both the old and the new CA.
     pub(crate) fn is_changing(&self) -> bool {
         self.trusted.iter().filter(|pem| self.is_ours(pem)).count() > 1
     }
 
-    /// Whether a change was interrupted just before its end: only HAProxy may still trust the old CA.
+    /// Returns `true` if a rotation was interrupted in its last step, when only HAProxy may still trust the old CA.
     pub(crate) fn has_changed(&self) -> bool {
         self.has_old_key && !self.is_changing()
     }
 
     fn is_ours(&self, pem: &str) -> bool {
         let name = |it: &X509Certificate<'_>| {
-            it.subject().iter_common_name().any(|name| name.as_str().is_ok_and(|name| name.starts_with(OURS)))
+            it.subject().iter_common_name().any(|name| name.as_str().is_ok_and(|name| name.starts_with(CA_NAME_PREFIX)))
         };
         self.own.iter().any(|authority| authority.pem == pem) || read(pem, name).unwrap_or(false)
     }
 
-    /// Adds a new CA, which clients trust from now on, and which signs nothing yet.
+    /// Generates a new CA and adds it to `ca.crt`, without issuing any certificates from it.
     pub(crate) fn add(&mut self, name: &str) -> Result<()> {
         let new = Authority::make(name, AUTHORITY_DAYS)?;
         let keys: Vec<&str> = self.own.iter().chain([&new]).map(|authority| authority.key.as_str()).collect();
-        // A key without a certificate does no harm, if this is interrupted.
+        // Write the key first: if this is interrupted, a key without a certificate is harmless.
         files::replace(&self.folder.ca_key(), Zeroizing::new(keys.concat()).as_bytes())?;
         self.trusted.push(new.pem.clone());
         files::replace(&self.folder.ca(), self.trusted.concat().as_bytes())?;
@@ -156,13 +156,13 @@ impl Authorities {
         Ok(())
     }
 
-    /// The one that signs the nodes' certificates once the change is over.
+    /// Returns the CA that issues the node certificates after the rotation.
     pub(crate) fn newest(&self) -> Result<&Authority> {
-        let next = "run `up`, which makes what is missing";
-        self.own.last().ok_or_else(|| Error::new(format!("{} holds no CA", self.folder.ca().display()), next))
+        let next = "run `up` to create it";
+        self.own.last().ok_or_else(|| Error::new(format!("{} contains no CA", self.folder.ca().display()), next))
     }
 
-    /// Removes all of ours but the newest from `ca.crt`. Certificates that the user has added stay.
+    /// Removes the cluster's older CAs from `ca.crt`. Certificates added by the user are kept.
     pub(crate) fn remove_old(&self) -> Result<()> {
         let newest = self.newest()?;
         let stays = |pem: &&String| **pem == newest.pem || !self.is_ours(pem);
@@ -170,14 +170,14 @@ impl Authorities {
         files::replace(&self.folder.ca(), stay.as_bytes())
     }
 
-    /// Removes the old key as well, which ends the change.
+    /// Removes the old key, which completes the rotation.
     pub(crate) fn remove_old_key(&self) -> Result<()> {
         files::replace(&self.folder.ca_key(), self.newest()?.key.as_bytes())
     }
 }
 
 impl Authority {
-    /// The CA of this certificate, if the key is its own.
+    /// Returns `None` unless `key` matches the certificate.
     fn of(pem: &str, key: &str) -> Option<Self> {
         let pair = KeyPair::from_pem(key).ok()?;
         if !read(pem, |it| it.public_key().raw == pair.subject_public_key_info())? {
@@ -190,8 +190,8 @@ impl Authority {
     fn make(name: &str, days: u32) -> Result<Self> {
         let make = || -> Result<_, rcgen::Error> {
             let mut params = CertificateParams::default();
-            params.distinguished_name.push(DnType::CommonName, format!("{OURS}{name}"));
-            // Some programs look for a CA by its name alone.
+            params.distinguished_name.push(DnType::CommonName, format!("{CA_NAME_PREFIX}{name}"));
+            // Some TLS clients look up a CA by subject alone, so add the date to make it unique.
             let since = (date_time_ymd(1970, 1, 1) + now()).date();
             params.distinguished_name.push(DnType::OrganizationalUnitName, format!("CA of {since}"));
             params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -203,20 +203,20 @@ impl Authority {
         };
         let (pem, key) = make().map_err(|error| failed("the private CA", &error))?;
         Self::of(&to_line(&pem), &key)
-            .ok_or_else(|| Error::new("the private CA that was made can't be used", "please report this"))
+            .ok_or_else(|| Error::new("the generated CA is unusable", "please report this bug"))
     }
 
-    /// Whether a node's certificate is of this CA, fits the node's key, and is valid for long enough.
+    /// Checks that a node's certificate is from this CA, matches the node's key, and is not due for renewal.
     pub(crate) fn has_signed(&self, folder: &Folder, id: NodeId) -> Result<bool> {
         has_signed(&self.pem, folder, id)
     }
 
-    /// The last day on which it is valid.
+    /// Returns the expiry date.
     pub(crate) fn last_day(&self) -> String {
         read(&self.pem, last_day).unwrap_or_default()
     }
 
-    /// Makes a node's key and certificate. A running node shows them once it has got SIGHUP.
+    /// Generates a node's key and certificate. A running node loads them on SIGHUP.
     pub(crate) fn sign(&self, folder: &Folder, id: NodeId) -> Result<()> {
         let make = || -> Result<_, rcgen::Error> {
             let mut params = CertificateParams::new(NAMES.map(str::to_owned))?;
@@ -230,15 +230,15 @@ impl Authority {
             Ok((params.signed_by(&key, &self.issuer)?.pem(), Zeroizing::new(key.serialize_pem())))
         };
         let (pem, secret) = make().map_err(|error| failed(&format!("the certificate of {id}"), &error))?;
-        // If only one of them is written, they don't fit, and the next command makes both anew.
+        // If only one file gets written, the two don't match, and the next command regenerates both.
         let node = folder.node(id);
         files::replace(&node.key(), secret.as_bytes())?;
         files::replace(&node.certificate(), pem.as_bytes())
     }
 }
 
-/// The CAs in `ca.crt`, each by its number and its last day. HAProxy's configuration names them, because HAProxy reads
-/// the file only when it loads its configuration.
+/// Lists the CAs in `ca.crt` by serial number and expiry date. The list goes into HAProxy's configuration, because
+/// HAProxy reads `ca.crt` only when it loads its configuration.
 pub(crate) fn list(folder: &Folder) -> String {
     let text = files::read(&folder.ca()).ok().flatten().unwrap_or_default();
     let name = |pem| read(pem, |it| format!("{} until {}", it.raw_serial_as_string(), last_day(it)));
@@ -249,7 +249,7 @@ pub(crate) fn last_day(certificate: &X509Certificate<'_>) -> String {
     certificate.validity().not_after.to_datetime().date().to_string()
 }
 
-/// The PEM blocks in a text, whatever stands before them.
+/// Splits `text` into PEM blocks, ignoring anything before the first.
 fn blocks(text: &str) -> Vec<&str> {
     let begins: Vec<usize> = text.match_indices("-----BEGIN ").map(|(at, _)| at).collect();
     let ends = begins.iter().skip(1).copied().chain([text.len()]);
@@ -266,7 +266,7 @@ fn read<T>(pem: &str, read: impl FnOnce(&X509Certificate<'_>) -> T) -> Option<T>
 }
 
 fn failed(what: &str, error: &rcgen::Error) -> Error {
-    Error::new(format!("could not make {what}: {error}"), "see whether the folder is in order, then run `up` again")
+    Error::new(format!("could not generate {what}: {error}"), "check the cluster's folder, then run `up` again")
 }
 
 fn set_dates(params: &mut CertificateParams, days: u32) {
@@ -279,7 +279,7 @@ fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Whether a certificate is valid now and after this time.
+/// Checks whether a certificate is valid now and will still be valid after `time`.
 fn is_valid_after(pem: &str, time: Duration) -> Option<bool> {
     let then = i64::try_from((now() + time).as_secs()).ok()?;
     read(pem, |it| it.validity().is_valid() && then < it.validity().not_after.timestamp())
@@ -311,10 +311,10 @@ mod tests {
         (1..=3).map(|number| NodeId::new(number).unwrap()).collect()
     }
 
-    /// A folder for one test, which goes away with the value.
-    struct Place(Folder);
+    /// A temporary cluster folder that is removed on drop.
+    struct TestDir(Folder);
 
-    impl Place {
+    impl TestDir {
         fn new(name: &str) -> Self {
             let path = std::env::temp_dir().join(format!("ha-cluster-pki-{}-{name}", std::process::id()));
             let folder = Folder::make(&path).unwrap();
@@ -322,7 +322,7 @@ mod tests {
             Self(folder)
         }
 
-        fn ensure(&self) -> Made {
+        fn ensure(&self) -> Generated {
             ensure(&self.0, "test", ids().into_iter()).unwrap()
         }
 
@@ -330,119 +330,119 @@ mod tests {
             Authorities::load(&self.0).unwrap()
         }
 
-        /// How many certificates and keys of CAs there are.
+        /// Returns the number of CA certificates and CA keys.
         fn count(&self) -> (usize, usize) {
             let count = |path| blocks(&fs::read_to_string(path).unwrap()).len();
             (count(self.0.ca()), count(self.0.ca_key()))
         }
     }
 
-    impl Drop for Place {
+    impl Drop for TestDir {
         fn drop(&mut self) {
             let _ = fs::remove_dir_all(self.0.path());
         }
     }
 
     #[test]
-    fn certificates_are_made_once_and_anew_where_they_are_broken() {
-        let place = Place::new("once");
-        let folder = &place.0;
-        assert_eq!(place.ensure(), Made { authority: true, nodes: ids() });
-        assert_eq!(place.ensure(), Made::default());
+    fn certificates_are_regenerated_only_when_invalid() {
+        let dir = TestDir::new("once");
+        let folder = &dir.0;
+        assert_eq!(dir.ensure(), Generated { authority: true, nodes: ids() });
+        assert_eq!(dir.ensure(), Generated::default());
 
         let two = folder.node(ids()[1]);
         fs::write(two.certificate(), "broken").unwrap();
-        assert_eq!(place.ensure(), Made { authority: false, nodes: vec![ids()[1]] });
-        // Another node's certificate does not belong to this key.
+        assert_eq!(dir.ensure(), Generated { authority: false, nodes: vec![ids()[1]] });
+        // Another node's certificate doesn't match this key.
         fs::copy(folder.node(ids()[0]).certificate(), two.certificate()).unwrap();
-        assert_eq!(place.ensure(), Made { authority: false, nodes: vec![ids()[1]] });
+        assert_eq!(dir.ensure(), Generated { authority: false, nodes: vec![ids()[1]] });
         fs::remove_file(two.key()).unwrap();
-        assert_eq!(place.ensure(), Made { authority: false, nodes: vec![ids()[1]] });
-        assert_eq!(place.load().due(), Due::Nothing);
+        assert_eq!(dir.ensure(), Generated { authority: false, nodes: vec![ids()[1]] });
+        assert_eq!(dir.load().due(), Due::Nothing);
     }
 
     #[test]
-    fn a_lost_key_of_the_ca_cuts_nobody_off() {
-        let place = Place::new("lost");
-        place.ensure();
-        let old = fs::read_to_string(place.0.ca()).unwrap();
-        fs::remove_file(place.0.ca_key()).unwrap();
-        assert_eq!(place.ensure(), Made { authority: true, nodes: Vec::new() });
-        assert!(fs::read_to_string(place.0.ca()).unwrap().starts_with(&old));
-        assert_eq!(place.load().due(), Due::Replace);
-        place.load().remove_old().unwrap();
-        assert_eq!((place.count(), place.load().due()), ((1, 1), Due::Nothing));
-        // Now nobody trusts them any more.
-        assert_eq!(place.ensure(), Made { authority: false, nodes: ids() });
+    fn lost_ca_key_keeps_old_ca_trusted() {
+        let dir = TestDir::new("lost");
+        dir.ensure();
+        let old = fs::read_to_string(dir.0.ca()).unwrap();
+        fs::remove_file(dir.0.ca_key()).unwrap();
+        assert_eq!(dir.ensure(), Generated { authority: true, nodes: Vec::new() });
+        assert!(fs::read_to_string(dir.0.ca()).unwrap().starts_with(&old));
+        assert_eq!(dir.load().due(), Due::Replace);
+        dir.load().remove_old().unwrap();
+        assert_eq!((dir.count(), dir.load().due()), ((1, 1), Due::Nothing));
+        // The old node certificates are no longer trusted.
+        assert_eq!(dir.ensure(), Generated { authority: false, nodes: ids() });
     }
 
     #[test]
-    fn a_change_goes_on_wherever_it_was_interrupted() {
-        let place = Place::new("change");
-        place.ensure();
+    fn rotation_resumes_after_interruption_at_any_step() {
+        let dir = TestDir::new("change");
+        dir.ensure();
         let read = |path| fs::read_to_string(path).unwrap();
-        let (old, old_key) = (read(place.0.ca()), read(place.0.ca_key()));
-        place.load().add("test").unwrap();
-        let (both, both_keys) = (read(place.0.ca()), read(place.0.ca_key()));
-        assert_eq!(place.count(), (2, 2));
-        assert!(place.load().is_changing() && !place.load().has_changed());
-        assert_eq!(place.ensure(), Made::default(), "the nodes keep what all clients trust");
-        assert!(!place.load().newest().unwrap().has_signed(&place.0, ids()[0]).unwrap());
+        let (old, old_key) = (read(dir.0.ca()), read(dir.0.ca_key()));
+        dir.load().add("test").unwrap();
+        let (both, both_keys) = (read(dir.0.ca()), read(dir.0.ca_key()));
+        assert_eq!(dir.count(), (2, 2));
+        assert!(dir.load().is_changing() && !dir.load().has_changed());
+        assert_eq!(dir.ensure(), Generated::default(), "the nodes keep certificates that all clients trust");
+        assert!(!dir.load().newest().unwrap().has_signed(&dir.0, ids()[0]).unwrap());
 
-        // The keys were written, and the certificates not yet.
-        fs::write(place.0.ca(), &old).unwrap();
-        assert!(!place.load().is_changing() && !place.load().has_changed());
-        assert_eq!(place.load().newest().unwrap().key.as_str(), old_key);
-        place.load().add("test").unwrap();
-        assert_eq!(place.count(), (2, 2));
+        // Interrupted at the start: the keys were written, but not the certificates.
+        fs::write(dir.0.ca(), &old).unwrap();
+        assert!(!dir.load().is_changing() && !dir.load().has_changed());
+        assert_eq!(dir.load().newest().unwrap().key.as_str(), old_key);
+        dir.load().add("test").unwrap();
+        assert_eq!(dir.count(), (2, 2));
 
-        // At the end: the certificates were written, and the keys not yet. Whoever added a CA twice is forgiven.
-        fs::write(place.0.ca(), format!("{both}{both}")).unwrap();
-        fs::write(place.0.ca_key(), &both_keys).unwrap();
-        place.load().remove_old().unwrap();
-        assert_eq!((place.count(), read(place.0.ca())), ((1, 2), both.replace(&old, "")));
-        assert!(place.load().has_changed());
-        place.load().remove_old_key().unwrap();
-        assert!(!place.load().has_changed() && !place.load().is_changing());
-        assert_eq!(place.count(), (1, 1));
+        // Interrupted at the end: the certificates were written, but not the keys. Duplicate CAs are tolerated.
+        fs::write(dir.0.ca(), format!("{both}{both}")).unwrap();
+        fs::write(dir.0.ca_key(), &both_keys).unwrap();
+        dir.load().remove_old().unwrap();
+        assert_eq!((dir.count(), read(dir.0.ca())), ((1, 2), both.replace(&old, "")));
+        assert!(dir.load().has_changed());
+        dir.load().remove_old_key().unwrap();
+        assert!(!dir.load().has_changed() && !dir.load().is_changing());
+        assert_eq!(dir.count(), (1, 1));
     }
 
     #[test]
-    fn a_ca_of_the_user_stays_trusted_and_files_may_come_from_windows() {
-        let place = Place::new("theirs");
-        place.ensure();
+    fn user_ca_stays_trusted_in_file_with_bom_and_crlf() {
+        let dir = TestDir::new("theirs");
+        dir.ensure();
         let theirs = rcgen::generate_simple_self_signed(["other".to_owned()]).unwrap().cert.pem();
-        let text = fs::read_to_string(place.0.ca()).unwrap();
-        fs::write(place.0.ca(), format!("\u{feff}{text}{theirs}").replace('\n', "\r\n")).unwrap();
-        assert_eq!((place.ensure(), place.load().due()), (Made::default(), Due::Nothing));
-        assert!(!place.load().is_changing());
-        place.load().add("test").unwrap();
-        place.load().remove_old().unwrap();
-        place.load().remove_old_key().unwrap();
-        assert_eq!(place.count(), (2, 1));
-        assert!(list(&place.0).contains(", "), "{}", list(&place.0));
+        let text = fs::read_to_string(dir.0.ca()).unwrap();
+        fs::write(dir.0.ca(), format!("\u{feff}{text}{theirs}").replace('\n', "\r\n")).unwrap();
+        assert_eq!((dir.ensure(), dir.load().due()), (Generated::default(), Due::Nothing));
+        assert!(!dir.load().is_changing());
+        dir.load().add("test").unwrap();
+        dir.load().remove_old().unwrap();
+        dir.load().remove_old_key().unwrap();
+        assert_eq!(dir.count(), (2, 1));
+        assert!(list(&dir.0).contains(", "), "{}", list(&dir.0));
     }
 
     #[test]
-    fn a_ca_that_ends_soon_is_replaced_in_two_steps() {
-        let place = Place::new("due");
+    fn expiring_ca_is_replaced_in_two_steps() {
+        let dir = TestDir::new("due");
         for (days, due) in [(402, Due::Nothing), (399, Due::Add), (59, Due::Replace)] {
             let authority = Authority::make("test", days).unwrap();
-            fs::write(place.0.ca(), &authority.pem).unwrap();
-            fs::write(place.0.ca_key(), authority.key.as_str()).unwrap();
-            assert_eq!(place.load().due(), due, "{days}");
+            fs::write(dir.0.ca(), &authority.pem).unwrap();
+            fs::write(dir.0.ca_key(), authority.key.as_str()).unwrap();
+            assert_eq!(dir.load().due(), due, "{days}");
         }
-        place.load().add("test").unwrap();
-        assert_eq!(place.load().due(), Due::Replace);
-        place.load().remove_old().unwrap();
-        assert_eq!(place.load().due(), Due::Nothing);
+        dir.load().add("test").unwrap();
+        assert_eq!(dir.load().due(), Due::Replace);
+        dir.load().remove_old().unwrap();
+        assert_eq!(dir.load().due(), Due::Nothing);
     }
 
     #[test]
-    fn a_certificate_is_renewed_before_it_ends() {
-        let place = Place::new("expiry");
-        place.ensure();
-        let pem = fs::read_to_string(place.0.node(ids()[0]).certificate()).unwrap();
+    fn certificate_is_renewed_before_expiry() {
+        let dir = TestDir::new("expiry");
+        dir.ensure();
+        let pem = fs::read_to_string(dir.0.node(ids()[0]).certificate()).unwrap();
         assert_eq!(is_valid_after(&pem, DAY * RENEW_DAYS), Some(true));
         assert_eq!(is_valid_after(&pem, DAY * NODE_DAYS), Some(false));
     }

@@ -1,4 +1,4 @@
-//! The ports of a cluster: chosen once, kept in `cluster.json`, and checked before anything is started on them.
+//! A cluster's ports. They are chosen once, stored in `cluster.json`, and checked before a process is started.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::ErrorKind;
@@ -7,23 +7,23 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::node::NodeId;
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result};
 
-/// Blocks of ports begin here and are a hundred apart. All of them lie below the ports that systems hand out for
-/// outgoing connections, so that none is taken by accident while the cluster is down.
+/// The first port of the first block. All blocks are below the ephemeral port range, so that an outgoing connection
+/// can't take a port while the cluster is down.
 const FIRST: u16 = 18_200;
 const BLOCKS: u16 = 140;
 const BLOCK: u16 = 100;
 
-/// A node's ports are ten after those of the node before: 8210 and 8211, 8220 and 8221, ….
+/// The offset between the ports of consecutive nodes: 8210 and 8211, 8220 and 8221, ….
 const STEP: u16 = 10;
 
-/// A cluster's clients and members know its ports.
-const KEPT: &str = "a cluster that is made keeps its ports until `down --delete-data`";
+/// Ports are fixed because clients and members depend on them.
+const PORTS_ARE_FIXED: &str = "an existing cluster keeps its ports until `down --delete-data`";
 
-/// How long the ports of a process that is gone may stay taken: it leaves the list of processes a moment before them.
-const CLOSES: Duration = Duration::from_secs(2);
+/// How long to wait for the ports of an exited process, which are released shortly after it leaves the process list.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The ports of a new cluster: the load balancer's, and two for each node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,27 +33,27 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// The ports that count from `base`: the load balancer there, node N ten times N further.
+    /// Assigns `base` to the load balancer and `base + 10 * N` to node N.
     ///
     /// # Errors
-    /// Where the last one would be over 65535, or the first one is 0.
+    /// Fails if `base` is 0 or the last port would exceed 65535.
     pub(crate) fn at(base: u16, nodes: u8) -> Result<Self> {
         let highest = u16::MAX - u16::from(nodes) * STEP - 1;
         if (1..=highest).contains(&base) {
             return Ok(Self { base, nodes });
         }
         Err(Error::usage(
-            format!("{base} is no base for the ports of {nodes} nodes"),
+            format!("{base} is not a valid port base for {nodes} nodes"),
             format!("choose 1 to {highest}, such as 8200"),
         ))
     }
 
-    /// The load balancer's.
+    /// Returns the load balancer's port.
     pub(crate) fn base(&self) -> u16 {
         self.base
     }
 
-    /// Each node's port for clients, and the one for other nodes.
+    /// Returns each node's API port and cluster port.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = (NodeId, (u16, u16))> {
         let base = self.base;
         (1..=self.nodes).filter_map(move |number| {
@@ -62,8 +62,9 @@ impl Ports {
         })
     }
 
-    /// A block of ports that are all free now, and its last port, taken: while it is held, no cluster that begins at the
-    /// same time gets the same block. Where it starts to look depends on the folder, so that they hardly meet.
+    /// Finds a free block of ports. The returned listener holds the block's last port, which keeps a cluster that
+    /// starts concurrently from choosing the same block. The search starts at a hash of `folder` to make collisions
+    /// rare.
     pub(crate) fn choose(folder: &Path, nodes: u8) -> Result<(Self, TcpListener)> {
         let mut hasher = DefaultHasher::new();
         folder.hash(&mut hasher);
@@ -78,11 +79,11 @@ impl Ports {
         }
         Err(Error::new(
             format!("no block of free ports between {FIRST} and {}", FIRST + BLOCKS * BLOCK),
-            "end what listens there, or choose ports with --port-base",
+            "free some of those ports, or choose others with --port-base",
         ))
     }
 
-    /// Every port, and who is to listen there.
+    /// Returns each port with the name of the process that uses it.
     pub(crate) fn all(&self) -> impl Iterator<Item = (u16, String)> {
         let nodes = self
             .nodes()
@@ -91,47 +92,47 @@ impl Ports {
     }
 }
 
-/// Two free ports for one more node of a cluster, beside those of the others.
+/// Finds two free ports for a new node, next to those of the existing nodes.
 pub(crate) fn beside(base: u16, id: NodeId) -> Result<(u16, u16)> {
     let first = base.saturating_add(u16::from(id.number()) * STEP);
     let pairs =
         (0..STEP / 2 - 1).filter_map(|turn| Some((first.checked_add(2 * turn)?, first.checked_add(2 * turn + 1)?)));
     pairs.into_iter().find(|(port, cluster_port)| is_free(*port) && is_free(*cluster_port)).ok_or_else(|| {
-        let what = format!("no ports are free for {id}: it would listen on {first} or just after it");
-        Error::new(what, format!("end what listens there (`lsof -i :{first}` names it), then run the command again"))
+        let what = format!("no ports are free for {id} at or just after {first}");
+        Error::new(what, format!("stop the process that uses them (see `lsof -i :{first}`), then run the command again"))
     })
 }
 
-/// Refuses a port that somebody else listens on.
+/// Fails if another process is listening on `port`, or binding it is not permitted.
 pub(crate) async fn check(port: u16, who: &str) -> Result<()> {
     match used([port]).await.as_slice() {
         [] => match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
             Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(Error::new(
                 format!("{who} may not listen on port {port}: {error}"),
-                format!("choose a --port-base above 1023; {KEPT}"),
+                format!("choose a --port-base above 1023; {PORTS_ARE_FIXED}"),
             )),
             _ => Ok(()),
         },
         _ => Err(Error::new(
-            format!("port {port}, which {who} needs, is in use by another program"),
-            format!("end that program (`lsof -i :{port}` names it), or choose another --port-base; {KEPT}"),
+            format!("port {port}, which {who} needs, is in use by another process"),
+            format!("stop that process (see `lsof -i :{port}`), or choose another --port-base; {PORTS_ARE_FIXED}"),
         )),
     }
 }
 
-/// Those of these ports that somebody listens on, also a moment later.
+/// Returns the ports that are still in use after a short grace period.
 pub(crate) async fn used(ports: impl IntoIterator<Item = u16>) -> Vec<u16> {
-    let patience = Patience::of(CLOSES);
+    let poller = Poller::new(RELEASE_TIMEOUT);
     let mut used: Vec<u16> = ports.into_iter().collect();
     loop {
         used.retain(|port| is_used(*port));
-        if used.is_empty() || !patience.wait().await {
+        if used.is_empty() || !poller.wait().await {
             return used;
         }
     }
 }
 
-/// Whether somebody listens on a port.
+/// Returns `true` if a process is listening on `port`.
 pub(crate) fn is_used(port: u16) -> bool {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
 }
@@ -145,13 +146,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_count_from_the_base() {
+    fn ports_are_offset_from_base() {
         let ports = Ports::at(8200, 3).unwrap();
         assert_eq!(ports.all().map(|(port, _)| port).collect::<Vec<_>>(), [8200, 8210, 8211, 8220, 8221, 8230, 8231]);
     }
 
     #[test]
-    fn a_base_without_room_is_refused() {
+    fn out_of_range_base_is_rejected() {
         assert!(Ports::at(0, 3).is_err());
         assert!(Ports::at(65_500, 5).is_err());
         assert!(Ports::at(65_484, 5).is_ok());
@@ -160,10 +161,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_chosen_block_is_free_and_another_is_taken_where_it_is_not() {
+    async fn choose_skips_reserved_and_used_blocks() {
         let folder = Path::new("/a/folder/for/this/test");
         let (first, reserved) = Ports::choose(folder, 3).unwrap();
-        assert_ne!(Ports::choose(folder, 3).unwrap().0, first, "it is another's, though nobody listens yet");
+        assert_ne!(Ports::choose(folder, 3).unwrap().0, first, "the block is reserved, although unused so far");
         drop(reserved);
         let (id, (port, cluster_port)) = first.nodes().nth(1).unwrap();
         assert_eq!(beside(first.base(), id).unwrap(), (port, cluster_port));
@@ -178,11 +179,11 @@ mod tests {
             drop(taken);
         };
         let (checked, ()) = tokio::join!(check(cluster_port, "node-2"), closes);
-        assert!(checked.is_ok(), "a port that is left a moment later is waited for");
+        assert!(checked.is_ok(), "the check waits for a port that is about to be released");
     }
 
     #[test]
-    fn every_block_stays_below_the_ephemeral_ports() {
+    fn blocks_stay_below_ephemeral_ports() {
         const { assert!(FIRST + BLOCKS * BLOCK + 99 < 32_768) };
     }
 }

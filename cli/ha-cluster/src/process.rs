@@ -1,8 +1,8 @@
-//! The cluster's processes: started so that they outlive the command that started them, found again, and signalled.
+//! Starts, finds and signals the cluster's processes, which outlive the command that started them.
 //!
-//! There are no files with process ids. A process is ours where its command line begins with the words that we start it
-//! with, which name a configuration file of this cluster. So an interrupted `up` leaves no process that nobody knows of,
-//! and an id that the system used again is never signalled.
+//! There are no PID files. A process is identified by the start of its command line, which includes a configuration
+//! file of this cluster. An interrupted `up` therefore leaves no untracked process, and a reused PID is never
+//! signalled.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt;
@@ -14,46 +14,46 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use sysinfo::{Process, ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System, UpdateKind};
 
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result, files};
 
-/// The programs of the system; a caller's own `PATH` plays no part.
+/// The `PATH` for child processes. The caller's own is not inherited.
 pub(crate) const PATH: &str = "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin";
 
-/// How long a killed process may take to be gone, or a stopped one to stand still: the system needs milliseconds.
-const SETTLED: Duration = Duration::from_secs(10);
+/// How long a process may take to react to a signal. This normally takes milliseconds.
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A program with its configuration file, running or not.
+/// A server process and its configuration file. It may or may not be running.
 #[derive(Clone, Debug)]
 pub(crate) struct Service {
-    /// Who it is, for messages: `node-1` or `haproxy`.
+    /// The name used in messages: `node-1` or `haproxy`.
     pub who: String,
-    /// The name that it runs under, and its first arguments, which end with its configuration.
-    words: Vec<String>,
-    /// Where it runs and what it takes for its home, so that it writes nothing anywhere else.
+    /// The start of the command line, from `argv[0]` up to the configuration file.
+    argv: Vec<String>,
+    /// The working directory and `HOME`, so that the process writes nothing elsewhere.
     folder: PathBuf,
     log: PathBuf,
 }
 
-/// The processes of a service: mostly one, none where it is down. A load balancer that was reloaded has two while old
-/// connections last.
+/// The processes of a service: usually one, and none if it is down. A reloaded load balancer has two until its old
+/// connections close.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Found {
+pub(crate) struct Processes {
     pids: Vec<i32>,
     stopped: bool,
-    /// One that was started before the cluster's folder was moved or deleted.
+    /// A process that was started before the cluster's folder was moved or deleted.
     pub displaced: Option<i32>,
 }
 
-/// What the system does with a process.
+/// The state of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProcessState {
-    /// It runs.
+    /// The process is running.
     Running,
-    /// It was stopped (`SIGSTOP`): its ports accept, and nothing answers.
+    /// The process is paused (`SIGSTOP`): it accepts connections but never responds.
     Stopped,
-    /// There is none.
+    /// There is no process.
     Down,
 }
 
@@ -69,7 +69,7 @@ impl ProcessState {
     }
 }
 
-impl Found {
+impl Processes {
     pub(crate) fn state(&self) -> ProcessState {
         match self {
             Self { pids, .. } if pids.is_empty() => ProcessState::Down,
@@ -78,7 +78,7 @@ impl Found {
         }
     }
 
-    /// The process ids, mostly one; none where it is down.
+    /// Returns the process IDs: usually one, and none if the service is down.
     pub(crate) fn pids(&self) -> &[i32] {
         &self.pids
     }
@@ -87,22 +87,22 @@ impl Found {
 impl Service {
     /// An OpenBao node.
     pub(crate) fn node(who: String, config: &Path, folder: PathBuf, log: PathBuf) -> Self {
-        let words = vec!["bao".to_owned(), "server".to_owned(), format!("-config={}", config.display())];
-        Self { who, words, folder, log }
+        let argv = vec!["bao".to_owned(), "server".to_owned(), format!("-config={}", config.display())];
+        Self { who, argv, folder, log }
     }
 
-    /// HAProxy, in the foreground (`-db`), so that it is one process.
+    /// HAProxy, run in the foreground (`-db`) so that it is a single process.
     pub(crate) fn balancer(config: &Path, folder: PathBuf, log: PathBuf) -> Self {
-        let words = ["haproxy", "-db", "-f"].map(str::to_owned).into_iter().chain([config.display().to_string()]);
-        Self { who: "haproxy".to_owned(), words: words.collect(), folder, log }
+        let argv = ["haproxy", "-db", "-f"].map(str::to_owned).into_iter().chain([config.display().to_string()]);
+        Self { who: "haproxy".to_owned(), argv: argv.collect(), folder, log }
     }
 
-    /// Looks for it among the processes of this machine.
-    pub(crate) fn find(&self) -> Found {
+    /// Finds the service in the system's process list.
+    pub(crate) fn find(&self) -> Processes {
         let what = ProcessRefreshKind::nothing().with_cmd(UpdateKind::Always).with_cwd(UpdateKind::Always);
         let mut system = System::new();
         system.refresh_processes_specifics(ProcessesToUpdate::All, true, what.without_tasks());
-        let mut found = Found::default();
+        let mut found = Processes::default();
         for (pid, process) in system.processes() {
             let Ok(pid) = i32::try_from(pid.as_u32()) else { continue };
             let Some(in_place) = self.recognize(process) else { continue };
@@ -115,23 +115,23 @@ impl Service {
         found
     }
 
-    /// Whether a process is this one, and if so, whether its folder is still where it was. Not `sh -c "bao server …"`, nor
-    /// `timeout 300 bao server …`, nor an editor.
+    /// Returns `None` if `process` is not this service, such as `sh -c "bao server …"`, `timeout 300 bao server …` or
+    /// an editor. Otherwise returns whether its folder is still at the original path.
     fn recognize(&self, process: &Process) -> Option<bool> {
-        let begins_with = |words: &[String]| {
-            process.cmd().len() >= words.len()
-                && process.cmd().iter().zip(words).all(|(theirs, ours)| theirs == ours.as_str())
+        let begins_with = |argv: &[String]| {
+            process.cmd().len() >= argv.len()
+                && process.cmd().iter().zip(argv).all(|(theirs, ours)| theirs == ours.as_str())
         };
-        // The system may hide another program's folder.
+        // The OS may hide another process's working directory.
         let is_here = process.cwd().map(|folder| folder == self.folder);
-        if begins_with(&self.words) {
+        if begins_with(&self.argv) {
             return Some(is_here != Some(false));
         }
-        // The folder was moved, with the process in it.
-        (is_here == Some(true) && begins_with(self.words.get(..2)?)).then_some(false)
+        // The folder was moved while the process was running in it.
+        (is_here == Some(true) && begins_with(self.argv.get(..2)?)).then_some(false)
     }
 
-    /// Starts it in a process group of its own, with nothing of the caller's environment.
+    /// Starts the service in its own process group, with a clean environment.
     pub(crate) fn start(&self, program: &Path, more: &[String]) -> Result<()> {
         let failed = |error: &std::io::Error| Error::file("open", &self.log, error).during(&self.who);
         let log = OpenOptions::new()
@@ -142,7 +142,7 @@ impl Service {
             .map_err(|error| failed(&error))?;
         let second = log.try_clone().map_err(|error| failed(&error))?;
         let mut command = Command::new(program);
-        if let Some((name, arguments)) = self.words.split_first() {
+        if let Some((name, arguments)) = self.argv.split_first() {
             command.arg0(name).args(arguments);
         }
         command
@@ -155,59 +155,59 @@ impl Service {
             .stdin(Stdio::null())
             .stdout(log)
             .stderr(second);
-        // Tokio collects the process when it ends, so that a long-running caller gathers no dead ones.
+        // Tokio reaps the child when it exits, so a long-running caller accumulates no zombies.
         tokio::process::Command::from(command).spawn().map(drop).map_err(|error| {
             Error::new(
                 format!("{} could not be started with {}: {error}", self.who, program.display()),
-                "see whether that program runs on this machine",
+                "check that the binary runs on this machine",
             )
         })
     }
 
-    /// Ends it at once (`SIGKILL`) and waits until it is gone.
+    /// Sends `SIGKILL` and waits for the process to exit.
     pub(crate) async fn kill(&self) -> Result<()> {
         self.signal(Signal::KILL)?;
-        self.settle(ProcessState::Down, SETTLED).await
+        self.settle(ProcessState::Down, SIGNAL_TIMEOUT).await
     }
 
-    /// Stops it (`SIGSTOP`): it stays, and does nothing.
+    /// Pauses the process with `SIGSTOP`.
     pub(crate) async fn stop(&self) -> Result<()> {
         self.signal(Signal::STOP)?;
-        self.settle(ProcessState::Stopped, SETTLED).await
+        self.settle(ProcessState::Stopped, SIGNAL_TIMEOUT).await
     }
 
-    /// Lets it go on (`SIGCONT`).
+    /// Resumes the process with `SIGCONT`.
     pub(crate) async fn resume(&self) -> Result<()> {
         self.signal(Signal::CONT)?;
-        self.settle(ProcessState::Running, SETTLED).await
+        self.settle(ProcessState::Running, SIGNAL_TIMEOUT).await
     }
 
-    /// Asks OpenBao to read its certificates again.
+    /// Sends `SIGHUP`, which makes OpenBao reload its certificates.
     pub(crate) fn reload(&self) -> Result<()> {
         self.signal(Signal::HUP)
     }
 
-    /// Asks it to end, also where it is stopped; one that is down is left so.
+    /// Sends `SIGTERM`, and `SIGCONT` in case the process is paused. Does nothing if it is down.
     pub(crate) fn terminate(&self) -> Result<()> {
         let found = self.find();
         self.send(&found, Signal::TERM)?;
         self.send(&found, Signal::CONT)
     }
 
-    /// Like [`Service::kill`], for one that may have ended by itself.
+    /// Like [`Service::kill`], but succeeds if the process has already exited.
     pub(crate) async fn ensure_down(&self) -> Result<()> {
         self.send(&self.find(), Signal::KILL)?;
-        self.settle(ProcessState::Down, SETTLED).await
+        self.settle(ProcessState::Down, SIGNAL_TIMEOUT).await
     }
 
-    /// Waits so long until it is in this state.
+    /// Waits up to `limit` for the process to reach `state`.
     pub(crate) async fn settle(&self, state: ProcessState, limit: Duration) -> Result<()> {
-        let patience = Patience::of(limit);
+        let poller = Poller::new(limit);
         while self.find().state() != state {
-            if !patience.wait().await {
+            if !poller.wait().await {
                 return Err(Error::new(
-                    format!("{} was not {} {}", self.who, state.as_str(), patience.within()),
-                    "see what `status` and the system's `ps` say of it, then try again",
+                    format!("{} was not {} {}", self.who, state.as_str(), poller.within()),
+                    "check it with `status` and `ps`, then try again",
                 ));
             }
         }
@@ -222,10 +222,10 @@ impl Service {
         self.send(&found, signal)
     }
 
-    fn send(&self, found: &Found, signal: Signal) -> Result<()> {
+    fn send(&self, found: &Processes, signal: Signal) -> Result<()> {
         for pid in found.pids.iter().filter_map(|pid| Pid::from_raw(*pid)) {
             match kill_process(pid, signal) {
-                // Gone since it was found.
+                // `SRCH`: the process exited after it was found.
                 Ok(()) | Err(rustix::io::Errno::SRCH) => {}
                 Err(errno) => {
                     return Err(Error::new(
@@ -238,8 +238,8 @@ impl Service {
         Ok(())
     }
 
-    /// The last telling lines of its log: warnings and errors, else whatever is there.
-    pub(crate) fn last_words(&self) -> String {
+    /// Quotes the last warnings and errors in the log, or its last lines if there are none.
+    pub(crate) fn log_excerpt(&self) -> String {
         let log = tail(&self.log);
         let telling = |line: &&str| ["[ERROR]", "[WARN]", "[ALERT]", "rror"].iter().any(|word| line.contains(word));
         let mut lines: Vec<&str> = log.lines().rev().filter(telling).take(3).collect();
@@ -254,16 +254,16 @@ impl Service {
     }
 }
 
-/// The end of a log, at most 64 KiB.
+/// Returns the last 64 KiB of a log.
 fn tail(path: &Path) -> String {
     use std::io::{Read, Seek, SeekFrom};
-    const MOST: u64 = 64 * 1024;
+    const MAX_BYTES: u64 = 64 * 1024;
     let read = || -> std::io::Result<Vec<u8>> {
         let mut file = std::fs::File::open(path)?;
         let length = file.metadata()?.len();
-        file.seek(SeekFrom::Start(length.saturating_sub(MOST)))?;
+        file.seek(SeekFrom::Start(length.saturating_sub(MAX_BYTES)))?;
         let mut text = Vec::new();
-        file.take(MOST).read_to_end(&mut text)?;
+        file.take(MAX_BYTES).read_to_end(&mut text)?;
         Ok(text)
     };
     String::from_utf8_lossy(&read().unwrap_or_default()).into_owned()
@@ -274,11 +274,11 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_process_is_started_stopped_continued_and_killed() {
+    async fn process_is_started_paused_resumed_and_killed() {
         let folder = std::env::temp_dir().canonicalize().unwrap();
         let folder = folder.join(format!("ha-cluster process ü \u{1fae8} \u{200b} {}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();
-        // The shell takes the argument `server` for the name of a script.
+        // The shell treats the argument `server` as a script name.
         std::fs::write(folder.join("server"), "env; while :; do sleep 0.1; done").unwrap();
         let log = folder.join("log");
         let service = Service::node("node-1".into(), &folder.join("node.hcl"), folder.clone(), log.clone());
@@ -287,10 +287,10 @@ mod tests {
 
         assert!(service.kill().await.unwrap_err().to_string().contains("not running"));
         service.start(Path::new("/bin/sh"), &["-config=extra.hcl".to_owned()]).unwrap();
-        service.settle(ProcessState::Running, SETTLED).await.unwrap();
-        assert_eq!(other.find(), Found::default());
+        service.settle(ProcessState::Running, SIGNAL_TIMEOUT).await.unwrap();
+        assert_eq!(other.find(), Processes::default());
         assert_eq!(service.find().displaced, None);
-        // Moved while it runs: both the folder that there is and one that takes its place know of it.
+        // After a move, the process is found as displaced from both the old and the new path.
         let moved = folder.with_extension("moved");
         std::fs::rename(&folder, &moved).unwrap();
         let there = Service::node("node-1".into(), &moved.join("node.hcl"), moved.clone(), log.clone());
@@ -308,14 +308,14 @@ mod tests {
         service.terminate().unwrap();
         service.ensure_down().await.unwrap();
 
-        // Others that name our configuration, or run in our folder.
+        // Unrelated processes that mention the configuration file or run in the folder are ignored.
         let config = format!("-config={}", folder.join("node.hcl").display());
         for (name, arguments) in [("vi", ["server", &config]), ("bao", ["sleep", &config])] {
             std::fs::write(folder.join("sleep"), "sleep 60").unwrap();
             let mut command = Command::new("/bin/sh");
             let mut process =
                 command.arg0(name).args(arguments).current_dir(&folder).stdout(Stdio::null()).spawn().unwrap();
-            assert_eq!(service.find(), Found::default(), "{name}");
+            assert_eq!(service.find(), Processes::default(), "{name}");
             process.kill().unwrap();
             process.wait().unwrap();
         }

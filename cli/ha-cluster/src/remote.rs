@@ -1,4 +1,4 @@
-//! A cluster that is known by its addresses only, as on real hosts.
+//! Connects to a remote cluster, of which only the addresses are known.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,16 @@ use baokit::{Client, Origin};
 use tokio::task::JoinSet;
 
 use crate::Result;
-use crate::cluster::PROBE;
+use crate::cluster::PROBE_TIMEOUT;
 
-/// Makes a client for the cluster at these addresses: its nodes, or a load balancer. The credential, the CA and all
+/// Creates a client for the cluster at `urls`, which may be nodes or a load balancer. The credential, the CA and all
 /// other settings come from `OPENBAO_*`, as for every baokit client.
 ///
-/// The client knows the leader, even if the addresses are those of a load balancer or of standbys. In that case it gets
-/// the nodes' own addresses from the cluster, and uses those that can be reached from here.
+/// If `urls` doesn't include the leader, this discovers the nodes' own addresses from the cluster and uses the
+/// reachable ones, so that the client can address the leader directly.
 ///
 /// # Errors
-/// For malformed or missing settings. A cluster that doesn't answer is reported by the first call of the client.
+/// Fails if settings are malformed or missing. An unreachable cluster is reported by the client's first call.
 pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result<Client> {
     let settings = Client::builder_from_env().urls(urls);
     let client = settings.clone().build()?;
@@ -30,11 +30,11 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     for node in client.sys().ha_status().await.unwrap_or_default() {
         nodes.extend(Origin::parse(&node.api_address).ok().filter(|origin| !nodes.contains(origin)));
     }
-    // No token leaves TLS because a node advertises a plain address.
+    // Never send the token over plain HTTP just because a node advertises such an address.
     nodes.retain(|node| given.iter().any(|given| given.scheme() == node.scheme()));
-    // `https://127.0.0.1:8200`, a frequent mistake in api_addr, is another server here.
-    let cluster = clusters(&client.timeout(PROBE)).await;
-    let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).deadline(PROBE).build() else {
+    // Compare cluster IDs: a common `api_addr` mistake, `https://127.0.0.1:8200`, points to a different server here.
+    let cluster = clusters(&client.timeout(PROBE_TIMEOUT)).await;
+    let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).deadline(PROBE_TIMEOUT).build() else {
         return Ok(client);
     };
     let found = clusters(&probe).await;
@@ -45,7 +45,7 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     Ok(settings.urls(nodes.iter().map(Origin::as_str)).build()?)
 }
 
-/// The leader's address, as the first of these nodes says that knows one.
+/// Returns the leader's address from the first node that knows it.
 async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Origin> {
     for node in nodes {
         if let Ok(sys) = client.sys().at(node.as_str())
@@ -58,29 +58,30 @@ async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Origin> {
     None
 }
 
-/// The ids of the clusters that answer at the client's addresses.
+/// Returns the cluster ID reported at each of the client's addresses.
 async fn clusters(client: &Client) -> BTreeMap<String, String> {
-    let answers = ask_all(client, |client, url| async move { client.sys().at(&url)?.health().await }).await;
+    let answers = query_all(client, |client, url| async move { client.sys().at(&url)?.health().await }).await;
     answers.into_iter().filter_map(|(url, health)| Some((url, health.cluster_id?))).collect()
 }
 
-/// The node that the others reach at this address, such as `openbao-1.internal:8201`. One that is down is soon missing.
+/// Finds the node with this cluster address, such as `openbao-1.internal:8201`. A node that is down soon drops out of
+/// `nodes`.
 pub(crate) fn node_at<'a>(nodes: &'a [HaNode], address: &str) -> Option<&'a HaNode> {
     nodes.iter().find(|node| node.cluster_address.ends_with(&format!("//{address}")))
 }
 
-/// The host in such an address.
+/// Returns the host part of a `host:port` address.
 pub(crate) fn host_in(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
-/// Where clients are expected to reach a node that is down.
-pub(crate) fn usual_url(address: &str) -> String {
+/// Guesses the API address of a node that is down from its cluster address.
+pub(crate) fn default_url(address: &str) -> String {
     format!("https://{}:8200", host_in(address))
 }
 
-/// Asks all nodes of a client at once. Returns the answers by the nodes' addresses, without those that failed.
-pub(crate) async fn ask_all<T, F>(client: &Client, ask: impl Fn(Client, String) -> F) -> BTreeMap<String, T>
+/// Queries all of the client's nodes concurrently. Returns the successful responses by node address.
+pub(crate) async fn query_all<T, F>(client: &Client, ask: impl Fn(Client, String) -> F) -> BTreeMap<String, T>
 where
     T: Send + 'static,
     F: Future<Output = baokit::Result<T>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! Restores a snapshot: into a running cluster, or into a new one after all nodes were lost.
+//! Restores a snapshot into a running cluster, or into a new one after all nodes were lost.
 
 mod new;
 mod replace;
@@ -17,28 +17,28 @@ use crate::snapshot::{Snapshot, leader};
 use crate::up::{Options, Outcome, Step};
 use crate::{Error, Result, files};
 
-/// What a restore needs beside the snapshot.
+/// Options for restoring a snapshot.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct RestoreOptions {
-    /// The keys of the cluster that the snapshot was taken from, if it isn't the one that is to hold it: its `keys.json`,
-    /// or the folder with it. For a new cluster on this machine, `ca.crt` and `ca.key` lie beside it.
+    /// The `keys.json` of the snapshot's source cluster, or its folder. Needed if the target is a different cluster.
+    /// For a new local cluster, `ca.crt` and `ca.key` are read from the same folder.
     pub keys: Option<PathBuf>,
-    /// Accepts another cluster's snapshot without its keys. The nodes stay sealed until people unseal them.
+    /// Accepts another cluster's snapshot without its keys. The nodes stay sealed until they are unsealed manually.
     pub force: bool,
-    /// For a new cluster: its name, version and ports. The ports are the old ones if nothing is given.
+    /// The name, version and ports for a new cluster. The ports default to those in the snapshot.
     pub cluster: Options,
 }
 
-/// A restore whose checks have passed. Nothing has been changed yet. Its text is the plan.
+/// A validated restore that has not been run yet. `Display` prints the plan.
 #[derive(Debug)]
 pub struct Restore {
     snapshot: Snapshot,
-    into: Into,
+    target: Target,
 }
 
 #[derive(Debug)]
-enum Into {
+enum Target {
     Running(Box<Running>),
     New(Box<New>),
 }
@@ -47,28 +47,28 @@ enum Into {
 #[derive(Debug)]
 struct Running {
     client: Client,
-    /// None on other hosts.
+    /// `None` for a remote cluster.
     cluster: Option<Cluster>,
-    other: Other,
-    /// Where the present content is saved.
+    key_source: KeySource,
+    /// The folder for the backup of the current data.
     backup: PathBuf,
 }
 
-/// Whose snapshot it is.
+/// Which keys unseal the restored data.
 #[derive(Debug)]
-enum Other {
-    /// The cluster's own, or its keys are the same.
-    No,
+enum KeySource {
+    /// The target cluster's own keys.
+    Own,
     With(OldKeys),
-    /// Nobody could check the keys.
+    /// Unknown: the keys could not be checked.
     Forced,
 }
 
 impl Restore {
-    /// Prepares to restore a snapshot into the cluster in this folder of this machine. If there is none, a new one is made.
+    /// Prepares to restore a snapshot into the local cluster in `folder`, or into a new one if there is none.
     ///
     /// # Errors
-    /// If the snapshot is damaged, the keys don't open it, or the cluster has no leader.
+    /// Fails if the snapshot is damaged, the keys can't decrypt it, or the cluster has no leader.
     pub async fn prepare(
         folder: impl AsRef<Path>,
         snapshot: impl AsRef<Path>,
@@ -81,11 +81,12 @@ impl Restore {
             let old = old.ok_or_else(|| {
                 Error::new(
                     format!("there is no cluster in {}", folder.display()),
-                    "to make a new one of the snapshot, name the folder with the old keys.json, ca.crt and ca.key: --keys",
+                    "to create one from the snapshot, pass the folder with the old keys.json, ca.crt and ca.key as \
+                     --keys",
                 )
             })?;
             let new = New::prepare(folder, &snapshot, old, &options.cluster).await?;
-            return Ok(Self { snapshot, into: Into::New(Box::new(new)) });
+            return Ok(Self { snapshot, target: Target::New(Box::new(new)) });
         }
         let cluster = Cluster::open(folder)?;
         // Another version or other ports mean a new cluster, so don't overwrite this one.
@@ -96,73 +97,73 @@ impl Restore {
                         remove the cluster with `down --delete-data`, and restore with --keys FOLDER";
             Error::new(error.what(), lost)
         })?;
-        let other = match old {
-            _ if snapshot.opens_with(&Keys::load(cluster.folder())?) => Other::No,
-            Some(old) => Other::With(old),
+        let key_source = match old {
+            _ if snapshot.opens_with(&Keys::load(cluster.folder())?) => KeySource::Own,
+            Some(old) => KeySource::With(old),
             None => return Err(foreign(&snapshot)),
         };
         let backup = cluster.snapshots();
-        let running = Running { client, cluster: Some(cluster), other, backup };
-        Ok(Self { snapshot, into: Into::Running(Box::new(running)) })
+        let running = Running { client, cluster: Some(cluster), key_source, backup };
+        Ok(Self { snapshot, target: Target::Running(Box::new(running)) })
     }
 
-    /// Prepares to restore a snapshot into a cluster on other hosts. The client is one of [`connect`](crate::connect).
-    /// What the cluster holds now is saved beside the snapshot.
+    /// Prepares to restore a snapshot into a remote cluster, using a client from [`connect`](crate::connect). The
+    /// cluster's current data is backed up next to the snapshot.
     ///
     /// # Errors
-    /// If the snapshot is damaged, the keys don't open it, or the cluster has no leader that can be reached.
+    /// Fails if the snapshot is damaged, the keys can't decrypt it, or the cluster has no reachable leader.
     pub async fn over_api(client: Client, snapshot: impl AsRef<Path>, options: &RestoreOptions) -> Result<Self> {
         let snapshot = Snapshot::open(snapshot).await?;
-        let other = match &options.keys {
-            Some(path) => Other::With(OldKeys::load(path, &snapshot)?),
-            None if options.force => Other::Forced,
-            None => Other::No,
+        let key_source = match &options.keys {
+            Some(path) => KeySource::With(OldKeys::load(path, &snapshot)?),
+            None if options.force => KeySource::Forced,
+            None => KeySource::Own,
         };
         leader(&client).await?;
         let backup = crate::snapshot::folder_of(&snapshot.path).to_owned();
-        let running = Running { client, cluster: None, other, backup };
-        Ok(Self { snapshot, into: Into::Running(Box::new(running)) })
+        let running = Running { client, cluster: None, key_source, backup };
+        Ok(Self { snapshot, target: Target::Running(Box::new(running)) })
     }
 
-    /// Carries the plan out, and returns once all nodes serve what the snapshot holds.
+    /// Runs the restore, and returns once all nodes serve the restored data.
     ///
     /// # Errors
-    /// If a step fails. The text says what was done and what to do next.
+    /// Fails if a step fails. The message states what was done and what to do next.
     pub async fn run(self, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
-        let Self { snapshot, into } = self;
-        let Running { client, cluster, other, backup } = match into {
-            Into::New(new) => return new.run(&snapshot, progress).await,
-            Into::Running(running) => *running,
+        let Self { snapshot, target } = self;
+        let Running { client, cluster, key_source, backup } = match target {
+            Target::New(new) => return new.run(&snapshot, progress).await,
+            Target::Running(running) => *running,
         };
         let lock = match &cluster {
             Some(cluster) => Some(cluster.folder().lock().await?),
             None => None,
         };
         let saved = crate::snapshot::before(&client, &backup, "restore").await?;
-        say(progress, "save", format!("what the cluster held until now is in {}", saved.path.display()));
+        report(progress, "save", format!("backed up the current data to {}", saved.path.display()));
         let kept = saved.path.with_extension("keys.json");
-        if let (Some(cluster), Other::With(_)) = (&cluster, &other)
+        if let (Some(cluster), KeySource::With(_)) = (&cluster, &key_source)
             && let Some(text) = files::read(&cluster.folder().keys())?.map(Zeroizing::new)
         {
-            // Only they open what was just saved.
+            // The backup can only be decrypted with the current keys.
             files::replace(&kept, text.as_bytes())?;
         }
-        let sent = send(&client, &snapshot, !matches!(other, Other::No)).await?;
-        let waiting = "the leader has the snapshot; the nodes apply it, which takes about 10 s".to_owned();
+        let sent = send(&client, &snapshot, !matches!(key_source, KeySource::Own)).await?;
+        let waiting = "the leader has received the snapshot; applying it takes about 10 s".to_owned();
         progress(&Step { name: "restore", text: waiting, outcome: Outcome::Waiting });
-        match (&cluster, &other) {
-            (Some(cluster), Other::With(old)) => {
-                // The nodes have the snapshot's keys from here on.
+        match (&cluster, &key_source) {
+            (Some(cluster), KeySource::With(old)) => {
+                // From here on, the nodes need the snapshot's keys.
                 files::replace(&cluster.folder().keys(), old.text.as_bytes())?;
-                say(progress, "keys", format!("keys.json is the snapshot's; the one until now is {}", kept.display()));
+                report(progress, "keys", format!("keys.json now has the snapshot's keys; the previous file is {}", kept.display()));
                 sealed(&client, &sent).await?;
                 for (id, _) in cluster.nodes() {
                     cluster.service(id)?.ensure_down().await?;
                 }
             }
-            (_, Other::No) => served(&client, &sent, Unseal::Same, progress).await?,
-            (_, Other::With(old)) => served(&client, &sent, Unseal::With(&old.keys), progress).await?,
-            (_, Other::Forced) => served(&client, &sent, Unseal::ByHand, progress).await?,
+            (_, KeySource::Own) => served(&client, &sent, Unseal::Same, progress).await?,
+            (_, KeySource::With(old)) => served(&client, &sent, Unseal::With(&old.keys), progress).await?,
+            (_, KeySource::Forced) => served(&client, &sent, Unseal::Manual, progress).await?,
         }
         drop(lock);
         match cluster {
@@ -172,12 +173,12 @@ impl Restore {
     }
 }
 
-/// Repairs what the snapshot doesn't have, such as the client's credential.
+/// Recreates anything missing from the snapshot, such as the client credential.
 async fn up(folder: &Path, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
     Cluster::up(folder, &Options::default(), progress).await.map(drop)
 }
 
-fn say(progress: &(dyn Fn(&Step<'_>) + Send + Sync), name: &str, text: String) {
+fn report(progress: &(dyn Fn(&Step<'_>) + Send + Sync), name: &str, text: String) {
     progress(&Step { name, text, outcome: Outcome::Changed });
 }
 
@@ -187,24 +188,24 @@ fn foreign(snapshot: &Snapshot) -> Error {
             "{} was taken from another cluster, or before the unseal keys were changed; nothing was restored",
             snapshot.path.display()
         ),
-        "choose another snapshot; or name the keys of that cluster with --keys, which replaces this cluster's own",
+        "choose another snapshot, or pass that cluster's keys with --keys, which replaces this cluster's keys",
     )
 }
 
-/// The plan.
+/// Formats the plan.
 impl fmt::Display for Restore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "restore {}", self.snapshot)?;
-        match &self.into {
-            Into::New(new) => write!(f, "{new}"),
-            Into::Running(running) => {
-                let Running { other, backup, .. } = running.as_ref();
-                writeln!(f, "  1. save what the cluster holds now in {}", backup.display())?;
-                writeln!(f, "  2. replace it on all nodes; what was written after the snapshot is lost")?;
-                match other {
-                    Other::No => writeln!(f, "  3. check that all nodes serve it, after about 10 s"),
-                    Other::With(_) => writeln!(f, "  3. restart all nodes, and unseal them with the old keys"),
-                    Other::Forced => writeln!(f, "  3. wait until people have restarted and unsealed all nodes"),
+        match &self.target {
+            Target::New(new) => write!(f, "{new}"),
+            Target::Running(running) => {
+                let Running { key_source, backup, .. } = running.as_ref();
+                writeln!(f, "  1. back up the current data to {}", backup.display())?;
+                writeln!(f, "  2. replace the data on all nodes; writes made after the snapshot are lost")?;
+                match key_source {
+                    KeySource::Own => writeln!(f, "  3. check that all nodes serve it, after about 10 s"),
+                    KeySource::With(_) => writeln!(f, "  3. restart all nodes, and unseal them with the old keys"),
+                    KeySource::Forced => writeln!(f, "  3. wait for all nodes to be restarted and unsealed manually"),
                 }
             }
         }
@@ -214,9 +215,9 @@ impl fmt::Display for Restore {
 /// The `keys.json` of the cluster that a snapshot was taken from.
 struct OldKeys {
     keys: Keys,
-    /// The file as it was, to be kept.
+    /// The original file content, to be saved unchanged.
     text: Zeroizing<String>,
-    /// The folder that it lies in.
+    /// The folder that contains the file.
     folder: PathBuf,
 }
 
@@ -227,21 +228,21 @@ impl fmt::Debug for OldKeys {
 }
 
 impl OldKeys {
-    /// Reads the keys, and refuses those that don't open the snapshot.
+    /// Reads the keys and checks that they decrypt the snapshot.
     fn load(path: &Path, snapshot: &Snapshot) -> Result<Self> {
         let path = if path.is_dir() { path.join("keys.json") } else { path.to_owned() };
         let text = files::read(&path)?.map(Zeroizing::new).ok_or_else(|| {
-            Error::new(format!("{} doesn't exist", path.display()), "name the old keys.json, or the folder with it")
+            Error::new(format!("{} doesn't exist", path.display()), "specify the old keys.json or its folder")
         })?;
         let text = Zeroizing::new(text.trim_start_matches('\u{feff}').to_owned());
         let keys = Keys::parse(&text).ok_or_else(|| {
-            let next = "name the old keys.json; `bao operator init -format=json` prints such a file, too";
-            Error::new(format!("{} doesn't hold unseal keys and a root token", path.display()), next)
+            let next = "specify the old keys.json; `bao operator init -format=json` prints the same format";
+            Error::new(format!("{} doesn't contain unseal keys and a root token", path.display()), next)
         })?;
         if !snapshot.opens_with(&keys) {
             return Err(Error::new(
-                format!("the keys in {} don't open {}", path.display(), snapshot.path.display()),
-                "name the keys that the cluster had when the snapshot was taken; nothing was changed",
+                format!("the keys in {} can't decrypt {}", path.display(), snapshot.path.display()),
+                "specify the keys that the cluster had when the snapshot was taken; nothing was changed",
             ));
         }
         let folder = crate::snapshot::folder_of(&path).to_owned();

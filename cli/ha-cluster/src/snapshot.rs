@@ -1,4 +1,4 @@
-//! Snapshots: saved from the leader, checked, and kept under names that sort by time.
+//! Saves snapshots from the leader, verifies them, and stores them under names that sort by time.
 
 mod archive;
 
@@ -24,38 +24,38 @@ use self::archive::Archive;
 pub(crate) use self::archive::Member;
 use crate::cluster::Cluster;
 use crate::keys::Keys;
-use crate::remote::ask_all;
+use crate::remote::query_all;
 use crate::{Error, Result};
 
-/// The longest deadline that a client takes. What stands still is given up long before.
-pub(crate) const TRANSFER: Duration = Duration::from_secs(24 * 60 * 60);
+/// The longest deadline that a client accepts. A stalled transfer is aborted much earlier.
+pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// How long a transfer may stand still.
-const STALLS: Duration = Duration::from_secs(120);
+/// How long a transfer may go without progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How often a snapshot is taken anew that lacks what was written before it.
-const TRIES: u8 = 5;
+/// The maximum number of attempts to get a snapshot that includes all earlier writes.
+const MAX_ATTEMPTS: u8 = 5;
 
-/// A snapshot file that is complete: its SHA-256 sums are right.
+/// A snapshot file whose SHA-256 checksums have been verified.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Snapshot {
-    /// The file.
+    /// The path of the file.
     pub path: PathBuf,
-    /// Its size.
+    /// The file size.
     pub bytes: u64,
-    /// When it was taken, by the clock of the node that made it.
+    /// When the snapshot was taken, according to the node's clock.
     pub taken: SystemTime,
-    /// The newest entry of the Raft log that it contains.
+    /// The index of the last Raft log entry in the snapshot.
     pub index: u64,
     archive: Archive,
 }
 
 impl Snapshot {
-    /// Opens a snapshot and checks all of it.
+    /// Opens a snapshot and verifies the whole file.
     ///
     /// # Errors
-    /// If it can't be read, is damaged or cut off, or is no snapshot of OpenBao.
+    /// Fails if the file is unreadable, damaged, truncated, or not an OpenBao snapshot.
     pub async fn open(path: impl AsRef<Path>) -> Result<Self> {
         let path = path.as_ref().to_owned();
         spawn_blocking(move || Self::read(path)).await.map_err(|_| interrupted())?
@@ -70,53 +70,53 @@ impl Snapshot {
         Ok(Self { path, bytes, taken, index: archive.meta.index, archive })
     }
 
-    /// Saves a snapshot of the client's cluster and checks it. It comes from the leader, so it has everything that was
-    /// written before. The client needs a token that may read `sys/storage/raft/snapshot`, and must know the leader's own
-    /// address: [`connect`](crate::connect) finds it.
+    /// Saves and verifies a snapshot of the cluster. It is taken from the leader, so it includes all earlier writes.
+    /// The client needs permission to read `sys/storage/raft/snapshot`, and must know the leader's own address, which
+    /// [`connect`](crate::connect) discovers.
     ///
-    /// `to` is a file, which is replaced once the new snapshot is complete, or a folder, in which it gets a name with the
-    /// cluster's id and the time: `openbao-7732c2d5-20261220T225615Z.snap`. A path that ends with a slash is a folder, and
-    /// is made if it is missing. Only you can read the file.
+    /// If `to` is a file, it is replaced once the new snapshot is complete. If it is a folder, the file is named after
+    /// the cluster ID and the time: `openbao-7732c2d5-20261220T225615Z.snap`. A path with a trailing slash is a folder,
+    /// and is created if needed. The file is readable only by its owner.
     ///
     /// # Errors
-    /// If there is no leader, it can't be reached or refuses, or the file can't be written.
+    /// Fails if there is no reachable leader, the request is denied, or the file can't be written.
     pub async fn save(client: &Client, to: impl AsRef<Path>) -> Result<Self> {
         save(client, to.as_ref(), "").await
     }
 
-    /// Deletes older snapshots in the same folder, and keeps `keep` with this one. Only files that
-    /// [`save`](Self::save) named count, and only those of the same cluster. Returns what was deleted.
+    /// Deletes older snapshots in the same folder, keeping `keep` including this one. Only considers files that
+    /// [`save`](Self::save) named for the same cluster. Returns the deleted paths.
     ///
     /// # Errors
-    /// If the folder can't be listed or a file can't be deleted.
+    /// Fails if the folder can't be listed or a file can't be deleted.
     pub fn delete_older(&self, keep: usize) -> Result<Vec<PathBuf>> {
         let (folder, own) = (folder_of(&self.path), name_of(&self.path));
         let list = || fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>();
         let mut found = list().map_err(|error| Error::file("list", folder, &error))?;
         found.retain(|path| {
-            is_own(name_of(path)) && name_of(path).get(..ID) == own.get(..ID) && crate::files::is_regular(path)
+            is_own(name_of(path)) && name_of(path).get(..ID_PREFIX_LEN) == own.get(..ID_PREFIX_LEN) && crate::files::is_regular(path)
         });
         found.sort();
         found.truncate(found.len().saturating_sub(keep.max(1)));
         found.retain(|path| *path != self.path);
-        // One that can't be deleted doesn't keep the others.
+        // Delete the remaining files even if one fails.
         let errors: Vec<Error> = found.iter().filter_map(|path| crate::files::remove(path).err()).collect();
         errors.into_iter().next().map_or(Ok(found), Err)
     }
 
-    /// Whether these keys open the cluster as the snapshot has it. Clusters that unseal themselves have no such keys.
+    /// Returns `true` if `keys` can decrypt the snapshot. Clusters with auto-unseal have no such keys.
     pub(crate) fn opens_with(&self, keys: &Keys) -> bool {
         let shares = keys.shares().map(|share| Ok(share.expose_str()?.to_owned().into()));
         shares.collect::<baokit::Result<Vec<_>>>().is_ok_and(|shares| self.archive.opens_with(&shares))
     }
 
-    /// The nodes of the cluster that it was taken from.
+    /// Returns the members of the source cluster.
     pub(crate) fn members(&self) -> &[Member] {
         &self.archive.meta.configuration.servers
     }
 }
 
-/// Its file, when it was taken, and from which nodes.
+/// Formats the path, the time and the source nodes.
 impl fmt::Display for Snapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let taken = OffsetDateTime::from(self.taken);
@@ -128,7 +128,7 @@ impl fmt::Display for Snapshot {
 }
 
 impl Cluster {
-    /// The folder for the cluster's snapshots. It is beside the cluster's own folder, so `down --delete-data` keeps it.
+    /// Returns the cluster's snapshot folder. It is next to the cluster's folder, so `down --delete-data` keeps it.
     #[must_use]
     pub fn snapshots(&self) -> PathBuf {
         let mut path = self.path().as_os_str().to_owned();
@@ -136,17 +136,17 @@ impl Cluster {
         path.into()
     }
 
-    /// Saves a snapshot in that folder before something that could lose data, such as an `upgrade`. `what` becomes a part
-    /// of its name, and [`Snapshot::delete_older`] never deletes it.
+    /// Saves a snapshot in that folder before a risky operation, such as an `upgrade`. `what` becomes part of the file
+    /// name, and [`Snapshot::delete_older`] never deletes the file.
     ///
     /// # Errors
-    /// Those of [`Snapshot::save`].
+    /// See [`Snapshot::save`].
     pub async fn snapshot_before(&self, what: &str) -> Result<Snapshot> {
         before(&self.operator()?, &self.snapshots(), what).await
     }
 }
 
-/// The same for any cluster and folder.
+/// Like [`Cluster::snapshot_before`], for any client and folder.
 pub(crate) async fn before(client: &Client, folder: &Path, what: &str) -> Result<Snapshot> {
     save(client, &folder.join(""), &format!("-before-{what}")).await
 }
@@ -154,32 +154,32 @@ pub(crate) async fn before(client: &Client, folder: &Path, what: &str) -> Result
 async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
     if to.as_os_str().as_encoded_bytes().ends_with(b"/") {
         let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(to);
-        made.map_err(|error| Error::file("make the folder", to, &error))?;
+        made.map_err(|error| Error::file("create the folder", to, &error))?;
     }
-    refuse_other_file(to)?;
+    reject_other_file(to)?;
     let folder = if to.is_dir() { to } else { folder_of(to) };
     let (url, before) = leader(client).await?;
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let file = tempfile::Builder::new().prefix(".openbao-").suffix(".part").tempfile_in(folder);
         let file = file.map_err(|error| Error::file("write to", folder, &error))?;
         let copy = file.reopen().map_err(|error| Error::file("write", file.path(), &error))?;
-        let (copy, moved) = Watched::new(copy);
-        let patient = client.timeout(TRANSFER);
+        let (copy, moved) = CountingFile::new(copy);
+        let patient = client.timeout(TRANSFER_TIMEOUT);
         let done = unless_stalled(patient.sys().at(&url)?.raft().snapshot(copy), &moved).await??;
         done.0.sync_all().map_err(|error| Error::file("write", file.path(), &error))?;
         let snapshot = Snapshot::open(file.path()).await?;
         if snapshot.index >= before.raft_applied_index {
-            return place(file, snapshot, to, &cluster_id(client, &url).await?, reason);
+            return persist_snapshot(file, snapshot, to, &cluster_id(client, &url).await?, reason);
         }
     }
     Err(Error::new(
-        format!("{url} gave {TRIES} snapshots that lack the last writes: several nodes answer there"),
-        "give --url the nodes' own addresses",
+        format!("{url} returned {MAX_ATTEMPTS} snapshots without the latest writes: several nodes share that address"),
+        "pass the nodes' own addresses to --url",
     ))
 }
 
-/// Puts a complete file in its place.
-fn place(file: NamedTempFile, mut snapshot: Snapshot, to: &Path, id: &str, reason: &str) -> Result<Snapshot> {
+/// Renames a verified temporary file to its final path.
+fn persist_snapshot(file: NamedTempFile, mut snapshot: Snapshot, to: &Path, id: &str, reason: &str) -> Result<Snapshot> {
     if !to.is_dir() {
         to.clone_into(&mut snapshot.path);
         file.persist(to).map_err(|error| Error::file("write", to, &error.error))?;
@@ -192,7 +192,7 @@ fn place(file: NamedTempFile, mut snapshot: Snapshot, to: &Path, id: &str, reaso
                     snapshot.path = path;
                     break;
                 }
-                // The second of the same second.
+                // Another snapshot was taken in the same second.
                 Err(error) if error.error.kind() == io::ErrorKind::AlreadyExists => {
                     (file, time) = (error.file, time + Duration::from_secs(1));
                 }
@@ -205,18 +205,18 @@ fn place(file: NamedTempFile, mut snapshot: Snapshot, to: &Path, id: &str, reaso
     Ok(snapshot)
 }
 
-/// How long the part of a name is that names the cluster.
-const ID: usize = "openbao-7732c2d5".len();
+/// The length of the file name prefix that identifies the cluster.
+const ID_PREFIX_LEN: usize = "openbao-7732c2d5".len();
 
 fn name(cluster_id: &str, taken: SystemTime, reason: &str) -> Result<String> {
     let id: String = cluster_id.chars().filter(char::is_ascii_hexdigit).take(8).collect();
     let time = OffsetDateTime::from(taken);
     let time = time.format(format_description!("[year][month][day]T[hour][minute][second]Z"));
-    let time = time.map_err(|error| Error::new(format!("the node's clock is wrong: {error}"), "set it right"))?;
+    let time = time.map_err(|error| Error::new(format!("the node's clock is wrong: {error}"), "correct it"))?;
     Ok(format!("openbao-{id:0>8}-{time}{reason}.snap"))
 }
 
-/// Whether a name is one that [`name`] makes without a reason.
+/// Returns `true` for a file name that [`name`] generates with an empty `reason`.
 fn is_own(name: &str) -> bool {
     let pattern = "openbao-xxxxxxxx-00000000T000000Z.snap";
     name.len() == pattern.len()
@@ -235,15 +235,15 @@ pub(crate) fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Refuses to replace a file that is no snapshot.
-fn refuse_other_file(path: &Path) -> Result<()> {
+/// Fails if `path` exists and is not a snapshot, to avoid overwriting an unrelated file.
+fn reject_other_file(path: &Path) -> Result<()> {
     let is_other = match fs::metadata(path) {
         Ok(found) if found.is_file() => found.len() > 0 && !Archive::begins(path),
         Ok(found) => !found.is_dir(),
         Err(_) => false,
     };
     if is_other {
-        let what = format!("{} exists and is no snapshot; it was not touched", path.display());
+        let what = format!("{} exists and is not a snapshot; it was not touched", path.display());
         return Err(Error::new(what, "choose another name"));
     }
     Ok(())
@@ -253,52 +253,52 @@ async fn cluster_id(client: &Client, url: &str) -> Result<String> {
     Ok(client.sys().at(url)?.health().await?.cluster_id.unwrap_or_default())
 }
 
-/// The leader among the client's nodes, by its own address. A leader that was deposed and doesn't know it has the older
-/// log.
+/// Finds the leader among the client's nodes. If several claim leadership, picks the one with the newest log: a deposed
+/// leader's is older.
 pub(crate) async fn leader(client: &Client) -> Result<(String, Leader)> {
-    let answers = ask_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
+    let answers = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
     let Some(any) = answers.values().max_by_key(|answer| answer.leader_address.len()).cloned() else {
-        // The client's own error says why nobody answers.
+        // Repeat the request to get the client's own error.
         return Err(client.sys().leader().await.err().map_or_else(no_leader, Error::from));
     };
     let leaders = answers.into_iter().filter(|(_, answer)| answer.is_self);
     leaders.max_by_key(|(_, answer)| answer.raft_committed_index).ok_or_else(|| {
         if !any.ha_enabled {
-            return Error::new("the server doesn't use Raft storage", "back its storage up by the storage's own means");
+            return Error::new("the server doesn't use Raft storage", "use the storage backend's own backup tools");
         }
         if any.leader_address.is_empty() {
             return no_leader();
         }
         Error::new(
             format!("the leader {} can't be reached from here", any.leader_address),
-            "run this command where the nodes can be reached, and give --url their own addresses",
+            "run this command from a host that can reach the nodes, and pass their own addresses to --url",
         )
     })
 }
 
 fn no_leader() -> Error {
-    Error::new("the cluster has no leader", "more than half of its nodes must run and be unsealed; then try again")
+    Error::new("the cluster has no leader", "make sure that a majority of nodes is up and unsealed, then try again")
 }
 
 /// A file that counts its reads and writes.
 #[derive(Debug)]
-pub(crate) struct Watched(File, Arc<AtomicU64>);
+pub(crate) struct CountingFile(File, Arc<AtomicU64>);
 
-impl Watched {
+impl CountingFile {
     pub(crate) fn new(file: File) -> (Self, Arc<AtomicU64>) {
         let moved = Arc::new(AtomicU64::new(0));
         (Self(file, Arc::clone(&moved)), moved)
     }
 }
 
-impl Read for Watched {
+impl Read for CountingFile {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         self.1.fetch_add(1, Ordering::Relaxed);
         self.0.read(into)
     }
 }
 
-impl Write for Watched {
+impl Write for CountingFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.1.fetch_add(1, Ordering::Relaxed);
         self.0.write(bytes)
@@ -309,30 +309,30 @@ impl Write for Watched {
     }
 }
 
-impl Seek for Watched {
+impl Seek for CountingFile {
     fn seek(&mut self, to: SeekFrom) -> io::Result<u64> {
         self.0.seek(to)
     }
 }
 
-/// Carries out a transfer, which may take hours but must not stand still.
+/// Awaits a transfer, which may take hours, and fails if it stops making progress.
 pub(crate) async fn unless_stalled<T>(transfer: impl Future<Output = T>, moved: &AtomicU64) -> Result<T> {
     let mut transfer = pin!(transfer);
     loop {
         let before = moved.load(Ordering::Relaxed);
-        match timeout(STALLS, &mut transfer).await {
+        match timeout(STALL_TIMEOUT, &mut transfer).await {
             Ok(done) => return Ok(done),
             Err(_) if moved.load(Ordering::Relaxed) != before => {}
             Err(_) => {
-                let what = format!("the transfer of the snapshot stood still for {} s", STALLS.as_secs());
-                return Err(Error::new(what, "see whether the leader is overloaded, then try again"));
+                let what = format!("the snapshot transfer stalled for {} s", STALL_TIMEOUT.as_secs());
+                return Err(Error::new(what, "check whether the leader is overloaded, then try again"));
             }
         }
     }
 }
 
 fn interrupted() -> Error {
-    Error::new("the snapshot was not checked, because the program is ending", "run the command again")
+    Error::new("the snapshot was not verified, because the process is exiting", "run the command again")
 }
 
 #[cfg(test)]
@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_sort_by_time_and_only_own_names_count() {
+    fn names_sort_by_time_and_is_own_rejects_other_files() {
         let at = |seconds| name("7732c2d5-081c-2cee", UNIX_EPOCH + Duration::from_secs(seconds), "").unwrap();
         assert_eq!(at(1_797_807_375), "openbao-7732c2d5-20261220T225615Z.snap");
         assert!(at(1_797_807_375) < at(1_797_807_376) && at(1_797_807_376) < at(1_800_000_000));

@@ -1,4 +1,4 @@
-//! `cluster.json`: what a cluster is made of. It marks a folder as ours and holds no secret.
+//! `cluster.json`: the cluster's nodes, versions and ports. It marks a folder as a cluster's and contains no secrets.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use crate::node::NodeId;
 use crate::ports::{self, Ports};
 use crate::{Error, Result};
 
-/// The format that this program writes. In format 1, all nodes shared one version and program.
+/// The current file format. In format 1, all nodes shared one version and binary.
 const FORMAT: u32 = 2;
 
 /// The content of `cluster.json`.
@@ -18,33 +18,32 @@ const FORMAT: u32 = 2;
 #[serde(deny_unknown_fields)]
 pub(crate) struct State {
     format: u32,
-    /// What the user calls the cluster.
+    /// The cluster's name.
     pub name: String,
-    /// Where HAProxy listens.
+    /// HAProxy's port.
     pub balancer_port: u16,
-    /// The nodes, in the order of their numbers.
+    /// The nodes, sorted by ID.
     pub nodes: Vec<Node>,
-    /// OpenBao's own name of the cluster, once it is initialised.
+    /// The cluster ID assigned by OpenBao, once initialised.
     pub cluster_id: Option<String>,
 }
 
-/// A node, its server, and its ports on 127.0.0.1.
+/// A node, its binary, and its ports on 127.0.0.1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Node {
-    /// Its name.
     pub id: NodeId,
-    /// Where clients ask.
+    /// The API port.
     pub port: u16,
-    /// Where the other nodes ask.
+    /// The port for traffic between nodes.
     pub cluster_port: u16,
-    /// Its version of OpenBao, such as `2.7.2`.
+    /// The OpenBao version, such as `2.7.2`.
     pub version: String,
-    /// The program that was found for it.
+    /// The path of the `bao` binary.
     pub program: PathBuf,
 }
 
-/// Gives each node the version and the program that format 1 has once for all.
+/// Migrates format 1 by copying the cluster-wide version and binary to each node.
 fn migrate(cluster: &mut Value) {
     let Some(fields) = cluster.as_object_mut() else { return };
     let shared = ["version", "program"].map(|key| (key, fields.remove(key)));
@@ -71,13 +70,13 @@ impl State {
         Self { format: FORMAT, name, balancer_port: ports.base(), nodes, cluster_id: None }
     }
 
-    /// Reads what [`State::to_text`] wrote, or an earlier version of this program; the reason where it can't.
+    /// Parses the output of [`State::to_text`] or an earlier format. The error is a short reason.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let mut cluster: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
         match cluster.get("format").and_then(Value::as_u64) {
             Some(1) => migrate(&mut cluster),
             Some(format) if format != u64::from(FORMAT) => {
-                return Err(format!("it has format {format}, and this ha-cluster knows formats 1 and {FORMAT}"));
+                return Err(format!("it has format {format}, and this ha-cluster supports formats 1 and {FORMAT}"));
             }
             _ => {}
         }
@@ -92,52 +91,51 @@ impl State {
     pub(crate) fn to_text(&self) -> Result<String> {
         serde_json::to_string_pretty(self)
             .map(|text| text + "\n")
-            .map_err(|error| Error::new(format!("could not write cluster.json: {error}"), "please report this"))
+            .map_err(|error| Error::new(format!("could not write cluster.json: {error}"), "please report this bug"))
     }
 
-    /// The oldest version among its nodes: what all of them can do.
+    /// Returns the oldest version of any node, which determines the features that all of them support.
     pub(crate) fn version(&self) -> &str {
         let versions = self.nodes.iter().map(|node| node.version.as_str());
         versions.min_by_key(|version| Version::parse(version).ok()).unwrap_or_default()
     }
 
-    /// Adds a node, or replaces the one of its name.
+    /// Adds a node, or replaces the one with the same ID.
     pub(crate) fn put(&mut self, node: Node) {
         self.nodes.retain(|other| other.id != node.id);
         self.nodes.push(node);
         self.nodes.sort_by_key(|node| node.id);
     }
 
-    /// The node of this name.
+    /// Looks up a node by ID.
     pub(crate) fn node(&self, id: NodeId) -> Result<&Node> {
         self.nodes.iter().find(|node| node.id == id).ok_or_else(|| {
             let names: Vec<String> = self.nodes.iter().map(|node| node.id.to_string()).collect();
             Error::new(
                 format!("the cluster {} has no {id}", self.name),
-                format!("name one of its nodes: {}", names.join(", ")),
+                format!("specify one of its nodes: {}", names.join(", ")),
             )
         })
     }
 
-    /// Every port that it listens on.
+    /// Returns all ports of the cluster.
     pub(crate) fn ports(&self) -> impl Iterator<Item = u16> {
         let nodes = self.nodes.iter().flat_map(|node| [node.port, node.cluster_port]);
         std::iter::once(self.balancer_port).chain(nodes)
     }
 
-    /// The names of its nodes.
     pub(crate) fn node_ids(&self) -> impl Iterator<Item = NodeId> {
         self.nodes.iter().map(|node| node.id)
     }
 }
 
 impl Node {
-    /// Where clients reach it.
+    /// Returns the API address.
     pub(crate) fn url(&self) -> String {
         url(self.port)
     }
 
-    /// Refuses ports that somebody else listens on.
+    /// Fails if one of the node's ports is in use.
     pub(crate) async fn check_ports(&self) -> Result<()> {
         let who = self.id.to_string();
         ports::check(self.port, &who).await?;
@@ -145,7 +143,7 @@ impl Node {
     }
 }
 
-/// The address of a port of this machine.
+/// Returns the loopback URL for `port`.
 pub(crate) fn url(port: u16) -> String {
     format!("https://127.0.0.1:{port}")
 }
@@ -160,11 +158,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn state_round_trips() {
         assert_eq!(State::parse(&state().to_text().unwrap()).unwrap(), state());
     }
 
-    /// As commit e6d8aec wrote it.
+    /// A file written by commit e6d8aec.
     const FORMAT_1: &str = r#"{
   "format": 1,
   "name": "default",
@@ -188,7 +186,7 @@ mod tests {
 "#;
 
     #[test]
-    fn format_1_is_migrated_whole() {
+    fn format_1_is_migrated() {
         let mut expected =
             State::new("default".into(), "2.6.2".into(), "/opt/bao".into(), Ports::at(18_200, 2).unwrap());
         expected.cluster_id = Some("0ec17a4f-4ee3-bf05-3a1a-d9be0c2ad7b8".to_owned());
@@ -197,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_have_versions_of_their_own() {
+    fn nodes_can_have_different_versions() {
         let mut state = state();
         let mut second = state.nodes[1].clone();
         "2.10.0".clone_into(&mut second.version);
@@ -207,13 +205,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_ours_is_refused_with_a_reason() {
+    fn invalid_state_is_rejected_with_reason() {
         let text = state().to_text().unwrap();
         for (wrong, reason) in [
             (String::new(), "EOF"),
             ("{}".to_owned(), "format"),
             (text.replace("\"format\": 2", "\"format\": 3"), "format 3"),
-            (text.replace("node-2", "../2"), "is no node"),
+            (text.replace("node-2", "../2"), "is not a node name"),
             (text.replace("node-2", "node-1"), "order"),
             (text.replace("\"name\"", "\"other\""), "other"),
         ] {

@@ -1,4 +1,4 @@
-//! How a cluster is, seen from outside: processes, nodes, the load balancer, and whether all of it is well.
+//! The cluster's health report: processes, nodes and the load balancer.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,65 +15,65 @@ use crate::node::NodeId;
 use crate::process::ProcessState;
 use crate::{Error, Result, ports};
 
-/// How long the question about the voters may take.
-const VOTERS: Duration = Duration::from_secs(3);
+/// The timeout for querying the voters.
+const VOTERS_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What is to be said of a node that was removed from the cluster and still runs: nothing tells HAProxy.
+/// The problem reported for a removed node that is still running. HAProxy can't detect this state.
 pub(crate) const REMOVED: &str = "is no member of the cluster any more and still runs, and HAProxy sends it requests, \
                                   which it answers with what it knew when it was removed";
 
-/// A look at a cluster.
+/// The status of a cluster.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Status {
-    /// What the user calls it.
+    /// The cluster's name.
     pub name: String,
-    /// Its folder.
+    /// The cluster's folder.
     pub folder: String,
-    /// The nodes, in the order of their numbers.
+    /// The nodes, sorted by ID.
     pub nodes: Vec<NodeStatus>,
-    /// HAProxy.
+    /// The load balancer.
     pub balancer: BalancerStatus,
-    /// What is not well; empty where the cluster is healthy.
+    /// The problems found. Empty if the cluster is healthy.
     pub problems: Vec<String>,
 }
 
-/// How a node is.
+/// The status of a node.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct NodeStatus {
-    /// Its name.
+    /// The node's name.
     pub id: NodeId,
-    /// Its address.
+    /// The API address.
     pub url: String,
-    /// Its process.
+    /// The process state.
     pub process: ProcessState,
-    /// Whether it answers, and is sealed; none where it does not answer.
+    /// Whether the node is sealed, or `None` if it doesn't respond.
     pub sealed: Option<bool>,
-    /// Whether it says that it leads; none where it does not answer or is sealed.
+    /// Whether the node reports itself as the leader, or `None` if it doesn't respond or is sealed.
     pub leader: Option<bool>,
-    /// Whether it votes; none where nobody could say.
+    /// Whether the node is a voter, or `None` if unknown.
     pub voter: Option<bool>,
-    /// Whether the cluster knows it as a member; none where nobody could say. One that was removed and still runs looks
-    /// well to whoever asks it, and answers with what it knew.
+    /// Whether the node is a Raft member, or `None` if unknown. A removed node that is still running reports itself as
+    /// healthy and serves stale data.
     pub member: Option<bool>,
-    /// Its version of OpenBao; none where it does not answer.
+    /// The OpenBao version, or `None` if the node doesn't respond.
     pub version: Option<String>,
 }
 
-/// How the load balancer is.
+/// The status of the load balancer.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct BalancerStatus {
-    /// Its address.
+    /// The address for clients.
     pub url: String,
-    /// Its process.
+    /// The process state.
     pub process: ProcessState,
-    /// Whether a node answers through it.
+    /// Whether a node responds through the load balancer.
     pub serves: bool,
 }
 
-/// Asks everybody at once, with short limits.
+/// Queries all nodes and the load balancer concurrently, with short timeouts.
 pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
     let mut nodes = Vec::new();
     for (id, url) in cluster.nodes() {
@@ -90,7 +90,7 @@ pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
         }
     }
     let leader = leader(cluster, &nodes).await;
-    if let Ok(Told { members, .. }) = &leader {
+    if let Ok(LeaderView { members, .. }) = &leader {
         for node in &mut nodes {
             let member = members.iter().find(|member| member.node_id == node.id.to_string());
             node.voter = Some(member.is_some_and(|member| member.voter));
@@ -100,13 +100,13 @@ pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
     let process = cluster.balancer().find().state();
     let balancer = BalancerStatus { url: cluster.balancer_url(), process, serves };
     let mut problems = problems(&nodes, &balancer, &leader);
-    problems.extend(strangers(cluster, &nodes, &balancer)?);
+    problems.extend(conflicts(cluster, &nodes, &balancer)?);
     let (name, folder) = (cluster.name().to_owned(), cluster.path().display().to_string());
     Ok(Status { name, folder, nodes, balancer, problems })
 }
 
-/// Whoever listens where a node or HAProxy would that is down, and processes whose folder was moved while they ran.
-fn strangers(cluster: &Cluster, nodes: &[NodeStatus], balancer: &BalancerStatus) -> Result<Vec<String>> {
+/// Reports foreign processes on the ports of a service that is down, and processes whose folder was moved.
+fn conflicts(cluster: &Cluster, nodes: &[NodeStatus], balancer: &BalancerStatus) -> Result<Vec<String>> {
     let (mut free, mut services) = (Vec::new(), vec![cluster.balancer()]);
     if balancer.process == ProcessState::Down {
         free.push(cluster.state().balancer_port);
@@ -119,23 +119,23 @@ fn strangers(cluster: &Cluster, nodes: &[NodeStatus], balancer: &BalancerStatus)
         services.push(cluster.service(node.id)?);
     }
     free.retain(|port| ports::is_used(*port));
-    let mut strangers: Vec<String> =
+    let mut conflicts: Vec<String> =
         free.iter().map(|port| format!("port {port} is in use by another program")).collect();
     for service in services {
         if let Some(pid) = service.find().displaced {
-            strangers.push(format!("{} (process {pid}) runs in a folder that was moved or deleted", service.who));
+            conflicts.push(format!("{} (process {pid}) runs in a folder that was moved or deleted", service.who));
         }
     }
-    Ok(strangers)
+    Ok(conflicts)
 }
 
-/// The health of the nodes that answer, and whether one does so through the load balancer.
+/// Returns the health of each responding node, and whether any node responds through the load balancer.
 async fn ask(cluster: &Cluster, nodes: &[NodeStatus]) -> (BTreeMap<NodeId, Health>, bool) {
     let mut questions = JoinSet::new();
     let running = nodes.iter().filter(|node| node.process == ProcessState::Running);
     let places = running.map(|node| (Some(node.id), node.url.clone())).chain([(None, cluster.balancer_url())]);
     for (id, url) in places {
-        // Where the certificates are missing, nothing can be asked, and that shows in every line.
+        // Without certificates, no probe is possible, and every row shows as not responding.
         let Ok(client) = cluster.probe([url]) else { continue };
         questions.spawn(async move { (id, client.sys().health().await) });
     }
@@ -150,30 +150,30 @@ async fn ask(cluster: &Cluster, nodes: &[NodeStatus]) -> (BTreeMap<NodeId, Healt
     (answers, serves)
 }
 
-/// What the leader says of the members.
-struct Told {
+/// The leader's view of the members.
+struct LeaderView {
     autopilot: AutopilotState,
     members: Vec<RaftServer>,
 }
 
-/// Asks the leader about the members; what keeps it from being asked otherwise.
-async fn leader(cluster: &Cluster, nodes: &[NodeStatus]) -> Result<Told, String> {
-    // A stopped node would use the time up.
+/// Queries the leader for the members. The error is a short reason.
+async fn leader(cluster: &Cluster, nodes: &[NodeStatus]) -> Result<LeaderView, String> {
+    // Skip paused nodes, which would use up the deadline.
     let open: Vec<&String> = nodes.iter().filter(|node| node.sealed == Some(false)).map(|node| &node.url).collect();
-    let ask = async || -> Result<Told> {
+    let ask = async || -> Result<LeaderView> {
         Keys::load(cluster.folder())?;
         if open.is_empty() {
             return Err(Error::new("no node is unsealed", "run `up`"));
         }
-        let client = cluster.operator_builder()?.urls(open).deadline(VOTERS).build()?;
+        let client = cluster.operator_builder()?.urls(open).deadline(VOTERS_TIMEOUT).build()?;
         let autopilot = client.sys().raft().autopilot_state().await.map_err(|error| cluster.operator_error(error))?;
         let members = members(cluster, &client, &autopilot).await.map_err(|error| cluster.operator_error(error))?;
-        Ok(Told { autopilot, members })
+        Ok(LeaderView { autopilot, members })
     };
     ask().await.map_err(|error| error.what().to_owned())
 }
 
-/// The members, as the leader knows them: a node that was removed may still count itself among them.
+/// Returns the members according to the leader. A removed node may still list itself.
 pub(crate) async fn members(
     cluster: &Cluster,
     client: &Client,
@@ -181,13 +181,13 @@ pub(crate) async fn members(
 ) -> baokit::Result<Vec<RaftServer>> {
     let sys = match state.leader.parse().and_then(|id| cluster.url(id)) {
         Ok(leader) => client.sys().at(&leader)?,
-        // A node that isn't in this folder leads.
+        // The leader is not one of this folder's nodes.
         Err(_) => client.sys(),
     };
     Ok(sys.raft().configuration().await?.servers)
 }
 
-fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<Told, String>) -> Vec<String> {
+fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<LeaderView, String>) -> Vec<String> {
     let mut problems: Vec<String> = nodes.iter().filter_map(NodeStatus::problem).collect();
     match nodes.iter().filter(|node| node.leader == Some(true)).count() {
         0 => problems.push("no node leads".to_owned()),
@@ -198,9 +198,9 @@ fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<Tol
     }
     match leader {
         Err(reason) => problems.push(format!("nobody could say who votes: {reason}")),
-        Ok(told) => {
+        Ok(view) => {
             let is_ours = |member: &RaftServer| nodes.iter().any(|node| node.id.to_string() == member.node_id);
-            for other in told.members.iter().filter(|member| !is_ours(member)) {
+            for other in view.members.iter().filter(|member| !is_ours(member)) {
                 let votes = if other.voter { " and votes" } else { "" };
                 problems.push(format!(
                     "{id} at {} is a member of the cluster{votes}, and is none of its nodes here; \
@@ -209,7 +209,7 @@ fn problems(nodes: &[NodeStatus], balancer: &BalancerStatus, leader: &Result<Tol
                     id = other.node_id
                 ));
             }
-            if !told.autopilot.healthy {
+            if !view.autopilot.healthy {
                 problems.push("autopilot does not call the cluster healthy".to_owned());
             }
         }
@@ -270,16 +270,16 @@ impl BalancerStatus {
 }
 
 impl Status {
-    /// Whether every node runs, is unsealed and votes, one of them leads, and the load balancer serves.
+    /// Returns `true` if every node is a running, unsealed voter, there is one leader, and the load balancer works.
     #[must_use]
     pub fn is_healthy(&self) -> bool {
         self.problems.is_empty()
     }
 
-    /// One JSON object.
+    /// Serializes the status as a JSON object.
     ///
     /// # Errors
-    /// None in practice: everything in it is text, numbers and truth.
+    /// Never fails in practice: the status contains only strings, numbers and booleans.
     pub fn to_json(&self) -> Result<String> {
         #[derive(Serialize)]
         struct Document<'a> {
@@ -289,12 +289,12 @@ impl Status {
         }
         let text = serde_json::to_string_pretty(&Document { healthy: self.is_healthy(), status: self });
         text.map(|text| text + "\n").map_err(|error| {
-            Error::new(format!("the status could not be written as JSON: {error}"), "please report this")
+            Error::new(format!("could not serialize the status: {error}"), "please report this bug")
         })
     }
 }
 
-/// A table, and what is not well below it.
+/// Formats the status as a table, followed by any problems.
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let head = ["NODE", "PROCESS", "SEAL", "ROLE", "VOTER", "VERSION", "URL"].map(str::to_owned);

@@ -1,5 +1,5 @@
-//! `up` as a list of steps. Each looks first, changes only what is not right yet, and says in one line what it did, so
-//! that running them all again is both how a half-finished cluster is carried on and how a broken one is mended.
+//! The steps of `up`. Each step is idempotent and reports its result in one line, so running `up` again both resumes an
+//! interrupted setup and repairs a broken cluster.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -7,56 +7,55 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::folder::{Folder, check_name};
-use crate::keys::{Found, Keys, SHARES, THRESHOLD, lost_keys};
+use crate::keys::{KeysState, Keys, SHARES, THRESHOLD, lost_keys_advice};
 use crate::node::NodeId;
 use crate::ports::{self, Ports};
 use crate::process::ProcessState;
 use crate::state::State;
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result, access, balancer, certificates, config, files, nodes, pki, server, voters};
 
-/// How long standbys may take to hear that the cluster has another id.
-const AGREE: Duration = Duration::from_secs(10);
+/// How long standbys may take to learn a new cluster ID.
+const CLUSTER_ID_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How many nodes a cluster has where nobody asks for a number.
-const NODES: u8 = 3;
+/// The default number of nodes.
+const DEFAULT_NODES: u8 = 3;
 
-/// What a cluster is to be. What is not given is taken from the cluster that there is, else from the defaults; what
-/// contradicts the cluster that there is is refused.
+/// Options for [`Cluster::up`]. Unset options are taken from the existing cluster, or else from the defaults. Options
+/// that conflict with an existing cluster are rejected.
 #[derive(Clone, Debug, Default)]
 #[must_use]
 pub struct Options {
-    /// What it is called; `default` where nothing is given.
+    /// The cluster's name. Defaults to `default`.
     pub name: Option<String>,
-    /// How many nodes: 3 or 5.
+    /// The number of nodes: 3 or 5.
     pub nodes: Option<u8>,
-    /// The version of OpenBao, such as `2.7.2`; any that is found where nothing is given.
+    /// The OpenBao version, such as `2.7.2`. Defaults to the first binary found.
     pub version: Option<String>,
-    /// Where the load balancer listens; node N listens 10 times N further, and on the port after that. Free ports are
-    /// chosen where nothing is given.
+    /// The load balancer's port. Node N uses `port_base + 10 * N` and the next port. Defaults to free ports.
     pub port_base: Option<u16>,
 }
 
-/// What became of a step.
+/// The outcome of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It changed something.
+    /// The step changed something.
     Changed,
-    /// All was right already.
+    /// There was nothing to change.
     Unchanged,
-    /// It waits for something that takes a while; it will be heard of again.
+    /// The step is waiting for something slow, and will report again.
     Waiting,
 }
 
-/// A step of `up`, as `progress` hears of it.
+/// A progress report for one step of `up`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Step<'a> {
-    /// Its name, such as `certificates`.
+    /// The step's name, such as `certificates`.
     pub name: &'a str,
     /// What happened, in one line.
     pub text: String,
-    /// Whether that changed anything.
+    /// Whether the step changed anything.
     pub outcome: Outcome,
 }
 
@@ -82,9 +81,9 @@ pub(crate) async fn up(
     let state = folder.load()?;
     let text = folder.path().display().to_string();
     progress(&Step::new("folder", text, state.is_none()));
-    // What is reserved is so until all of it listens.
+    // Hold the port reservation until all processes are listening.
     let (state, _reserved) = match state {
-        Some(state) => (known(&folder, state, options, progress).await?, None),
+        Some(state) => (check_existing(&folder, state, options, progress).await?, None),
         None => create(&folder, options, progress).await?,
     };
 
@@ -93,7 +92,7 @@ pub(crate) async fn up(
     Ok(cluster)
 }
 
-/// Brings a cluster to what its state says. For commands that hold the lock of its folder.
+/// Reconciles a cluster with its state file. The caller must hold the folder's lock.
 pub(crate) async fn bring_up(cluster: Cluster, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<Cluster> {
     let mut up = Up { cluster, progress };
     up.privacy()?;
@@ -105,7 +104,7 @@ pub(crate) async fn bring_up(cluster: Cluster, progress: &(dyn Fn(&Step<'_>) + S
     let keys = up.initialize().await?;
     up.open(&keys).await?;
     let leader = up.cluster.wait_for_leader().await?;
-    up.agree(leader).await?;
+    up.sync_cluster_id(leader).await?;
     up.voters().await?;
     up.access().await?;
     up.balance().await?;
@@ -113,13 +112,13 @@ pub(crate) async fn bring_up(cluster: Cluster, progress: &(dyn Fn(&Step<'_>) + S
 }
 
 impl Options {
-    /// The same, with the version as it is kept.
+    /// Validates the options and normalises the version.
     pub(crate) fn checked(&self) -> Result<Self> {
         if let Some(name) = &self.name {
             check_name(name)?;
         }
         if let Some(base) = self.port_base {
-            Ports::at(base, self.nodes.unwrap_or(NODES))?;
+            Ports::at(base, self.nodes.unwrap_or(DEFAULT_NODES))?;
         }
         match self.nodes {
             None | Some(3 | 5) => {
@@ -127,34 +126,34 @@ impl Options {
                 Ok(Self { version, ..self.clone() })
             }
             Some(other) => Err(Error::usage(
-                format!("a cluster of {other} nodes can't be made"),
-                "choose 3 or 5: an even number survives no more failures than one less",
+                format!("a cluster of {other} nodes is not supported"),
+                "choose 3 or 5: an even number tolerates no more failures than one node fewer",
             )),
         }
     }
 
-    /// Refuses a cluster that exists and differs from what is asked for.
+    /// Fails if the options conflict with an existing cluster.
     pub(crate) fn require_met(&self, folder: &Folder, state: &State) -> Result<()> {
         let differs = |what: String, instead: &str| {
             let next =
-                format!("leave that option out; {instead}, or make another cluster with another --name or --dir");
+                format!("omit that option; {instead}, or create another cluster with a different --name or --dir");
             Err(Error::new(format!("the cluster in {} {what}", folder.path().display()), next))
         };
         let nodes = state.nodes.len();
         if let Some(wanted) = self.nodes.map(usize::from).filter(|wanted| *wanted != nodes) {
             let last = state.node_ids().last().map(|id| id.to_string()).unwrap_or_default();
             let change = if wanted > nodes {
-                "`add` makes one more".to_owned()
+                "`add` adds a node".to_owned()
             } else {
-                format!("`remove {last}` makes one less")
+                format!("`remove {last}` removes a node")
             };
             return differs(format!("has {nodes} nodes"), &change);
         }
         if self.version.as_ref().is_some_and(|wanted| state.nodes.iter().any(|node| node.version != *wanted)) {
-            return differs(format!("runs OpenBao {}", state.version()), "`upgrade` brings it to a newer one");
+            return differs(format!("runs OpenBao {}", state.version()), "`upgrade` installs a newer version");
         }
         if self.port_base.is_some_and(|wanted| wanted != state.balancer_port) {
-            return differs(format!("has its ports at {}", state.balancer_port), "a cluster keeps its ports");
+            return differs(format!("uses port base {}", state.balancer_port), "a cluster keeps its ports");
         }
         if self.name.as_ref().is_some_and(|wanted| *wanted != state.name) {
             return differs(format!("is called {}", state.name), "a cluster keeps its name");
@@ -163,8 +162,7 @@ impl Options {
     }
 }
 
-/// The state of a new cluster, and what reserves its ports. It is the marker of the folder, so it is written before
-/// anything else.
+/// Creates the state of a new cluster and reserves its ports. The state file marks the folder, so it is written first.
 async fn create(
     folder: &Folder,
     options: &Options,
@@ -172,7 +170,7 @@ async fn create(
 ) -> Result<(State, Option<TcpListener>)> {
     let found = server::find(options.version.as_deref(), None).await?;
     balancer::find()?;
-    let nodes = options.nodes.unwrap_or(NODES);
+    let nodes = options.nodes.unwrap_or(DEFAULT_NODES);
     let (ports, reserved) = match options.port_base {
         Some(base) => {
             let ports = Ports::at(base, nodes)?;
@@ -194,8 +192,8 @@ async fn create(
     Ok((state, reserved))
 }
 
-/// The state of the cluster that there is, where it is what was asked for.
-async fn known(
+/// Checks an existing cluster against the options, and locates its binaries again.
+async fn check_existing(
     folder: &Folder,
     mut state: State,
     options: &Options,
@@ -213,7 +211,7 @@ async fn known(
         node.program.clone_from(&found.program);
         servers.push(found);
     }
-    // Also where an older ha-cluster wrote the file in another format.
+    // Save unconditionally, to migrate files in an older format.
     folder.save(&state)?;
     let text: Vec<String> =
         servers.iter().map(|found| format!("OpenBao {} from {}", found.version, found.program.display())).collect();
@@ -222,7 +220,7 @@ async fn known(
 }
 
 impl Up<'_> {
-    fn say(&self, name: &str, text: impl Into<String>, changed: bool) {
+    fn report(&self, name: &str, text: impl Into<String>, changed: bool) {
         (self.progress)(&Step::new(name, text.into(), changed));
     }
 
@@ -243,11 +241,11 @@ impl Up<'_> {
             }
         }
         let text = match (made.authority, made.nodes.as_slice()) {
-            (false, []) => "a private authority and one for each node".to_owned(),
-            (true, _) => "made a private authority (ca.crt) and one for each node".to_owned(),
-            (false, nodes) => format!("made one for {}", list(nodes)),
+            (false, []) => "a private CA and a certificate for each node".to_owned(),
+            (true, _) => "created a private CA (ca.crt) and a certificate for each node".to_owned(),
+            (false, nodes) => format!("issued a certificate for {}", list(nodes)),
         };
-        self.say("certificates", text, made != pki::Made::default());
+        self.report("certificates", text, made != pki::Generated::default());
         Ok(())
     }
 
@@ -256,35 +254,35 @@ impl Up<'_> {
         let text = if written.is_empty() {
             "node.hcl for each node".to_owned()
         } else {
-            format!("wrote node.hcl for {}; it counts from a node's next start", list(&written))
+            format!("wrote node.hcl for {}; it takes effect at the next start", list(&written))
         };
-        self.say("configuration", text, !written.is_empty());
+        self.report("configuration", text, !written.is_empty());
         Ok(())
     }
 
     fn privacy(&self) -> Result<()> {
-        let mended = self.cluster.folder().make_private(self.cluster.state())?;
-        if !mended.is_empty() {
-            let mended: Vec<String> = mended.iter().map(|path| path.display().to_string()).collect();
-            self.say("privacy", format!("others could use {}; now you alone can", mended.join(", ")), true);
+        let fixed = self.cluster.folder().make_private(self.cluster.state())?;
+        if !fixed.is_empty() {
+            let fixed: Vec<String> = fixed.iter().map(|path| path.display().to_string()).collect();
+            self.report("privacy", format!("removed other users' access to {}", fixed.join(", ")), true);
         }
         Ok(())
     }
 
-    /// Refuses processes that go by this folder's path and are another's: it was moved, or deleted, while they ran.
+    /// Fails if a matching process was started before the folder was moved or deleted.
     fn require_own_processes(&self) -> Result<()> {
         let nodes: Result<Vec<_>> = self.ids().into_iter().map(|id| self.cluster.service(id)).collect();
         for service in nodes?.into_iter().chain([self.cluster.balancer()]) {
             if let Some(pid) = service.find().displaced {
                 let what =
                     format!("{} (process {pid}) was started before this folder was moved or deleted", service.who);
-                return Err(Error::new(what, "end it with `down`, then run `up` again; or move the old folder back"));
+                return Err(Error::new(what, "stop it with `down`, then run `up` again; or move the old folder back"));
             }
         }
         Ok(())
     }
 
-    /// Looks at all ports before anything is started on one.
+    /// Checks all ports before any process is started.
     async fn ports(&self) -> Result<()> {
         let state = self.cluster.state();
         for node in &state.nodes {
@@ -296,7 +294,7 @@ impl Up<'_> {
             balancer::find()?;
             ports::check(state.balancer_port, "haproxy").await?;
         }
-        self.say("ports", format!("{} for clients, the nodes' after it", state.balancer_port), false);
+        self.report("ports", format!("{} for clients; the node ports follow it", state.balancer_port), false);
         Ok(())
     }
 
@@ -308,10 +306,10 @@ impl Up<'_> {
             }
         }
         for id in self.ids() {
-            nodes::answers(&self.cluster, id).await?;
+            nodes::wait_for_response(&self.cluster, id).await?;
         }
-        let text = if done.is_empty() { "all nodes run".to_owned() } else { done.join(", ") };
-        self.say("processes", text, !done.is_empty());
+        let text = if done.is_empty() { "all nodes are running".to_owned() } else { done.join(", ") };
+        self.report("processes", text, !done.is_empty());
         Ok(())
     }
 
@@ -319,47 +317,47 @@ impl Up<'_> {
         let keys = self.cluster.folder().keys();
         let initialized = self.initialized().await?;
         let found = match Keys::find(self.cluster.folder())? {
-            Found::Unplaced(found) => {
+            KeysState::Unplaced(found) => {
                 Keys::place(self.cluster.folder())?;
-                Found::Keys(found)
+                KeysState::Keys(found)
             }
             found => found,
         };
         match (found, initialized.as_slice()) {
-            (Found::Keys(found) | Found::Unplaced(found), [_, ..]) => {
-                self.say("initialise", format!("the keys are in {}", keys.display()), false);
+            (KeysState::Keys(found) | KeysState::Unplaced(found), [_, ..]) => {
+                self.report("initialise", format!("the keys are in {}", keys.display()), false);
                 Ok(found)
             }
-            (Found::Keys(_) | Found::Unplaced(_), []) => Err(Error::new(
-                format!("{} holds the keys of a cluster, and no node holds its data", keys.display()),
-                "put the nodes' data folders back, or move keys.json away to begin anew, then run `up` again",
+            (KeysState::Keys(_) | KeysState::Unplaced(_), []) => Err(Error::new(
+                format!("{} contains a cluster's keys, but no node has its data", keys.display()),
+                "put the nodes' data folders back, or move keys.json away to start over, then run `up` again",
             )),
-            (Found::Interrupted, [only]) if self.is_first(*only) && self.cluster.state().cluster_id.is_none() => {
-                self.begin_anew(*only).await
+            (KeysState::Interrupted, [only]) if self.is_first(*only) && self.cluster.state().cluster_id.is_none() => {
+                self.reinitialize(*only).await
             }
             (_, [id, ..]) => Err(Error::new(
-                format!("{id} is initialised, and its keys are not there: {} is missing", keys.display()),
-                lost_keys(),
+                format!("{id} is initialised, but its keys are lost: {} is missing", keys.display()),
+                lost_keys_advice(),
             )),
-            (Found::Interrupted, []) => match self.initialize_first().await {
+            (KeysState::Interrupted, []) => match self.initialize_first().await {
                 Err(error) => match self.initialized().await?.as_slice() {
-                    // The node was still at what the interrupted `up` had asked for.
+                    // The node was still processing the interrupted run's init request.
                     [only] if self.is_first(*only) && self.cluster.state().cluster_id.is_none() => {
-                        self.begin_anew(*only).await
+                        self.reinitialize(*only).await
                     }
                     _ => Err(error),
                 },
                 keys => keys,
             },
-            (Found::Nothing, []) => self.initialize_first().await,
+            (KeysState::Nothing, []) => self.initialize_first().await,
         }
     }
 
-    /// The nodes that hold data.
+    /// Returns the nodes that are initialised.
     async fn initialized(&self) -> Result<Vec<NodeId>> {
         let mut found = Vec::new();
         for id in self.ids() {
-            if nodes::answers(&self.cluster, id).await?.initialized {
+            if nodes::wait_for_response(&self.cluster, id).await?.initialized {
                 found.push(id);
             }
         }
@@ -375,58 +373,58 @@ impl Up<'_> {
             return Err(Error::new("the cluster has no nodes", "remove it with `down --delete-data`"));
         };
         let pending = Keys::begin(self.cluster.folder())?;
-        let client = self.cluster.opener(id)?;
+        let client = self.cluster.unseal_client(id)?;
         let told = client.sys().at(&url)?.init(SHARES, THRESHOLD).await?;
         let keys = Keys::keep(pending, told)?;
         let path = self.cluster.folder().keys();
         let text =
-            format!("{SHARES} unseal keys, of which {THRESHOLD} open a node, and the root token: {}", path.display());
-        self.say("initialise", text, true);
+            format!("{SHARES} unseal keys (threshold {THRESHOLD}) and the root token: {}", path.display());
+        self.report("initialise", text, true);
         Ok(keys)
     }
 
-    /// The node was initialised, and all tells that its keys were lost before anybody saw them, so that its storage
-    /// holds nothing. Should that be another cluster's data after all, it is only moved aside, and so is what there is
-    /// of the keys.
-    async fn begin_anew(&self, id: NodeId) -> Result<Keys> {
+    /// Initialises a node again after its keys were apparently lost before first use, so that its storage is empty. In
+    /// case the data belongs to another cluster after all, it and any partial keys are only moved aside.
+    async fn reinitialize(&self, id: NodeId) -> Result<Keys> {
         self.cluster.service(id)?.ensure_down().await?;
         let aside = self.cluster.folder().abandon_data(id)?;
         self.cluster.folder().make_node(id)?;
         nodes::ensure_running(&self.cluster, id).await?;
-        nodes::answers(&self.cluster, id).await?;
+        nodes::wait_for_response(&self.cluster, id).await?;
         let text = format!(
-            "{id} was initialised by an `up` that ended before it had the keys; {id} begins anew, and what it stored \
-             is kept in {}",
+            "{id} was initialised by an `up` that was interrupted before saving the keys; {id} starts over, and its \
+             data is kept in {}",
             aside.display()
         );
-        self.say("initialise", text, true);
+        self.report("initialise", text, true);
         self.initialize_first().await
     }
 
     async fn open(&mut self, keys: &Keys) -> Result<()> {
         let opened = nodes::open(&self.cluster, keys, &self.ids()).await?;
-        let text = if opened.is_empty() { "all nodes are".to_owned() } else { list(&opened) };
-        self.say("unseal", text, !opened.is_empty());
+        let text = if opened.is_empty() { "all nodes are unsealed".to_owned() } else { list(&opened) };
+        self.report("unseal", text, !opened.is_empty());
         Ok(())
     }
 
-    /// Keeps OpenBao's own id of the cluster. It is another one once a snapshot of another cluster was restored.
-    async fn agree(&mut self, leader: NodeId) -> Result<()> {
-        let patience = Patience::of(AGREE);
+    /// Checks that all nodes have the same cluster ID, and saves it. It changes when another cluster's snapshot is
+    /// restored.
+    async fn sync_cluster_id(&mut self, leader: NodeId) -> Result<()> {
+        let poller = Poller::new(CLUSTER_ID_TIMEOUT);
         let found = loop {
-            let found = nodes::answers(&self.cluster, leader).await?.cluster_id;
+            let found = nodes::wait_for_response(&self.cluster, leader).await?.cluster_id;
             let mut others = Vec::new();
             for id in self.ids() {
-                if nodes::answers(&self.cluster, id).await?.cluster_id != found {
+                if nodes::wait_for_response(&self.cluster, id).await?.cluster_id != found {
                     others.push(id);
                 }
             }
             match others.first() {
                 None => break found,
-                Some(id) if !patience.wait().await => {
+                Some(id) if !poller.wait().await => {
                     return Err(Error::new(
-                        format!("{} belongs to another cluster than {leader}, which leads", list(&others)),
-                        format!("run `replace {id}`: its data is moved aside, and it joins as a new node"),
+                        format!("{} belongs to a different cluster than the leader, {leader}", list(&others)),
+                        format!("run `replace {id}` to move its data aside and rejoin it as a new node"),
                     ));
                 }
                 Some(_) => {}
@@ -434,18 +432,18 @@ impl Up<'_> {
         };
         let before = std::mem::replace(&mut self.cluster.state_mut().cluster_id, found);
         if before.is_some() && before != self.cluster.state().cluster_id {
-            self.say("cluster", "all nodes have a new cluster id, as after a restore: it is adopted", true);
+            self.report("cluster", "adopted the nodes' new cluster ID, as after a restore", true);
         }
         self.cluster.folder().save(self.cluster.state())
     }
 
     async fn voters(&self) -> Result<()> {
         let waiting = || {
-            let text = "waiting until autopilot trusts every node, which takes about 10 s".to_owned();
+            let text = "waiting for autopilot to consider every node stable, which takes about 10 s".to_owned();
             (self.progress)(&Step { name: "voters", text, outcome: Outcome::Waiting });
         };
         let waited = voters::ensure(&self.cluster, waiting).await?;
-        self.say("voters", "all nodes vote, and autopilot calls the cluster healthy", waited);
+        self.report("voters", "all nodes are voters, and autopilot reports the cluster as healthy", waited);
         Ok(())
     }
 
@@ -456,7 +454,7 @@ impl Up<'_> {
         } else {
             changed.join(", ")
         };
-        self.say("access", text, !changed.is_empty());
+        self.report("access", text, !changed.is_empty());
         Ok(())
     }
 
@@ -464,19 +462,19 @@ impl Up<'_> {
         let done = balancer::ensure(&self.cluster).await?;
         let text = format!("HAProxy serves on {}", self.cluster.balancer_url());
         match done {
-            Some(done) => self.say("balancer", format!("{text} ({done})"), true),
-            None => self.say("balancer", text, false),
+            Some(done) => self.report("balancer", format!("{text} ({done})"), true),
+            None => self.report("balancer", text, false),
         }
         Ok(())
     }
 }
 
-/// Brings each node's configuration up to date; returns those that changed.
+/// Updates each node's configuration file, and returns the nodes whose file changed.
 pub(crate) fn write_configurations(cluster: &Cluster) -> Result<Vec<NodeId>> {
     let (folder, state) = (cluster.folder(), cluster.state());
     let mut written = Vec::new();
     for node in &state.nodes {
-        if files::bring_to(&folder.node(node.id).config(), &config::node(folder, state, node))? {
+        if files::write_if_changed(&folder.node(node.id).config(), &config::node(folder, state, node))? {
             written.push(node.id);
         }
     }

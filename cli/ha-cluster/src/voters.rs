@@ -1,47 +1,46 @@
-//! Waits until the nodes are a whole cluster again: each votes, and has what the leader has.
+//! Waits until every node is a voter and has caught up with the leader.
 
 use std::time::{Duration, Instant};
 
 use baokit::Client;
 
 use crate::cluster::Cluster;
-use crate::keys::{is_refused, refused};
+use crate::keys::{is_token_rejected, root_token_error};
 use crate::node::NodeId;
 use crate::status::{REMOVED, members};
-use crate::wait::Patience;
+use crate::wait::Poller;
 use crate::{Error, Result};
 
-/// How long nodes may take to become voters: autopilot watches a new one for 10 s, or anew where it was unwell
-/// meanwhile.
-const VOTE: Duration = Duration::from_secs(120);
+/// How long nodes may take to become voters. Autopilot promotes a node after it has been healthy for 10 s in a row.
+const PROMOTION_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How long the leader must have missed a node before that is believed.
-const BELIEVED: Duration = Duration::from_secs(3);
+/// How long a node must be missing from the leader's member list to count as removed.
+const REMOVED_AFTER: Duration = Duration::from_secs(3);
 
-/// How often in turn the root token must be refused before that is believed.
-const REFUSALS: u8 = 3;
+/// How many consecutive rejections of the root token count as a failure.
+const MAX_REJECTIONS: u8 = 3;
 
-/// What keeps the cluster from being whole.
+/// The reason why the cluster is not ready.
 enum Missing {
-    /// The leader doesn't know this node.
+    /// This node is not in the leader's member list.
     Member(NodeId),
-    /// These nodes have no vote.
+    /// These nodes are not voters.
     Votes(Vec<NodeId>),
-    /// This node has not got all that the leader had when it was looked at first.
+    /// This node has not reached the index that the leader had at the first check.
     Data(NodeId),
-    /// Autopilot calls a node unwell.
+    /// Autopilot reports an unhealthy node.
     Health,
 }
 
-/// Waits until every node votes, has caught up with the leader and is well. `waiting` is called where that takes a while;
-/// returns whether it did.
+/// Waits until every node is a healthy voter and has caught up with the leader. If that is not the case immediately,
+/// calls `waiting` once and returns `true`.
 pub(crate) async fn ensure(cluster: &Cluster, waiting: impl Fn()) -> Result<bool> {
     let connect = || Ok::<_, Error>(cluster.operator_builder()?.deadline(Duration::from_secs(5)).build()?);
     let mut client = connect()?;
-    let patience = Patience::of(VOTE);
+    let poller = Poller::new(PROMOTION_TIMEOUT);
     let (mut waited, mut refusals, mut removed_since, mut goal) = (false, 0, None, None);
     loop {
-        let seen = look(cluster, &client, &mut goal).await;
+        let seen = check(cluster, &client, &mut goal).await;
         let removed = match &seen {
             Ok(None) => return Ok(waited),
             Ok(Some(Missing::Member(id))) => Some(*id),
@@ -49,20 +48,21 @@ pub(crate) async fn ensure(cluster: &Cluster, waiting: impl Fn()) -> Result<bool
         };
         removed_since = removed.map(|id| removed_since.unwrap_or((id, Instant::now())));
         if let Some((id, since)) = removed_since
-            && since.elapsed() >= BELIEVED
+            && since.elapsed() >= REMOVED_AFTER
         {
             return Err(Error::new(
                 format!("{id} {REMOVED}"),
-                format!("end it (`kill {id}`); `replace {id}` has it join as a new one"),
+                format!("stop it with `kill {id}`; `replace {id}` rejoins it as a new node"),
             ));
         }
         if let Err(error) = &seen
-            && is_refused(error)
+            && is_token_rejected(error)
         {
-            // No waiting helps. It is asked anew, since a client gives up a token that was refused.
+            // Waiting won't help, so retry only a few times. Use a new client, because a client discards a rejected
+            // token.
             refusals += 1;
-            if refusals == REFUSALS {
-                return Err(refused(cluster.folder()));
+            if refusals == MAX_REJECTIONS {
+                return Err(root_token_error(cluster.folder()));
             }
             client = connect()?;
         } else {
@@ -71,15 +71,15 @@ pub(crate) async fn ensure(cluster: &Cluster, waiting: impl Fn()) -> Result<bool
         if !std::mem::replace(&mut waited, true) {
             waiting();
         }
-        if !patience.wait().await {
-            return Err(late(cluster, seen, &patience.within()));
+        if !poller.wait().await {
+            return Err(timeout_error(cluster, seen, &poller.within()));
         }
     }
 }
 
-async fn look(cluster: &Cluster, client: &Client, goal: &mut Option<u64>) -> baokit::Result<Option<Missing>> {
+async fn check(cluster: &Cluster, client: &Client, goal: &mut Option<u64>) -> baokit::Result<Option<Missing>> {
     let state = client.sys().raft().autopilot_state().await?;
-    // Autopilot goes on naming a node that was removed for some seconds, and the list of members does not.
+    // Autopilot lists a removed node for a few more seconds, so use the Raft configuration.
     let members = members(cluster, client, &state).await?;
     let of = |id: NodeId| members.iter().find(|member| member.node_id == id.to_string());
     if let Some(id) = cluster.state().node_ids().find(|id| of(*id).is_none()) {
@@ -97,7 +97,7 @@ async fn look(cluster: &Cluster, client: &Client, goal: &mut Option<u64>) -> bao
     for (id, url) in cluster.nodes() {
         let node = client.sys().at(&url)?.leader().await?;
         if node.is_self {
-            // The leader goes on writing meanwhile.
+            // Fix the target at the first check, because the leader keeps writing.
             goal.get_or_insert(node.raft_applied_index);
         }
         found.push((id, node.raft_applied_index));
@@ -106,23 +106,23 @@ async fn look(cluster: &Cluster, client: &Client, goal: &mut Option<u64>) -> bao
     Ok(behind.map(|(id, _)| Missing::Data(id)))
 }
 
-fn late(cluster: &Cluster, seen: baokit::Result<Option<Missing>>, within: &str) -> Error {
+fn timeout_error(cluster: &Cluster, seen: baokit::Result<Option<Missing>>, within: &str) -> Error {
     let (what, nodes) = match seen {
-        Err(error) => return Error::from(error).during(format!("autopilot did not answer {within}")),
+        Err(error) => return Error::from(error).during(format!("autopilot did not respond {within}")),
         Ok(Some(Missing::Votes(ids))) => ("did not become a voter", ids),
         Ok(Some(Missing::Member(id))) => ("did not become a member", vec![id]),
         Ok(Some(Missing::Data(id))) => ("did not catch up with the leader", vec![id]),
         Ok(Some(Missing::Health) | None) => {
-            let what = format!("autopilot does not call the cluster healthy {within}");
-            return Error::new(what, "see `status` and `logs`, then run `up` again");
+            let what = format!("autopilot did not report the cluster as healthy {within}");
+            return Error::new(what, "check `status` and `logs`, then run `up` again");
         }
     };
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-    let words = nodes.first().and_then(|id| Some(cluster.service(*id).ok()?.last_words())).unwrap_or_default();
+    let words = nodes.first().and_then(|id| Some(cluster.service(*id).ok()?.log_excerpt())).unwrap_or_default();
     Error::new(
         format!("{} {what} {within}; {words}", names.join(", ")),
         format!(
-            "mend what the log names and run `up` again; or `replace {}`: it joins as a new one",
+            "fix the error in the log and run `up` again, or run `replace {}` to rejoin it as a new node",
             names.first().map_or("NODE", String::as_str)
         ),
     )

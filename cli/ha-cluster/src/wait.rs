@@ -1,40 +1,40 @@
-//! Waiting for something to become true, never without an end.
+//! Polling with a timeout.
 
 use std::time::{Duration, Instant};
 
-/// How long to wait between two looks.
-const PAUSE: Duration = Duration::from_millis(200);
+/// The interval between polls.
+const INTERVAL: Duration = Duration::from_millis(200);
 
-/// How long a loop goes on looking.
+/// Paces a polling loop and enforces its timeout.
 ///
 /// ```ignore
-/// let patience = Patience::of(LIMIT);
+/// let poller = Poller::new(LIMIT);
 /// while !is_true() {
-///     if !patience.wait().await {
+///     if !poller.wait().await {
 ///         return Err(too_late());
 ///     }
 /// }
 /// ```
-pub(crate) struct Patience {
+pub(crate) struct Poller {
     limit: Duration,
     end: Instant,
 }
 
-impl Patience {
-    pub(crate) fn of(limit: Duration) -> Self {
+impl Poller {
+    pub(crate) fn new(limit: Duration) -> Self {
         Self { limit, end: Instant::now() + limit }
     }
 
-    /// Waits a moment; false where the time is up.
+    /// Sleeps for one interval. Returns `false` if the timeout has expired.
     pub(crate) async fn wait(&self) -> bool {
         if Instant::now() >= self.end {
             return false;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(INTERVAL).await;
         true
     }
 
-    /// For messages: `within 30 s`.
+    /// Formats the timeout for messages: `within 30 s`.
     pub(crate) fn within(&self) -> String {
         format!("within {} s", self.limit.as_secs())
     }

@@ -1,12 +1,12 @@
-//! One cluster is saved, overwritten, destroyed and made anew of its snapshot, by the program as a user runs it. A client
-//! lives through all of it. Needs the servers of `tests/openbao/fetch` and HAProxy.
+//! Backs up, overwrites, destroys and restores one cluster through the CLI, while a single client stays in use. Needs
+//! the servers from `tests/openbao/fetch` and HAProxy.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers fail by panicking"
 )]
 
 mod support;
@@ -21,12 +21,12 @@ use std::time::Instant;
 use baokit::{Client, Code};
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
-use support::{Place, Ran, until};
+use support::{TestDir, RunOutput, until};
 
-/// What is kept apart from the cluster: snapshots, keys and the authority.
-struct Kept(PathBuf);
+/// A backup folder outside the cluster, for snapshots, keys and the CA.
+struct BackupDir(PathBuf);
 
-impl Kept {
+impl BackupDir {
     fn new() -> Self {
         let path = std::env::temp_dir().join(format!("ha-cluster-kept-{}", std::process::id()));
         fs::create_dir_all(&path).unwrap();
@@ -45,27 +45,27 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for BackupDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// The program for a cluster on other hosts.
-fn at(url: &str, token: &str, ca: Option<&Path>, arguments: &[&str]) -> Ran {
+/// Runs ha-cluster with `--url`, as for a remote cluster.
+fn run_remote(url: &str, token: &str, ca: Option<&Path>, arguments: &[&str]) -> RunOutput {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ha-cluster"));
     command.args(arguments).args(["--url", url]).env("OPENBAO_TOKEN", token).stdin(Stdio::null());
     if let Some(ca) = ca {
         command.env("OPENBAO_CACERT", ca);
     }
-    Ran::new(command.output().unwrap())
+    RunOutput::new(command.output().unwrap())
 }
 
 fn uri(name: &str) -> String {
     format!("openbao+kv2://secret/backup/{name}")
 }
 
-/// All versions of the secrets that are written before the snapshot, as the server has them.
+/// Reads all versions of the secrets written before the snapshot.
 async fn content(client: &Client) -> BTreeMap<String, Value> {
     let mut found = BTreeMap::new();
     for number in 0..10 {
@@ -88,37 +88,37 @@ async fn write_content(client: &Client) {
     client.kv2("secret").destroy("backup/secret-4", &[2]).await.unwrap();
 }
 
-/// Snapshots at intervals: they go on after a failure, only the newest stay, and nobody else's files are touched.
-async fn snapshots_at_intervals(place: &Place, kept: &Kept) {
-    fs::create_dir(kept.path("hourly")).unwrap();
+/// Periodic snapshots continue after a failure, prune old snapshots, and leave unrelated files alone.
+async fn snapshots_at_intervals(dir: &TestDir, backup: &BackupDir) {
+    fs::create_dir(backup.path("hourly")).unwrap();
     let foreign = ["notes.snap", "openbao-00000000-20200101T000000Z.snap"];
-    foreign.iter().for_each(|name| fs::write(kept.0.join("hourly").join(name), "mine").unwrap());
-    let output = |name| fs::File::create(kept.path(name)).unwrap();
-    let mut command = place.command(["snapshot", &kept.path("hourly"), "--every", "1s", "--keep", "2"]);
+    foreign.iter().for_each(|name| fs::write(backup.0.join("hourly").join(name), "mine").unwrap());
+    let output = |name| fs::File::create(backup.path(name)).unwrap();
+    let mut command = dir.command(["snapshot", &backup.path("hourly"), "--every", "1s", "--keep", "2"]);
     let mut running = command.stdout(output("out")).stderr(output("err")).spawn().unwrap();
-    let lines = |name| fs::read_to_string(kept.path(name)).unwrap().lines().map(str::to_owned).collect::<Vec<_>>();
-    until("the first is saved", async || !lines("out").is_empty()).await;
-    fs::rename(place.file("keys.json"), kept.path("away")).unwrap();
-    until("one fails", async || lines("err").iter().any(|line| line.contains("no snapshot, next try in 1 s"))).await;
-    fs::rename(kept.path("away"), place.file("keys.json")).unwrap();
+    let lines = |name| fs::read_to_string(backup.path(name)).unwrap().lines().map(str::to_owned).collect::<Vec<_>>();
+    until("the first snapshot is saved", async || !lines("out").is_empty()).await;
+    fs::rename(dir.file("keys.json"), backup.path("away")).unwrap();
+    until("a snapshot fails", async || lines("err").iter().any(|line| line.contains("failed, retrying in 1 s"))).await;
+    fs::rename(backup.path("away"), dir.file("keys.json")).unwrap();
     let so_far = lines("out").len();
-    until("it goes on", async || lines("out").len() >= so_far + 3).await;
+    until("snapshots resume", async || lines("out").len() >= so_far + 3).await;
     Command::new("kill").arg(running.id().to_string()).status().unwrap();
-    assert_eq!(running.wait().unwrap().code(), Some(0), "it ends when it is asked to");
+    assert_eq!(running.wait().unwrap().code(), Some(0), "SIGTERM exits cleanly");
 
     assert!(lines("out").is_sorted(), "{:?}", lines("out"));
-    let names = kept.snapshots();
+    let names = backup.snapshots();
     assert!(foreign.iter().all(|name| names.iter().any(|found| found == name)), "{names:?}");
-    assert!((4..=5).contains(&names.len()), "two, and one that was saved and not counted yet: {names:?}");
+    assert!((4..=5).contains(&names.len()), "two snapshots, and at most one not yet pruned: {names:?}");
 }
 
-/// What would lose data is refused, and the cluster stays as it is.
-fn wrong_use(place: &Place, kept: &Kept, foreign: &str) {
-    let good = fs::read(kept.path("good.snap")).unwrap();
-    fs::write(kept.path("cut.snap"), &good[..good.len() - 100]).unwrap();
+/// Commands that would lose data fail and leave the cluster unchanged.
+fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
+    let good = fs::read(backup.path("good.snap")).unwrap();
+    fs::write(backup.path("cut.snap"), &good[..good.len() - 100]).unwrap();
     let mut damaged = good.clone();
     damaged[good.len() / 2] ^= 1;
-    fs::write(kept.path("damaged.snap"), damaged).unwrap();
+    fs::write(backup.path("damaged.snap"), damaged).unwrap();
     for (file, words) in [
         ("cut.snap", "cut off"),
         ("damaged.snap", "is damaged"),
@@ -126,141 +126,141 @@ fn wrong_use(place: &Place, kept: &Kept, foreign: &str) {
         ("missing.snap", "No such file"),
         (foreign, "from another cluster"),
     ] {
-        place.run(["restore", &kept.path(file)]).refused(&[file, words]);
+        dir.run(["restore", &backup.path(file)]).fails_with(&[file, words]);
     }
-    let arguments = ["restore", &kept.path("good.snap"), "--keys", &kept.path("foreign.json")];
-    place.run(arguments).refused(&["foreign.json", "don't open"]);
-    for (option, value, words) in [("--version", "2.6.2", "runs OpenBao 2.7.2"), ("--port-base", "19000", "its ports")]
+    let arguments = ["restore", &backup.path("good.snap"), "--keys", &backup.path("foreign.json")];
+    dir.run(arguments).fails_with(&["foreign.json", "can't decrypt"]);
+    for (option, value, words) in [("--version", "2.6.2", "runs OpenBao 2.7.2"), ("--port-base", "19000", "port base")]
     {
-        place.run(["restore", &kept.path("good.snap"), option, value]).refused(&[words]);
-        assert_eq!(at("https://127.0.0.1:1", "unused", None, &["restore", "good.snap", option, value]).status, Some(2));
+        dir.run(["restore", &backup.path("good.snap"), option, value]).fails_with(&[words]);
+        assert_eq!(run_remote("https://127.0.0.1:1", "unused", None, &["restore", "good.snap", option, value]).status, Some(2));
     }
     assert!(
-        Command::new("tar").args(["czf", "keys.tgz", "keys.json"]).current_dir(&kept.0).status().unwrap().success()
+        Command::new("tar").args(["czf", "keys.tgz", "keys.json"]).current_dir(&backup.0).status().unwrap().success()
     );
     for file in ["keys.json", "keys.tgz"] {
-        place.run(["snapshot", &kept.path(file)]).refused(&[file, "no snapshot"]);
+        dir.run(["snapshot", &backup.path(file)]).fails_with(&[file, "not a snapshot"]);
     }
-    assert_eq!(place.run(["snapshot", &kept.path("new.snap"), "--keep", "2"]).status, Some(2), "it needs a folder");
-    fs::write(kept.path("share.json"), "\"s.secret\"").unwrap();
-    let said = place.run(["restore", &kept.path("good.snap"), "--keys", &kept.path("share.json")]);
+    assert_eq!(dir.run(["snapshot", &backup.path("new.snap"), "--keep", "2"]).status, Some(2), "it needs a folder");
+    fs::write(backup.path("share.json"), "\"s.secret\"").unwrap();
+    let said = dir.run(["restore", &backup.path("good.snap"), "--keys", &backup.path("share.json")]);
     assert!(said.err.contains("share.json") && !said.err.contains("s.secret"), "{}", said.err);
     for wrong in ["1", "0s", "h", "1w"] {
-        assert_eq!(place.run(["snapshot", "--every", wrong]).status, Some(2), "{wrong}");
+        assert_eq!(dir.run(["snapshot", "--every", wrong]).status, Some(2), "{wrong}");
     }
 }
 
-/// It notices at once that a node is down, which autopilot takes 10 s for.
-fn how_many_may_fail(place: &Place, balancer: &str, root: &str) {
+/// `autopilot` reports a dead node immediately, although OpenBao's autopilot takes 10 s.
+fn check_failure_tolerance(dir: &TestDir, balancer: &str, root: &str) {
     let ask = |status| {
-        let ran = place.run(["autopilot", "--format", "json"]);
+        let ran = dir.run(["autopilot", "--format", "json"]);
         assert_eq!(ran.status, Some(status), "{}{}", ran.out, ran.err);
         serde_json::from_str::<Value>(&ran.out).unwrap()
     };
     let seen = ask(0);
     assert_eq!((&seen["may_fail"], seen["members"].as_array().unwrap().len()), (&json!(1), 3));
     let standby = (0..3_usize).find(|at| seen["members"][at]["leader"] == false).unwrap();
-    place.run(["kill", seen["members"][standby]["id"].as_str().unwrap()]).ok();
+    dir.run(["kill", seen["members"][standby]["id"].as_str().unwrap()]).ok();
     let seen = ask(1);
     assert_eq!((&seen["may_fail"], &seen["members"][standby]["up"]), (&json!(0), &json!(false)), "{seen}");
-    place.run(["up"]).ok();
-    // Also by the load balancer's address alone.
-    let table = at(balancer, root, Some(&place.file("ca.crt")), &["autopilot"]).ok().out;
+    dir.run(["up"]).ok();
+    // The load balancer's address alone is enough.
+    let table = run_remote(balancer, root, Some(&dir.file("ca.crt")), &["autopilot"]).ok().out;
     assert!(table.contains("node-3") && table.contains("1 node may fail: 3 of 3 voters are up"), "{table}");
 }
 
 #[tokio::test]
-async fn a_cluster_is_made_anew_of_its_snapshot_and_its_client_goes_on() {
-    let (place, kept, start) = (Place::new().await, Kept::new(), Instant::now());
+async fn client_keeps_working_after_cluster_is_rebuilt_from_snapshot() {
+    let (dir, backup, start) = (TestDir::new().await, BackupDir::new(), Instant::now());
     let step = |what: &str| println!("{:5.1} s: {what}", start.elapsed().as_secs_f64());
-    place.run(["up", "--version", "2.7.2"]).ok();
-    let cluster = place.open();
+    dir.run(["up", "--version", "2.7.2"]).ok();
+    let cluster = dir.open();
     let (balancer, root) = (cluster.balancer_url(), cluster.root_token().unwrap().expose_str().unwrap().to_owned());
-    // The client that lives through it, by the load balancer as in production.
+    // This client is used throughout, and connects through the load balancer as in production.
     let client = cluster.client_builder().unwrap().urls([&balancer]).build().unwrap();
     step("the cluster is up");
     write_content(&client).await;
     let before = content(&client).await;
     assert_eq!(before.values().filter(|value| value.is_object()).count(), 29, "{before:?}");
     for name in ["keys.json", "ca.crt", "ca.key"] {
-        fs::copy(place.file(name), kept.path(name)).unwrap();
+        fs::copy(dir.file(name), backup.path(name)).unwrap();
     }
 
-    // From the leader, though the address is the load balancer's.
-    let ca = place.file("ca.crt");
+    // The snapshot must come from the leader, even though the address is the load balancer's.
+    let ca = dir.file("ca.crt");
     for number in 0..5 {
         client.write(uri("last"), json!({ "number": number })).await.unwrap();
-        at(&balancer, &root, Some(&ca), &["snapshot", &kept.path("good.snap")]).ok();
+        run_remote(&balancer, &root, Some(&ca), &["snapshot", &backup.path("good.snap")]).ok();
     }
-    let mode = fs::metadata(kept.path("good.snap")).unwrap().permissions().mode();
+    let mode = fs::metadata(backup.path("good.snap")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
 
-    step("snapshots by the load balancer");
+    step("snapshots through the load balancer");
     let server = Server::start_uninitialized(Version::V2_7_2).unwrap();
     let unsealing = server.initialize().unwrap();
     server.unseal(&unsealing).unwrap();
-    at(server.url(), &unsealing.root_token, None, &["snapshot", &kept.path("foreign.snap")]).ok();
-    let upgrade = at(server.url(), &unsealing.root_token, None, &["upgrade", "--version", "2.8.0"]);
-    upgrade.refused(&["0 of 1 voters work", "add nodes"]);
+    run_remote(server.url(), &unsealing.root_token, None, &["snapshot", &backup.path("foreign.snap")]).ok();
+    let upgrade = run_remote(server.url(), &unsealing.root_token, None, &["upgrade", "--version", "2.8.0"]);
+    upgrade.fails_with(&["0 of 1 voters are healthy", "add nodes"]);
     let keys = json!({"unseal_keys_b64": [unsealing.key], "unseal_threshold": 1, "root_token": unsealing.root_token});
-    // As some editors save it.
-    fs::write(kept.path("foreign.json"), format!("\u{feff}{keys}\r\n")).unwrap();
+    // Some editors add a BOM and CRLF.
+    fs::write(backup.path("foreign.json"), format!("\u{feff}{keys}\r\n")).unwrap();
     drop(server);
 
     step("another cluster's snapshot");
-    snapshots_at_intervals(&place, &kept).await;
+    snapshots_at_intervals(&dir, &backup).await;
     step("snapshots at intervals");
-    wrong_use(&place, &kept, "foreign.snap");
-    step("wrong use is refused");
-    how_many_may_fail(&place, &balancer, &root);
+    check_invalid_commands(&dir, &backup, "foreign.snap");
+    step("invalid commands are rejected");
+    check_failure_tolerance(&dir, &balancer, &root);
 
     step("autopilot");
-    // Into the same cluster, as on other hosts.
+    // Restore into the same cluster through the API.
     client.write(uri("secret-1"), json!({"value": "later"})).await.unwrap();
-    let refused = at(&balancer, &root, Some(&ca), &["restore", &kept.path("foreign.snap")]);
-    refused.refused(&["from another cluster", "nothing was restored"]);
+    let refused = run_remote(&balancer, &root, Some(&ca), &["restore", &backup.path("foreign.snap")]);
+    refused.fails_with(&["from another cluster", "nothing was restored"]);
     assert_eq!(client.read(uri("secret-1")).await.unwrap().expose()["value"], "later");
-    at(&balancer, &root, Some(&ca), &["restore", &kept.path("good.snap")]).ok();
+    run_remote(&balancer, &root, Some(&ca), &["restore", &backup.path("good.snap")]).ok();
     assert_eq!(content(&client).await, before);
     let last = client.read(uri("last")).await.unwrap();
-    assert_eq!(last.expose()["number"], 4, "the snapshot has what was written just before");
+    assert_eq!(last.expose()["number"], 4, "the snapshot includes the last write");
 
     step("restored into the same cluster");
-    // Another cluster's content, on request. What it replaces is saved.
-    let arguments = ["restore", &kept.path("foreign.snap"), "--keys", &kept.path("foreign.json")];
-    let said = place.run(arguments).ok().err;
+    // Restore another cluster's snapshot with its keys. The replaced data is backed up.
+    let arguments = ["restore", &backup.path("foreign.snap"), "--keys", &backup.path("foreign.json")];
+    let said = dir.run(arguments).ok().err;
     assert!(said.contains("-before-restore.snap") && said.contains("-before-restore.keys.json"), "{said}");
-    place.run(["status"]).ok();
+    dir.run(["status"]).ok();
     assert!(client.read(uri("secret-1")).await.is_err());
 
     step("replaced by another cluster's content");
-    // All nodes are destroyed.
-    place.run(["down", "--delete-data"]).ok();
-    let snapshot = kept.path("good.snap");
-    place.run(["restore", &snapshot]).refused(&["there is no cluster", "--keys"]);
-    place.run(["restore", &snapshot, "--keys", &kept.path("foreign.json")]).refused(&["don't open"]);
-    place.run(["restore", &snapshot, "--keys", &kept.0.display().to_string(), "--dry-run"]).ok();
-    assert!(!place.path().exists(), "a refusal and a plan leave nothing");
-    let keys = kept.0.display().to_string();
+    // Destroy all nodes.
+    dir.run(["down", "--delete-data"]).ok();
+    let snapshot = backup.path("good.snap");
+    dir.run(["restore", &snapshot]).fails_with(&["there is no cluster", "--keys"]);
+    dir.run(["restore", &snapshot, "--keys", &backup.path("foreign.json")]).fails_with(&["can't decrypt"]);
+    dir.run(["restore", &snapshot, "--keys", &backup.0.display().to_string(), "--dry-run"]).ok();
+    assert!(!dir.path().exists(), "failed restores and dry runs leave no files");
+    let keys = backup.0.display().to_string();
     let restore = ["restore", &snapshot, "--keys", &keys];
-    // `down` keeps the user's own files, and the plan names the obstacle already.
-    fs::create_dir_all(place.file("node-1")).unwrap();
-    fs::write(place.file("node-1/extra.hcl"), "").unwrap();
-    place.run(restore.iter().chain(&["--dry-run"])).refused(&["holds files", "move it away"]);
-    fs::remove_dir_all(place.path()).unwrap();
-    // One that is killed while its first node runs can be run again.
-    let name = place.path().file_name().unwrap().to_str().unwrap();
-    let half = place.path().with_file_name(format!(".{name}.restoring"));
-    let mut killed = place.command(restore).stderr(Stdio::null()).spawn().unwrap();
+    // `down` keeps the user's files. Even a dry run must report that they are in the way.
+    fs::create_dir_all(dir.file("node-1")).unwrap();
+    fs::write(dir.file("node-1/extra.hcl"), "").unwrap();
+    dir.run(restore.iter().chain(&["--dry-run"])).fails_with(&["contains files", "move it away"]);
+    fs::remove_dir_all(dir.path()).unwrap();
+    // A restore that is killed while its first node is running can be repeated.
+    let name = dir.path().file_name().unwrap().to_str().unwrap();
+    let half = dir.path().with_file_name(format!(".{name}.restoring"));
+    let mut killed = dir.command(restore).stderr(Stdio::null()).spawn().unwrap();
     until("the first node runs", async || half.join("node-1/server.log").exists()).await;
     killed.kill().unwrap();
     killed.wait().unwrap();
-    place.run(["status"]).refused(&["there is no cluster"]);
-    place.run(restore).ok();
+    dir.run(["status"]).fails_with(&["there is no cluster"]);
+    dir.run(restore).ok();
     assert!(!half.exists());
 
     step("restored into a new cluster");
-    until("the client goes on", async || match client.read(uri("last")).await {
+    until("the client recovers", async || match client.read(uri("last")).await {
         Ok(secret) => secret.expose()["number"] == 4,
         Err(error) => {
             assert_ne!(error.code(), Code::TlsFailed, "{error}");
@@ -271,12 +271,12 @@ async fn a_cluster_is_made_anew_of_its_snapshot_and_its_client_goes_on() {
     assert_eq!(content(&client).await, before);
     let written = client.write(uri("secret-1"), json!({"value": "new"})).await.unwrap();
     assert_eq!(written.new_version, 4);
-    place.run(["status"]).ok();
-    let again = place.run(["up"]).ok().err;
-    // A stall of the machine may have it look for a while whether all vote.
+    dir.run(["status"]).ok();
+    let again = dir.run(["up"]).ok().err;
+    // On a stalled machine, the `voters` step may have to wait.
     let is_repair = |line: &&str| line.contains("  done  ") && !line.contains(" voters ");
     assert_eq!(again.lines().find(is_repair), None, "nothing is left to repair");
-    let snapshots = place.open().snapshots();
+    let snapshots = dir.open().snapshots();
     assert_eq!(fs::read_dir(&snapshots).unwrap().count(), 2, "the replaced content and its keys");
     fs::remove_dir_all(snapshots).unwrap();
 }

@@ -1,12 +1,12 @@
-//! The CA is replaced twice while clients write and read: by `rotate-certs`, which is killed on the way, and by `up`,
-//! because the CA ends soon. No client may see an error.
+//! Rotates the CA twice while clients read and write: with `rotate-certs`, which is killed midway, and with `up`,
+//! because the CA expires soon. No client may see an error.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers fail by panicking"
 )]
 
 mod support;
@@ -22,11 +22,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use baokit::Client;
 use ha_cluster::Cluster;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, date_time_ymd};
-use support::{Place, Ran};
+use support::{TestDir, RunOutput};
 use tokio::task::JoinHandle;
 
-/// A CA that ends in 50 days, and its key.
-fn ends_soon() -> (String, String) {
+/// Returns a CA that expires in 50 days, and its key.
+fn expiring_ca() -> (String, String) {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, "ends soon");
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -37,7 +37,7 @@ fn ends_soon() -> (String, String) {
     (params.self_signed(&key).unwrap().pem(), key.serialize_pem())
 }
 
-/// Writes and reads until it is told to end, and returns how often.
+/// Writes and reads until `end` is set, and returns the number of iterations.
 fn work(name: String, client: Client, end: Arc<AtomicBool>) -> JoinHandle<usize> {
     tokio::spawn(async move {
         let uri = format!("openbao+kv2://secret/certificates/{name}#value");
@@ -53,7 +53,7 @@ fn work(name: String, client: Client, end: Arc<AtomicBool>) -> JoinHandle<usize>
     })
 }
 
-/// Which of the CAs in `ca.crt` sign what the nodes show: each is tried alone.
+/// Returns, for each CA in `ca.crt`, whether it alone is enough to verify all nodes.
 async fn in_use(cluster: &Cluster) -> Vec<bool> {
     let text = cluster.ca_pem().unwrap();
     let mut found = Vec::new();
@@ -68,18 +68,18 @@ async fn in_use(cluster: &Cluster) -> Vec<bool> {
     found
 }
 
-/// The commands that are printed for other hosts. The `ssh` here only writes down what it was asked for.
-fn on_other_hosts(place: &Place, cluster: &Cluster) {
-    let folder = place.file("hosts");
+/// Runs the commands printed for a remote cluster, with a fake `ssh` that logs its arguments.
+fn check_remote_rotation(dir: &TestDir, cluster: &Cluster) {
+    let folder = dir.file("hosts");
     fs::create_dir(&folder).unwrap();
     let ca = folder.join("ca.crt");
     fs::copy(cluster.ca_file(), &ca).unwrap();
     // The address of one node is enough.
     let url = cluster.urls().pop().unwrap();
     let ask = |more: &[&str]| {
-        let mut command = place.command(["rotate-certs", "--url", &url].iter().chain(more));
+        let mut command = dir.command(["rotate-certs", "--url", &url].iter().chain(more));
         command.env("OPENBAO_CACERT", &ca).env("OPENBAO_TOKEN", cluster.root_token().unwrap().expose_str().unwrap());
-        Ran::new(command.output().unwrap())
+        RunOutput::new(command.output().unwrap())
     };
     let ssh = folder.join("ssh");
     fs::write(&ssh, "#!/bin/sh\ncat > /dev/null\necho \"$@\" >> asked\n").unwrap();
@@ -98,13 +98,13 @@ fn on_other_hosts(place: &Place, cluster: &Cluster) {
         "{first}"
     );
     assert_eq!(ask(&["--check"]).status, Some(0));
-    // An intermediate CA in the file is no sign of a change that is under way.
+    // An intermediate CA in the file doesn't mean that a rotation is in progress.
     let request = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -keyout unused.key";
     run(&format!("{request} -CA ../ca.crt -CAkey ../ca.key -subj /CN=intermediate >> ca.crt"));
     let said = ask(&[]).ok().out;
-    assert!(said.contains("holds an intermediate CA") && said.lines().all(|line| line.starts_with('#')), "{said}");
+    assert!(said.contains("contains an intermediate CA") && said.lines().all(|line| line.starts_with('#')), "{said}");
     ask(&["--check"]).ok();
-    // As some editors save it.
+    // Some editors strip the final newline.
     fs::write(&ca, cluster.ca_pem().unwrap().trim_end()).unwrap();
     run(&first);
     assert_eq!(ask(&["--check"]).status, Some(1), "no node uses the new CA");
@@ -118,22 +118,23 @@ fn on_other_hosts(place: &Place, cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_work_while_the_ca_is_replaced() {
-    let place = Place::new().await;
-    place.run(["up"]).ok();
-    let cluster = place.open();
-    place.run(["kill", "node-3"]).ok();
-    place.run(["rotate-certs"]).refused(&["node-3 is down", "no certificate was changed"]);
-    place.run(["up"]).ok();
+async fn clients_see_no_errors_during_ca_rotation() {
+    let dir = TestDir::new().await;
+    dir.run(["up"]).ok();
+    let cluster = dir.open();
+    dir.run(["kill", "node-3"]).ok();
+    dir.run(["rotate-certs"]).fails_with(&["node-3 is down", "no certificate was changed"]);
+    dir.run(["up"]).ok();
     assert_eq!(in_use(&cluster).await, [true]);
 
-    on_other_hosts(&place, &cluster);
+    check_remote_rotation(&dir, &cluster);
 
     let end = Arc::new(AtomicBool::new(false));
     let mut workers = Vec::new();
     for number in 0..4 {
         let builder = cluster.client_builder().unwrap();
-        // Half of them through HAProxy. A pool of one connection for two operations has them connect again and again.
+        // Half of the clients use HAProxy. Two workers share a pool of one connection, which forces frequent
+        // handshakes.
         let builder = if number % 2 == 0 { builder.urls([cluster.balancer_url()]) } else { builder };
         let client = builder.pool_size(1).build().unwrap();
         for part in ["a", "b"] {
@@ -141,39 +142,39 @@ async fn clients_work_while_the_ca_is_replaced() {
         }
     }
 
-    // As after `--prepare`, but the next CA ends soon.
-    let (pem, key) = ends_soon();
+    // Simulate `--prepare` with a new CA that expires soon.
+    let (pem, key) = expiring_ca();
     let add = |name: &str, text: &str| {
-        let beside = place.file("beside");
-        fs::write(&beside, place.text(name) + text).unwrap();
-        fs::rename(beside, place.file(name)).unwrap();
+        let beside = dir.file("beside");
+        fs::write(&beside, dir.text(name) + text).unwrap();
+        fs::rename(beside, dir.file(name)).unwrap();
     };
     add("ca.key", &key);
     add("ca.crt", &pem);
-    let prepared = place.run(["rotate-certs", "--prepare"]).ok().err;
+    let prepared = dir.run(["rotate-certs", "--prepare"]).ok().err;
     assert!(prepared.contains("clients trust both"), "{prepared}");
     assert_eq!(in_use(&cluster).await, [true, false]);
 
-    let mut child = place.command(["rotate-certs"]).stderr(Stdio::piped()).spawn().unwrap();
+    let mut child = dir.command(["rotate-certs"]).stderr(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
-    assert!(lines.take_while(|line| !line.contains("node-1 shows")).count() > 3);
+    assert!(lines.take_while(|line| !line.contains("node-1 presents")).count() > 3);
     child.kill().unwrap();
     child.wait().unwrap();
-    // A stall of this test may have let it finish.
+    // If this test stalled, the rotation may have finished before the kill.
     if cluster.ca_pem().unwrap() != pem {
-        let rest = place.run(["rotate-certs"]).ok().err;
-        assert!(rest.contains("    ok  certificates   node-1 shows"), "{rest}");
+        let rest = dir.run(["rotate-certs"]).ok().err;
+        assert!(rest.contains("    ok  certificates   node-1 presents"), "{rest}");
     }
     assert_eq!((in_use(&cluster).await, cluster.ca_pem().unwrap()), (vec![true], pem.clone()));
 
-    let up = place.run(["up"]).ok().err;
-    assert!(up.contains("the old CA is gone"), "{up}");
+    let up = dir.run(["up"]).ok().err;
+    assert!(up.contains("removed the old CA"), "{up}");
     assert_eq!(in_use(&cluster).await, [true]);
     assert_ne!(cluster.ca_pem().unwrap(), pem);
-    // As if it had been interrupted just before its end.
-    fs::write(place.file("ca.key"), key + &place.text("ca.key")).unwrap();
-    assert!(!place.run(["up"]).ok().err.contains("CA is gone"));
-    assert_eq!(place.text("ca.key").matches("BEGIN").count(), 1, "the next `rotate-certs` makes a new CA");
+    // Simulate an interruption just before the last step.
+    fs::write(dir.file("ca.key"), key + &dir.text("ca.key")).unwrap();
+    assert!(!dir.run(["up"]).ok().err.contains("removed the old CA"));
+    assert_eq!(dir.text("ca.key").matches("BEGIN").count(), 1, "the next `rotate-certs` creates a new CA");
 
     end.store(true, Ordering::Relaxed);
     let mut counts = Vec::new();

@@ -1,5 +1,5 @@
-//! `doctor` on real servers: nothing above a note on a cluster that `up` made, each planted fault by its code, and a
-//! server that was started by hand.
+//! Tests `doctor` on real servers: a cluster from `up` gets only notes, each injected fault is reported with its code,
+//! and a manually started server can be checked too.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "tests fail by panicking")]
 
@@ -16,10 +16,10 @@ use ha_cluster::{Cluster, NodeId};
 use rcgen::{CertificateParams, Issuer, KeyPair, date_time_ymd};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use support::{Place, Ran, until};
+use support::{TestDir, RunOutput, until};
 
-/// Faults of access: the code, and the request that makes the fault.
-fn access() -> Vec<(&'static str, &'static str, Value)> {
+/// Returns access control faults: the expected code, and the request that injects the fault.
+fn access_faults() -> Vec<(&'static str, &'static str, Value)> {
     let policy = |path: &str, capabilities: &str| json!({"policy": format!("path \"{path}\" {{ capabilities = [{capabilities}] }}")});
     vec![
         ("POLICY_GRANTS_NOTHING", "sys/policies/acl/one", policy("secret/app/*", "\"read\"")),
@@ -27,7 +27,7 @@ fn access() -> Vec<(&'static str, &'static str, Value)> {
         ("POLICY_ALLOWS_ALL", "sys/policies/acl/three", policy("*", "\"read\", \"update\"")),
         ("POLICY_SYSTEM", "sys/policies/acl/four", policy("sys/*", "\"update\"")),
         ("POLICY_SUDO", "sys/policies/acl/five", policy("sys/leases/revoke-force/*", "\"update\", \"sudo\"")),
-        // The guide's.
+        // The policy from the guide.
         ("POLICY_WHOLE_MOUNT", "sys/policies/acl/six", policy("secret/*", "\"create\", \"read\", \"list\"")),
         ("TOKENS_ROOT", "auth/token/create", json!({"policies": ["root"]})),
         ("TOKEN_ENDLESS", "auth/token/create", json!({"policies": ["default"], "period": "1h"})),
@@ -39,7 +39,7 @@ fn access() -> Vec<(&'static str, &'static str, Value)> {
         ),
         ("ROLE_POLICY_MISSING", "auth/approle/role/typo", json!({"token_policies": ["crudservise"]})),
         ("ROLE_TOKENS_ENDLESS", "auth/approle/role/periodic", json!({"token_period": "1h"})),
-        // The guide's, too.
+        // The role from the guide.
         ("SECRET_ID_ENDLESS", "auth/approle/role/guide", json!({"token_ttl": "1h", "token_max_ttl": "4h"})),
         ("ROLE_TOKENS_LONG", "auth/approle/role/long", json!({"token_max_ttl": "600h", "secret_id_ttl": "1h"})),
         ("KV_VERSION_1", "sys/mounts/old", json!({"type": "kv", "options": {"version": "1"}})),
@@ -48,7 +48,7 @@ fn access() -> Vec<(&'static str, &'static str, Value)> {
     ]
 }
 
-/// A file with a fault in nearly each line, and their codes.
+/// An env file with a mistake on almost every line, followed by the expected codes.
 const SETTINGS: &str = "\u{feff}OPENBAO_URL=http://openbao.internal:8200\r\n\
     OPENBAO_TOKEN=marker-token\r\n\
     VAULT_VERIFY_SSL=False # for now\r\n\
@@ -56,7 +56,7 @@ const SETTINGS: &str = "\u{feff}OPENBAO_URL=http://openbao.internal:8200\r\n\
     TENANT_ALLOWED_MOUNTS=secret,a,b,c\r\n\
     VAULT_TIMEOUT: 30\r\n\
     VAULT_POOL_SIZE=ten\r\n";
-const OF_SETTINGS: [&str; 16] = [
+const SETTINGS_CODES: [&str; 16] = [
     "AUDIENCE_MISSING",
     "AUTHORIZATION_OFF",
     "AUTH_OFF",
@@ -75,15 +75,15 @@ const OF_SETTINGS: [&str; 16] = [
     "TOKEN_IN_SETTINGS",
 ];
 
-/// What a run with `--json` said.
-struct Found {
+/// The output of `doctor --json`.
+struct DoctorOutput {
     status: Option<i32>,
     text: String,
     report: Value,
 }
 
-impl Found {
-    fn new(ran: Ran) -> Self {
+impl DoctorOutput {
+    fn new(ran: RunOutput) -> Self {
         let report = serde_json::from_str(&ran.out).unwrap_or_else(|_| panic!("{}{}", ran.out, ran.err));
         Self { status: ran.status, text: ran.out, report }
     }
@@ -100,8 +100,8 @@ impl Found {
     }
 }
 
-fn doctor(place: &Place, more: &[&str]) -> Found {
-    Found::new(place.run(["doctor", "--json"].iter().chain(more)))
+fn doctor(dir: &TestDir, more: &[&str]) -> DoctorOutput {
+    DoctorOutput::new(dir.run(["doctor", "--json"].iter().chain(more)))
 }
 
 fn reload(cluster: &Cluster, id: NodeId) {
@@ -110,81 +110,81 @@ fn reload(cluster: &Cluster, id: NodeId) {
     }
 }
 
-/// Gives a node a certificate for ten more days, and for these names.
-fn replace_certificate(place: &Place, cluster: &Cluster, id: NodeId, names: &[&str]) {
+/// Installs a node certificate for `names` that expires in ten days.
+fn replace_certificate(dir: &TestDir, cluster: &Cluster, id: NodeId, names: &[&str]) {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
     let mut params = CertificateParams::new(names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>()).unwrap();
     params.not_before = date_time_ymd(1970, 1, 1) + now - Duration::from_secs(300 * 86_400);
     params.not_after = params.not_before + Duration::from_secs(310 * 86_400);
-    let authority = KeyPair::from_pem(&place.text("ca.key")).unwrap();
-    let issuer = Issuer::from_ca_cert_pem(&place.text("ca.crt"), authority).unwrap();
+    let authority = KeyPair::from_pem(&dir.text("ca.key")).unwrap();
+    let issuer = Issuer::from_ca_cert_pem(&dir.text("ca.crt"), authority).unwrap();
     let key = KeyPair::generate().unwrap();
     let certificate = params.signed_by(&key, &issuer).unwrap();
-    fs::write(place.file(&format!("{id}/tls.crt")), certificate.pem()).unwrap();
-    fs::write(place.file(&format!("{id}/tls.key")), key.serialize_pem()).unwrap();
+    fs::write(dir.file(&format!("{id}/tls.crt")), certificate.pem()).unwrap();
+    fs::write(dir.file(&format!("{id}/tls.key")), key.serialize_pem()).unwrap();
     reload(cluster, id);
 }
 
-/// Brings a cluster into the state in which the first release left it: no audit, and a secret id without an end.
-async fn age(place: &Place, cluster: &Cluster, client: &Client) {
+/// Reverts a cluster to what the first release created: no audit device, and a secret ID that never expires.
+async fn revert_to_first_release(dir: &TestDir, cluster: &Cluster, client: &Client) {
     for (id, _) in cluster.nodes() {
         let file = format!("{id}/node.hcl");
-        let text = place.text(&file);
-        fs::write(place.file(&file), text.split_once("audit \"file\"").unwrap().0).unwrap();
+        let text = dir.text(&file);
+        fs::write(dir.file(&file), text.split_once("audit \"file\"").unwrap().0).unwrap();
         reload(cluster, id);
     }
     let secret_id = json!({"secret_id": cluster.credentials().unwrap().secret_id.expose_str().unwrap()});
     let role = "auth/approle/role/crudservice";
-    plant(client, role, json!({"secret_id_ttl": 0})).await;
-    plant(client, &format!("{role}/secret-id/destroy"), secret_id.clone()).await;
-    plant(client, &format!("{role}/custom-secret-id"), secret_id).await;
-    until("the audit is off", async || client.sys().audit_devices().await.is_ok_and(|devices| devices.is_empty()))
+    post(client, role, json!({"secret_id_ttl": 0})).await;
+    post(client, &format!("{role}/secret-id/destroy"), secret_id.clone()).await;
+    post(client, &format!("{role}/custom-secret-id"), secret_id).await;
+    until("auditing is off", async || client.sys().audit_devices().await.is_ok_and(|devices| devices.is_empty()))
         .await;
 }
 
-async fn plant(client: &Client, path: &str, body: Value) -> Value {
+async fn post(client: &Client, path: &str, body: Value) -> Value {
     let answer = client.request("POST", path, Some(body.into())).await;
     answer.unwrap_or_else(|error| panic!("{path}: {error}")).expose().clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn doctor_finds_what_is_wrong_with_a_cluster_and_nothing_without_a_fault() {
-    let place = Place::new().await;
-    place.run(["up"]).ok();
-    let clean = doctor(&place, &[]);
+async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
+    let dir = TestDir::new().await;
+    dir.run(["up"]).ok();
+    let clean = doctor(&dir, &[]);
     assert_eq!(clean.status, Some(0), "{}", clean.text);
     assert_eq!((&clean.report["unchecked"], &clean.report["left_out"]), (&json!([]), &json!([])));
     let notes = ["AUDIT_ONE_DEVICE", "SECRET_ID_UNLIMITED", "SNAPSHOT_NONE", "TOKEN_ROOT"];
     assert_eq!(clean.codes(), BTreeSet::from(notes), "{}", clean.text);
 
-    let (cluster, beside) = (place.open(), Place::beside());
+    let (cluster, beside) = (dir.open(), TestDir::without_slot());
     let client = cluster.operator().unwrap();
     let given = cluster.client_builder().unwrap();
-    // A large audit log, most of which is a hole.
-    let log = place.file("node-1/audit.log");
+    // A large, sparse audit log.
+    let log = dir.file("node-1/audit.log");
     File::options().append(true).open(&log).unwrap().set_len(256 * 1024 * 1024).unwrap();
-    place.run(["up"]).ok();
-    assert!(fs::metadata(place.file("node-1/audit.log.1")).unwrap().len() >= 256 * 1024 * 1024);
+    dir.run(["up"]).ok();
+    assert!(fs::metadata(dir.file("node-1/audit.log.1")).unwrap().len() >= 256 * 1024 * 1024);
     until("the node writes a new audit log", async || log.exists()).await;
 
-    age(&place, &cluster, &client).await;
-    doctor(&place, &[]).has(["AUDIT_OFF", "SECRET_ID_ENDLESS"]);
-    place.run(["up"]).ok();
-    assert_eq!(doctor(&place, &[]).codes(), clean.codes());
-    // A new leader at first says that the others are unwell.
-    place.run(["step-down"]).ok();
-    let after = doctor(&place, &[]);
+    revert_to_first_release(&dir, &cluster, &client).await;
+    doctor(&dir, &[]).has(["AUDIT_OFF", "SECRET_ID_ENDLESS"]);
+    dir.run(["up"]).ok();
+    assert_eq!(doctor(&dir, &[]).codes(), clean.codes());
+    // A new leader initially reports the other nodes as unhealthy.
+    dir.run(["step-down"]).ok();
+    let after = doctor(&dir, &[]);
     assert_eq!((after.codes(), &after.report["left_out"]), (clean.codes(), &json!([])), "{}", after.text);
-    // Programs go on with the credential that they were given.
+    // The credential that applications already have still works.
     given.build().unwrap().lookup_self().await.unwrap();
 
-    for (_, path, body) in access() {
-        plant(&client, path, body).await;
+    for (_, path, body) in access_faults() {
+        post(&client, path, body).await;
     }
     let leader = cluster.leader().await.unwrap();
     let standbys: Vec<_> = cluster.nodes().filter(|(id, _)| *id != leader).collect();
-    replace_certificate(&place, &cluster, leader, &["127.0.0.1", "localhost"]);
-    replace_certificate(&place, &cluster, standbys[0].0, &["openbao.internal"]);
+    replace_certificate(&dir, &cluster, leader, &["127.0.0.1", "localhost"]);
+    replace_certificate(&dir, &cluster, standbys[0].0, &["openbao.internal"]);
     let (env_file, folder) = (beside.file("app.env"), beside.file("snapshots"));
     fs::create_dir_all(&folder).unwrap();
     fs::write(&env_file, SETTINGS).unwrap();
@@ -198,9 +198,9 @@ async fn doctor_finds_what_is_wrong_with_a_cluster_and_nothing_without_a_fault()
         .set_modified(SystemTime::now() - Duration::from_secs(3 * 86_400))
         .unwrap();
     let (env_file, folder) = (env_file.to_str().unwrap(), folder.to_str().unwrap());
-    let found = doctor(&place, &["--env-file", env_file, "--snapshots", folder]);
+    let found = doctor(&dir, &["--env-file", env_file, "--snapshots", folder]);
     assert_eq!(found.status, Some(1));
-    found.has(access().iter().map(|(code, ..)| *code).chain(OF_SETTINGS).chain([
+    found.has(access_faults().iter().map(|(code, ..)| *code).chain(SETTINGS_CODES).chain([
         "CERTIFICATE_ENDS",
         "SNAPSHOT_OLD",
         "TLS_REFUSED",
@@ -211,41 +211,41 @@ async fn doctor_finds_what_is_wrong_with_a_cluster_and_nothing_without_a_fault()
     {
         assert!(!found.text.contains(secret));
     }
-    // Cut off.
+    // Truncate the snapshot.
     fs::write(&snapshot, [0x1f, 0x8b, 8, 0, 0, 0, 0]).unwrap();
 
-    // By address alone, with the rights that the page names.
+    // With `--url` and only the documented policy.
     let policy = include_str!("../../../bindings/native/src/doctor/policy.hcl");
-    plant(&client, "sys/policies/acl/doctor", json!({"policy": policy})).await;
+    post(&client, "sys/policies/acl/doctor", json!({"policy": policy})).await;
     let token = async |policy: &str| {
-        let made = plant(&client, "auth/token/create", json!({"policies": [policy], "ttl": "1h"})).await;
+        let made = post(&client, "auth/token/create", json!({"policies": [policy], "ttl": "1h"})).await;
         made["auth"]["client_token"].as_str().unwrap().to_owned()
     };
     let by_url = |url: &str, token: &str| {
-        let mut command = place.command(["doctor", "--json", "--url", url, "--snapshots", folder]);
+        let mut command = dir.command(["doctor", "--json", "--url", url, "--snapshots", folder]);
         command.env("OPENBAO_CACERT", cluster.ca_file()).env("OPENBAO_TOKEN", token);
-        Found::new(Ran::new(command.output().unwrap()))
+        DoctorOutput::new(RunOutput::new(command.output().unwrap()))
     };
     let good = format!("{},{}", cluster.url(leader).unwrap(), standbys[1].1);
     let found = by_url(&good, &token("doctor").await);
     assert_eq!(found.report["unchecked"], json!([]));
-    found.has(access().iter().map(|(code, ..)| *code).chain(["SNAPSHOT_BROKEN"]));
+    found.has(access_faults().iter().map(|(code, ..)| *code).chain(["SNAPSHOT_BROKEN"]));
     let refused = by_url(&good, &token("default").await);
     let rule = r#"path "sys/audit" { capabilities = ["read", "sudo"] }"#;
     let missing = refused.report["unchecked"].as_array().unwrap();
     assert!(missing.iter().any(|it| it["reason"].as_str().unwrap().ends_with(rule)), "{}", refused.text);
 
     client.sys().raft().remove_peer(&standbys[0].0.to_string()).await.unwrap();
-    doctor(&place, &[]).has(["REMOVED_NODE", "QUORUM_AT_RISK"]);
+    doctor(&dir, &[]).has(["REMOVED_NODE", "QUORUM_AT_RISK"]);
     client.sys().at(&standbys[1].1).unwrap().seal().await.unwrap();
-    doctor(&place, &[]).has(["NODE_SEALED"]);
+    doctor(&dir, &[]).has(["NODE_SEALED"]);
 
-    // A server that nobody here has set up.
+    // A server that ha-cluster didn't set up.
     let server = Server::start(Version::V2_6_2).unwrap();
     let found = by_url(server.url(), server.root_token());
     assert_eq!(found.status, Some(1));
     found.has(["AUDIT_OFF", "ONE_KEY_HOLDER", "PLAIN_HTTP", "STORAGE_NOT_HA"]);
     drop(server);
-    let found = place.command(["doctor", "--env-file", "/nowhere"]).output().unwrap();
+    let found = dir.command(["doctor", "--env-file", "/nowhere"]).output().unwrap();
     assert_eq!(found.status.code(), Some(2));
 }

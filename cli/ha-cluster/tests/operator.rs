@@ -1,12 +1,12 @@
-//! The operator's calls that take several nodes, on a real cluster of each version: a node that joins, votes, is
-//! removed and goes on as a ghost; a leader that steps down; a standby that is sealed; a snapshot.
+//! Tests the multi-node operator calls on a real cluster of each version: join, promote, demote, remove, step-down,
+//! seal and snapshot. A "ghost" is a node that was removed but is still running.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers fail by panicking"
 )]
 
 mod support;
@@ -21,10 +21,10 @@ use ha_cluster::{Cluster, NodeId};
 use serde_json::{Value, json};
 use support::{code, new_cluster, until};
 
-/// Any policy.
+/// An arbitrary policy.
 const POLICY: &str = r#"path "secret/data/any" { capabilities = ["read"] }"#;
 
-/// Any certificate that did not sign the cluster's.
+/// Returns a certificate unrelated to the cluster's CA.
 fn other_ca() -> String {
     rcgen::generate_simple_self_signed(["other".to_owned()]).unwrap().cert.pem()
 }
@@ -35,13 +35,13 @@ fn shares(cluster: &Cluster) -> Vec<SecretValue> {
     keys["unseal_keys_b64"].as_array().unwrap().iter().map(SecretValue::from).collect()
 }
 
-async fn a_standby(cluster: &Cluster) -> (NodeId, String) {
+async fn find_standby(cluster: &Cluster) -> (NodeId, String) {
     let leader = cluster.leader().await.unwrap();
     cluster.nodes().find(|(id, _)| *id != leader).unwrap()
 }
 
-fn of_one_node(url: &str, token: &SecretValue) -> Client {
-    // Short, since some questions are asked again until it is over.
+fn node_client(url: &str, token: &SecretValue) -> Client {
+    // Keep the deadline short, because some requests are retried until it expires.
     let builder = Client::builder().url(url).deadline(Duration::from_secs(10));
     builder.token(token.expose_str().unwrap()).build().unwrap()
 }
@@ -51,22 +51,22 @@ async fn vote(client: &Client, id: &str) -> Option<bool> {
     servers.into_iter().find(|server| server.node_id == id).map(|server| server.voter)
 }
 
-/// A fourth node joins, gets and loses its vote, and is removed. It is returned running: a ghost.
-async fn a_node_comes_and_goes(cluster: &Cluster, version: Version) -> Server {
+/// Joins, promotes, demotes and removes a fourth node. Returns it still running, as a ghost.
+async fn join_and_remove_node(cluster: &Cluster, version: Version) -> Server {
     let (operator, root) = (cluster.operator().unwrap(), cluster.root_token().unwrap());
     let server = Server::start_uninitialized(version).unwrap();
-    let node = of_one_node(server.url(), &root);
+    let node = node_client(server.url(), &root);
     let leader = cluster.url(cluster.leader().await.unwrap()).unwrap();
 
     for (what, join) in [
-        ("the system's authorities", Join::to(&leader)),
-        ("another authority", Join::to(&leader).ca_pem(other_ca())),
-        ("nobody there", Join::to("https://127.0.0.1:1").ca_pem(cluster.ca_pem().unwrap())),
+        ("system CAs", Join::to(&leader)),
+        ("unrelated CA", Join::to(&leader).ca_pem(other_ca())),
+        ("unreachable leader", Join::to("https://127.0.0.1:1").ca_pem(cluster.ca_pem().unwrap())),
         ("no certificate", Join::to(&leader).ca_pem("no certificate")),
     ] {
         assert_eq!(code(node.sys().raft().join(join).await), Code::RequestRejected, "{what}");
     }
-    assert_eq!(code(operator.sys().raft().join(&leader).await), Code::InvalidNode, "which of the nodes is to join?");
+    assert_eq!(code(operator.sys().raft().join(&leader).await), Code::InvalidNode, "the joining node is ambiguous");
     assert!(!node.sys().health().await.unwrap().initialized, "nothing happened");
 
     let join = Join::to(&leader).ca_pem(cluster.ca_pem().unwrap()).non_voter();
@@ -77,45 +77,45 @@ async fn a_node_comes_and_goes(cluster: &Cluster, version: Version) -> Server {
         node.sys().unseal(share).await.unwrap();
     }
     until("it is a member", async || vote(&operator, "one").await.is_some()).await;
-    until("it answers as a standby", async || node.sys().health().await.is_ok_and(|it| !it.sealed && it.standby)).await;
+    until("it responds as a standby", async || node.sys().health().await.is_ok_and(|it| !it.sealed && it.standby)).await;
     assert_eq!(vote(&operator, "one").await, Some(false));
 
-    // Else it would have to be well for 10 s.
+    // By default, a node must be healthy for 10 s before it is promoted.
     let raft = operator.sys().raft();
     let mut autopilot = raft.autopilot_configuration().await.unwrap();
     autopilot.server_stabilization_time = "1s".to_owned();
     raft.set_autopilot_configuration(&autopilot).await.unwrap();
-    // It has no vote to lose. The leader mostly says so, and sometimes takes it silently.
+    // Demoting a non-voter usually fails, but the leader sometimes accepts it as a no-op.
     if let Err(error) = raft.demote("one").await {
         assert_eq!(error.code(), Code::RequestRejected);
     }
     assert_eq!(vote(&operator, "one").await, Some(false));
     raft.promote("one").await.unwrap();
-    until("it votes", async || vote(&operator, "one").await == Some(true)).await;
+    until("it is a voter", async || vote(&operator, "one").await == Some(true)).await;
     let names_it = |problem: &String| problem.starts_with("one at ") && problem.contains("and votes");
-    until("status names it", async || cluster.status().await.unwrap().problems.iter().any(names_it)).await;
+    until("status reports it", async || cluster.status().await.unwrap().problems.iter().any(names_it)).await;
     raft.demote("one").await.unwrap();
-    until("it votes no more", async || vote(&operator, "one").await == Some(false)).await;
+    until("it is a non-voter", async || vote(&operator, "one").await == Some(false)).await;
 
     until("it sees itself", async || vote(&node, "one").await == Some(false)).await;
-    until("it has a way to the leader", async || node.sys().raft().autopilot_state().await.is_ok()).await;
+    until("it can reach the leader", async || node.sys().raft().autopilot_state().await.is_ok()).await;
     raft.remove_peer("one").await.unwrap();
     until("it is removed", async || vote(&operator, "one").await.is_none()).await;
     node.sys().raft().join(join).await.unwrap();
-    assert!(vote(&operator, "one").await.is_none(), "it says to have joined, and has not");
+    assert!(vote(&operator, "one").await.is_none(), "the join reports success but has no effect");
     raft.remove_peer("one").await.unwrap();
     server
 }
 
-/// What a node that was removed and still runs says, while the leader leads that it knows, and after that.
-async fn a_ghost_and_a_leader_step_down(cluster: &Cluster, ghost: &Server) {
+/// Checks how a ghost responds before and after the leader changes.
+async fn check_ghost_across_step_down(cluster: &Cluster, ghost: &Server) {
     let operator = cluster.operator().unwrap();
     let before = operator.sys().leader().await.unwrap().leader_address;
-    // Each question by a client of its own: what one has seen of the cluster would make it doubt the ghost.
-    let node = || of_one_node(ghost.url(), &cluster.root_token().unwrap());
+    // Use a new client for each request: one that has seen the cluster's state would distrust the ghost.
+    let node = || node_client(ghost.url(), &cluster.root_token().unwrap());
 
-    // To whoever asks it, it is a standby like any other. Whether it is itself among the members that it tells of
-    // depends on whether the news of its removal still reached it.
+    // The ghost looks like any other standby. Whether it still lists itself as a member depends on whether it received
+    // its own removal.
     let looks_well = async || {
         let (health, leader) = (node().sys().health().await.unwrap(), node().sys().leader().await.unwrap());
         assert!(health.initialized && !health.sealed && health.standby, "{health:?}");
@@ -127,24 +127,24 @@ async fn a_ghost_and_a_leader_step_down(cluster: &Cluster, ghost: &Server) {
     };
     let knows = async |policy| node().sys().policy(policy).await;
     looks_well().await;
-    // It passes on what only the leader knows or can do, but learns nothing from that.
+    // It forwards requests to the leader, but doesn't replicate their results.
     node().sys().put_policy("of-the-ghost", POLICY).await.unwrap();
     assert_eq!(operator.sys().at(&before).unwrap().policy("of-the-ghost").await.unwrap(), POLICY);
-    until("it passes on what the leader says of the members", async || {
+    until("it forwards the autopilot query", async || {
         node().sys().raft().autopilot_state().await.unwrap().voters.len() == 3
     })
     .await;
 
     cluster_steps_down(&operator, &before).await;
 
-    // Of another leader it never hears: it sends what it can't know to one that leads no more.
+    // It never learns of the new leader, and keeps forwarding to the old one.
     looks_well().await;
     assert_eq!(code(node().sys().raft().autopilot_state().await), Code::NoLeader);
     let error = node().sys().put_policy("lost", POLICY).await.unwrap_err();
     assert!(error.code() == Code::Indeterminate && error.to_string().contains("redirect"), "{error}");
     assert_eq!(code(operator.sys().policy("lost").await), Code::NotFound);
     assert_eq!(operator.sys().policy("of-the-ghost").await.unwrap(), POLICY);
-    assert_eq!(code(knows("of-the-ghost").await), Code::NotFound, "its own knowledge is that of its removal");
+    assert_eq!(code(knows("of-the-ghost").await), Code::NotFound, "its data stopped updating at its removal");
     assert!(knows("crudservice").await.is_ok());
 }
 
@@ -152,7 +152,7 @@ async fn cluster_steps_down(operator: &Client, before: &str) {
     let another_leads =
         async || operator.sys().leader().await.is_ok_and(|it| ![before, ""].contains(&it.leader_address.as_str()));
     operator.sys().step_down().await.unwrap();
-    // Where the machine stalls, the transfer may fail, and the old one stays.
+    // On a stalled machine, the transfer may fail and leave the old leader in place.
     for _ in 0..200 {
         if another_leads().await {
             break;
@@ -162,15 +162,15 @@ async fn cluster_steps_down(operator: &Client, before: &str) {
     if !another_leads().await {
         operator.sys().step_down().await.unwrap();
     }
-    until("another leads", another_leads).await;
+    until("a new leader is elected", another_leads).await;
     let one_is_active =
         async || operator.sys().ha_status().await.is_ok_and(|all| all.iter().filter(|it| it.active_node).count() == 1);
-    until("it says so", one_is_active).await;
+    until("exactly one node is active", one_is_active).await;
 }
 
-async fn a_standby_is_sealed(cluster: &Cluster) {
+async fn check_standby_seal(cluster: &Cluster) {
     let operator = cluster.operator().unwrap();
-    let (id, url) = a_standby(cluster).await;
+    let (id, url) = find_standby(cluster).await;
     let node = operator.sys().at(&url).unwrap();
     node.seal().await.unwrap();
     until("it is sealed", async || node.health().await.unwrap().sealed).await;
@@ -181,21 +181,21 @@ async fn a_standby_is_sealed(cluster: &Cluster) {
     assert!(!node.health().await.unwrap().sealed);
 }
 
-async fn a_snapshot_is_restored(cluster: &Cluster) {
+async fn check_snapshot_restore(cluster: &Cluster) {
     let operator = cluster.operator().unwrap();
-    // Of the leader alone, which is never behind.
+    // Use only the leader, which is never stale.
     let leader = cluster.url(cluster.leader().await.unwrap()).unwrap();
     let client = cluster.client_builder().unwrap().urls([leader]).build().unwrap();
     let uri = "openbao+kv2://secret/snapshot/kept";
     client.write(uri, json!({"v": "before"})).await.unwrap();
-    let (_, standby) = a_standby(cluster).await;
+    let (_, standby) = find_standby(cluster).await;
     let at_standby = operator.sys().at(&standby).unwrap();
-    // A standby's own would lack what was just written.
+    // A standby's snapshot could miss the latest write.
     let snapshot = operator.sys().raft().snapshot(Vec::new()).await.unwrap();
     assert!(!at_standby.raft().snapshot(Vec::new()).await.unwrap().is_empty());
     client.write(uri, json!({"v": "after"})).await.unwrap();
 
-    // A standby that got it would seal itself.
+    // Restoring on a standby would make it seal itself.
     assert_eq!(code(at_standby.raft().restore(Cursor::new(snapshot.clone())).await), Code::InvalidNode);
     assert_eq!(client.read(uri).await.unwrap().expose()["v"], "after", "nothing was restored");
     operator.sys().raft().restore(Cursor::new(snapshot)).await.unwrap();
@@ -204,26 +204,26 @@ async fn a_snapshot_is_restored(cluster: &Cluster) {
     for (_, url) in cluster.nodes() {
         let builder = Client::builder().url(url).ca_pem(cluster.ca_pem().unwrap()).allowed_mounts(["secret"]);
         let node = builder.token(root.expose_str().unwrap()).build().unwrap();
-        until("it has what was saved", async || node.read(uri).await.is_ok_and(|it| it.expose()["v"] == "before"))
+        until("the node has the restored value", async || node.read(uri).await.is_ok_and(|it| it.expose()["v"] == "before"))
             .await;
     }
 }
 
 async fn several_nodes(version: Version) {
     let cluster = new_cluster(version, 3).await;
-    let ghost = a_node_comes_and_goes(&cluster, version).await;
-    a_ghost_and_a_leader_step_down(&cluster, &ghost).await;
+    let ghost = join_and_remove_node(&cluster, version).await;
+    check_ghost_across_step_down(&cluster, &ghost).await;
     drop(ghost);
-    a_standby_is_sealed(&cluster).await;
-    a_snapshot_is_restored(&cluster).await;
+    check_standby_seal(&cluster).await;
+    check_snapshot_restore(&cluster).await;
 }
 
 #[tokio::test]
-async fn nodes_join_vote_leave_step_down_and_are_restored_on_2_7_2() {
+async fn multi_node_operations_succeed_on_2_7_2() {
     several_nodes(Version::V2_7_2).await;
 }
 
 #[tokio::test]
-async fn nodes_join_vote_leave_step_down_and_are_restored_on_2_6_2() {
+async fn multi_node_operations_succeed_on_2_6_2() {
     several_nodes(Version::V2_6_2).await;
 }

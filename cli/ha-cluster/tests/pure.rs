@@ -1,4 +1,4 @@
-//! Bad input that shows before any server is started: said plainly with what to do, and nothing of the user's touched.
+//! Errors that need no real server. Each must come with advice and leave the user's files untouched.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests fail by panicking")]
 
@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use support::{Place, Ran};
+use support::{TestDir, RunOutput};
 
-/// A base whose ports are free, and the second port of node-2, held. They lie below the ports that systems hand out for
-/// connections, and no two tests get the same.
+/// Returns a free port base and a listener that occupies node-2's cluster port. The ports are below the ephemeral range
+/// and unique to each test.
 fn held_port() -> (u16, TcpListener) {
     static NEXT: AtomicU16 = AtomicU16::new(10_000);
     for _ in 0..200 {
@@ -31,22 +31,22 @@ fn held_port() -> (u16, TcpListener) {
 }
 
 #[test]
-fn a_port_in_use_is_named_and_nothing_is_left() {
-    let place = Place::beside();
+fn used_port_is_reported_before_cluster_is_created() {
+    let dir = TestDir::without_slot();
     let (base, listener) = held_port();
     let arguments = ["up", "--version", "2.7.2", "--port-base", &base.to_string()];
-    let bao = fake_bao(&place);
-    let ran = Ran::new(place.command(arguments).env("BAO_BIN", &bao).output().unwrap());
+    let bao = fake_bao(&dir);
+    let ran = RunOutput::new(dir.command(arguments).env("BAO_BIN", &bao).output().unwrap());
     let port = (base + 21).to_string();
-    ran.refused(&[&port, "node-2", "--port-base"]);
-    assert!(!place.file("cluster.json").exists());
+    ran.fails_with(&[&port, "node-2", "--port-base"]);
+    assert!(!dir.file("cluster.json").exists());
     drop(listener);
     fs::remove_file(bao).unwrap();
 }
 
-/// A program that says to be OpenBao 2.7.2, beside the folder.
-fn fake_bao(place: &Place) -> PathBuf {
-    let path = place.path().with_extension("bao");
+/// Creates a script next to the folder that reports itself as OpenBao 2.7.2.
+fn fake_bao(dir: &TestDir) -> PathBuf {
+    let path = dir.path().with_extension("bao");
     write_program(&path, "echo 'OpenBao v2.7.2 (fake)'");
     path
 }
@@ -56,108 +56,108 @@ fn write_program(path: &Path, script: &str) {
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// A folder of a cluster whose nodes end as soon as they are started.
-struct Made {
-    place: Place,
-    /// Where its server is, on `PATH`.
+/// A cluster whose nodes exit immediately.
+struct FakeCluster {
+    dir: TestDir,
+    /// The folder with the fake `bao`, which is put on `PATH`.
     programs: PathBuf,
     base: u16,
-    up: Ran,
+    up: RunOutput,
 }
 
-impl Made {
+impl FakeCluster {
     fn new() -> Self {
-        let place = Place::beside();
-        let programs = place.path().with_extension("programs");
+        let dir = TestDir::without_slot();
+        let programs = dir.path().with_extension("programs");
         fs::create_dir(&programs).unwrap();
         write_program(&programs.join("bao"), "echo 'OpenBao v9.9.9 (fake)'");
         let (base, listener) = held_port();
         drop(listener);
-        let mut made = Self { place, programs, base, up: Ran::default() };
-        // The version as `bao version` writes it.
-        made.up = made.up(&["--version", "v9.9.9", "--port-base", &base.to_string()]);
-        made
+        let mut fake = Self { dir, programs, base, up: RunOutput::default() };
+        // Use the `v` prefix that `bao version` prints.
+        fake.up = fake.up(&["--version", "v9.9.9", "--port-base", &base.to_string()]);
+        fake
     }
 
-    fn up(&self, arguments: &[&str]) -> Ran {
+    fn up(&self, arguments: &[&str]) -> RunOutput {
         let path = format!("{}:/usr/bin:/bin", self.programs.display());
-        let mut command = self.place.command(["up"].iter().chain(arguments));
-        Ran::new(command.env_remove("BAO_BIN").env("PATH", path).output().unwrap())
+        let mut command = self.dir.command(["up"].iter().chain(arguments));
+        RunOutput::new(command.env_remove("BAO_BIN").env("PATH", path).output().unwrap())
     }
 }
 
-impl Drop for Made {
+impl Drop for FakeCluster {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.programs);
     }
 }
 
 #[test]
-fn bao_is_found_on_path_and_a_node_that_ends_at_once_is_named() {
-    let made = Made::new();
-    let up = &made.up;
+fn bao_is_found_on_path_and_early_exit_is_reported() {
+    let fake = FakeCluster::new();
+    let up = &fake.up;
     assert_eq!(up.status, Some(1), "{}", up.err);
-    let program = made.programs.join("bao");
-    for words in [&format!("OpenBao 9.9.9 from {}", program.display()), "node-1 ended after it was started"] {
+    let program = fake.programs.join("bao");
+    for words in [&format!("OpenBao 9.9.9 from {}", program.display()), "node-1 exited after it was started"] {
         assert!(up.err.contains(words), "{words} is missing in {}", up.err);
     }
-    assert!(made.place.text("cluster.json").contains("\"9.9.9\""));
-    made.up(&["--version", "v9.9.9"]).refused(&["node-1 ended"]);
+    assert!(fake.dir.text("cluster.json").contains("\"9.9.9\""));
+    fake.up(&["--version", "v9.9.9"]).fails_with(&["node-1 exited"]);
 }
 
 #[test]
-fn a_port_that_was_taken_while_the_cluster_was_down_is_named() {
-    let made = Made::new();
-    let port = made.base + 21;
+fn port_taken_while_cluster_is_down_is_reported() {
+    let fake = FakeCluster::new();
+    let port = fake.base + 21;
     let listener = TcpListener::bind(("127.0.0.1", port)).unwrap();
     let port = port.to_string();
-    made.up(&[]).refused(&[&port, "node-2", "keeps its ports"]);
-    made.place.run(["down"]).refused(&[&port, "in use", "No file was removed"]);
-    made.place.run(["down", "--delete-data"]).refused(&[&port]);
-    assert!(made.place.run(["status"]).out.contains(&format!("port {port} is in use")));
+    fake.up(&[]).fails_with(&[&port, "node-2", "keeps its ports"]);
+    fake.dir.run(["down"]).fails_with(&[&port, "in use", "No file was removed"]);
+    fake.dir.run(["down", "--delete-data"]).fails_with(&[&port]);
+    assert!(fake.dir.run(["status"]).out.contains(&format!("port {port} is in use")));
     drop(listener);
-    // Keys that can't be read are not the same as none.
-    fs::create_dir(made.place.file("keys.json")).unwrap();
-    assert!(made.place.run(["status"]).out.contains("could not read"));
-    made.place.run(["down"]).ok();
-    assert!(made.place.file("cluster.json").exists());
+    // Unreadable keys are reported differently from missing ones.
+    fs::create_dir(fake.dir.file("keys.json")).unwrap();
+    assert!(fake.dir.run(["status"]).out.contains("could not read"));
+    fake.dir.run(["down"]).ok();
+    assert!(fake.dir.file("cluster.json").exists());
 }
 
 #[test]
-fn processes_are_found_after_their_folder_was_moved() {
-    let made = Made::new();
-    let (place, old) = (&made.place, made.place.path().with_extension("old"));
-    let folder = place.file("node-1");
-    // A shell under the server's name, for which `server` is a script.
+fn processes_are_found_after_folder_is_moved() {
+    let fake = FakeCluster::new();
+    let (dir, old) = (&fake.dir, fake.dir.path().with_extension("old"));
+    let folder = dir.file("node-1");
+    // Run a shell under the name `bao`. It treats `server` as a script.
     fs::write(folder.join("server"), "while :; do sleep 0.1; done").unwrap();
     let mut command = Command::new("/bin/sh");
     command.arg0("bao").arg("server").arg(format!("-config={}", folder.join("node.hcl").display()));
     let mut node = command.current_dir(&folder).spawn().unwrap();
 
-    fs::rename(place.path(), &old).unwrap();
+    fs::rename(dir.path(), &old).unwrap();
     let pid = node.id().to_string();
-    // In a new folder of the old name.
-    made.up(&["--version", "9.9.9"]).refused(&["node-1", &pid, "moved or deleted", "`down`"]);
-    assert!(place.run(["status"]).out.contains(&format!("process {pid}) runs in a folder that was moved")));
-    assert!(node.try_wait().unwrap().is_none(), "nobody signalled it");
-    // And in the old folder under its new name.
-    fs::remove_dir_all(place.path()).unwrap();
-    fs::rename(&old, place.path().with_extension("moved")).unwrap();
-    let moved = place.path().with_extension("moved");
+    // From a new folder at the old path.
+    fake.up(&["--version", "9.9.9"]).fails_with(&["node-1", &pid, "moved or deleted", "`down`"]);
+    assert!(dir.run(["status"]).out.contains(&format!("process {pid}) runs in a folder that was moved")));
+    assert!(node.try_wait().unwrap().is_none(), "the process was not signalled");
+    // From the old folder at its new path.
+    fs::remove_dir_all(dir.path()).unwrap();
+    fs::rename(&old, dir.path().with_extension("moved")).unwrap();
+    let moved = dir.path().with_extension("moved");
     let down = Command::new(env!("CARGO_BIN_EXE_ha-cluster")).args(["down", "--dir"]).arg(&moved).status().unwrap();
     assert!(down.success());
-    assert!(!node.wait().unwrap().success(), "it was ended");
+    assert!(!node.wait().unwrap().success(), "the process was terminated");
     fs::remove_dir_all(moved).unwrap();
 }
 
 #[test]
-fn a_full_disk_is_named() {
-    let made = Made::new();
-    let folder = made.place.path().with_extension("disk");
+fn full_disk_is_reported() {
+    let fake = FakeCluster::new();
+    let folder = fake.dir.path().with_extension("disk");
     fs::create_dir(&folder).unwrap();
     let up = |shell: &str| {
         let script = "mount -t tmpfs -o size=8m tmpfs \"$1\" && exec \"$2\" up --version 9.9.9 --dir \"$1/cluster\"";
-        let path = format!("{}:/usr/bin:/bin", made.programs.display());
+        let path = format!("{}:/usr/bin:/bin", fake.programs.display());
         let mut command = Command::new("unshare");
         command.args([
             "--user",
@@ -170,62 +170,62 @@ fn a_full_disk_is_named() {
         command.arg("sh").arg(&folder).arg(env!("CARGO_BIN_EXE_ha-cluster"));
         command.env_remove("BAO_BIN").env("PATH", path).output()
     };
-    // Some systems allow nobody a mount of their own.
+    // Some systems don't allow unprivileged mounts.
     if up("mount -t tmpfs tmpfs \"$1\"").is_ok_and(|output| output.status.success()) {
-        Ran::new(up("").unwrap()).refused(&["the disk of", "is full", "free some space"]);
+        RunOutput::new(up("").unwrap()).fails_with(&["the disk of", "is full", "free some space"]);
     }
     fs::remove_dir(folder).unwrap();
 }
 
 #[test]
-fn a_server_that_is_missing_or_another_is_named() {
-    let place = Place::beside();
-    let bao = fake_bao(&place);
+fn missing_or_mismatched_binary_is_reported() {
+    let dir = TestDir::without_slot();
+    let bao = fake_bao(&dir);
     for (named, arguments, words) in [
         ("/nowhere/bao", vec!["up"], vec!["/nowhere/bao", "BAO_BIN"]),
-        ("/bin/sh", vec!["up"], vec!["/bin/sh", "no OpenBao"]),
+        ("/bin/sh", vec!["up"], vec!["/bin/sh", "not OpenBao"]),
         (bao.to_str().unwrap(), vec!["up", "--version", "2.6.2"], vec!["2.7.2", "2.6.2", "BAO_BIN"]),
     ] {
-        let ran = Ran::new(place.command(arguments).env("BAO_BIN", named).output().unwrap());
-        ran.refused(&words);
+        let ran = RunOutput::new(dir.command(arguments).env("BAO_BIN", named).output().unwrap());
+        ran.fails_with(&words);
     }
-    let mut command = place.command(["up", "--version", "9.9.9"]);
-    let ran = Ran::new(command.env_remove("BAO_BIN").env("PATH", "").output().unwrap());
-    ran.refused(&["OpenBao 9.9.9", "tests/openbao/fetch", "BAO_BIN"]);
-    assert!(!place.file("cluster.json").exists());
+    let mut command = dir.command(["up", "--version", "9.9.9"]);
+    let ran = RunOutput::new(command.env_remove("BAO_BIN").env("PATH", "").output().unwrap());
+    ran.fails_with(&["OpenBao 9.9.9", "tests/openbao/fetch", "BAO_BIN"]);
+    assert!(!dir.file("cluster.json").exists());
     fs::remove_file(bao).unwrap();
 }
 
 #[test]
-fn a_folder_of_the_users_stays_as_it_is() {
-    let place = Place::beside();
-    fs::create_dir(place.path()).unwrap();
-    fs::write(place.file("keys.json"), "mine").unwrap();
-    place.run(["up"]).refused(&["nothing in it was touched", "--dir"]);
+fn unrelated_folder_is_left_untouched() {
+    let dir = TestDir::without_slot();
+    fs::create_dir(dir.path()).unwrap();
+    fs::write(dir.file("keys.json"), "mine").unwrap();
+    dir.run(["up"]).fails_with(&["nothing in it was touched", "--dir"]);
     for command in ["down", "status", "env", "logs"] {
-        place.run([command]).refused(&["there is no cluster in"]);
+        dir.run([command]).fails_with(&["there is no cluster in"]);
     }
-    place.run(["down", "--delete-data"]).refused(&["there is no cluster in"]);
-    assert_eq!(fs::read_dir(place.path()).unwrap().count(), 1);
-    assert_eq!(place.text("keys.json"), "mine");
+    dir.run(["down", "--delete-data"]).fails_with(&["there is no cluster in"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    assert_eq!(dir.text("keys.json"), "mine");
 }
 
 #[test]
-fn a_cluster_json_that_is_not_understood_is_left_alone() {
-    let place = Place::beside();
-    fs::create_dir(place.path()).unwrap();
-    for (text, word) in [("", "EOF"), ("{\"format\": 3}", "format 3"), ("[1]", "can't be understood")] {
-        fs::write(place.file("cluster.json"), text).unwrap();
+fn invalid_cluster_json_is_left_untouched() {
+    let dir = TestDir::without_slot();
+    fs::create_dir(dir.path()).unwrap();
+    for (text, word) in [("", "EOF"), ("{\"format\": 3}", "format 3"), ("[1]", "can't be parsed")] {
+        fs::write(dir.file("cluster.json"), text).unwrap();
         for arguments in [vec!["up"], vec!["status"], vec!["down", "--delete-data"]] {
-            place.run(arguments).refused(&[word, "nothing was changed"]);
+            dir.run(arguments).fails_with(&[word, "nothing was changed"]);
         }
-        assert_eq!(place.text("cluster.json"), text);
+        assert_eq!(dir.text("cluster.json"), text);
     }
 }
 
 #[test]
-fn what_nobody_can_read_is_no_reason_to_stop() {
-    let place = Place::beside();
+fn unwritable_stderr_does_not_panic() {
+    let dir = TestDir::without_slot();
     let (reader, nobody) = std::io::pipe().unwrap();
     drop(reader);
     let mut outputs = vec![Stdio::from(nobody)];
@@ -233,15 +233,15 @@ fn what_nobody_can_read_is_no_reason_to_stop() {
         outputs.push(fs::File::options().write(true).open("/dev/full").unwrap().into());
     }
     for output in outputs {
-        let mut command = place.command(["up", "--version", "9.9.9"]);
+        let mut command = dir.command(["up", "--version", "9.9.9"]);
         let status = command.env_remove("BAO_BIN").env("PATH", "").stderr(output).status().unwrap();
-        assert_eq!(status.code(), Some(1), "it failed for its own reason, not for that");
+        assert_eq!(status.code(), Some(1), "the failure is the missing binary, not a panic");
     }
 }
 
 #[test]
-fn wrong_arguments_and_help_have_their_statuses() {
-    let place = Place::beside();
+fn invalid_arguments_exit_with_2_and_help_with_0() {
+    let dir = TestDir::without_slot();
     for wrong in [
         vec![],
         vec!["fly"],
@@ -253,13 +253,13 @@ fn wrong_arguments_and_help_have_their_statuses() {
         vec!["up", "--port-base", "65510"],
         vec!["up", "--port-base", "65536"],
     ] {
-        let ran = place.run(&wrong);
+        let ran = dir.run(&wrong);
         assert_eq!(ran.status, Some(2), "{wrong:?}");
         assert!(!ran.err.contains('\u{1b}'));
     }
-    let help = place.run(["--help"]).ok().out;
+    let help = dir.run(["--help"]).ok().out;
     assert!(help.contains("exit status") && help.contains("step-down"), "{help}");
-    assert!(!place.path().exists());
+    assert!(!dir.path().exists());
     for wrong in [["--name", "../other"], ["--name", ""], ["--dir", ""], ["--dir", "/tmp/a$b"]] {
         let ran = Command::new(env!("CARGO_BIN_EXE_ha-cluster")).arg("up").args(wrong).output().unwrap();
         assert_eq!(ran.status.code(), Some(2), "{wrong:?} {}", String::from_utf8_lossy(&ran.stderr));

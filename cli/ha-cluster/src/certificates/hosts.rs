@@ -1,4 +1,4 @@
-//! The CA of a cluster on other hosts: which one signed what each node shows, and the commands that replace it.
+//! CA rotation for a remote cluster: finds the issuer of each node's certificate and generates the commands to run.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -12,51 +12,52 @@ use x509_parser::prelude::FromDer;
 
 use crate::environment::quoted;
 use crate::pki::last_day;
-use crate::remote::{node_at, usual_url};
+use crate::remote::{node_at, default_url};
 use crate::{Error, Result, files};
 
-/// Makes an EC key and a certificate.
+/// The command that generates an EC key and a certificate.
 const OPENSSL: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc";
 
-/// The certificates of a cluster on other hosts, as they are. Its text has a line for each node.
+/// The current certificates of a remote cluster. `Display` prints one line per node.
 #[derive(Clone, Debug)]
 pub struct HostCertificates {
-    /// `OPENBAO_CACERT`, as it is written in a shell.
+    /// The value of `OPENBAO_CACERT`, quoted for a shell.
     file: String,
     /// The CAs in that file, the newest last.
-    authorities: Vec<Named>,
-    /// Whether another CA has signed one of them.
+    authorities: Vec<CaSummary>,
+    /// Whether any of those CAs is signed by another CA.
     has_intermediate: bool,
-    nodes: Vec<(Origin, Option<Shown>)>,
+    nodes: Vec<(Origin, Option<NodeCertificate>)>,
 }
 
-/// Whose a certificate is, and its last day.
+/// The subject and expiry date of a CA certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Named {
+struct CaSummary {
     name: String,
     until: String,
 }
 
-/// What a node shows.
+/// The certificate that a node presents.
 #[derive(Clone, Debug)]
-struct Shown {
-    /// The number of the CA in the file that signed it.
+struct NodeCertificate {
+    /// The index of the issuer in the CA file.
     by: usize,
     until: String,
-    /// Its names, as openssl takes them.
+    /// The subject alternative names, in OpenSSL syntax.
     names: Vec<String>,
 }
 
 impl HostCertificates {
-    /// Asks each member of the cluster. The client needs `OPENBAO_CACERT` or the like, and the right to list the members.
+    /// Fetches the certificate of each cluster member. The client needs a CA file (such as `OPENBAO_CACERT`) and
+    /// permission to list the members.
     ///
     /// # Errors
-    /// Where the client's CA is no file, or there is no certificate in it, and where nobody lists the members.
+    /// Fails if the client's CA is not a file, the file contains no certificate, or the members can't be listed.
     pub async fn look(client: &Client) -> Result<Self> {
         let Some(Pem::File(path)) = client.settings().tls().ca() else {
             return Err(Error::new(
-                "the cluster's CA file isn't known",
-                "name it with OPENBAO_CACERT: this command compares what the nodes show with it",
+                "no CA file is configured",
+                "set OPENBAO_CACERT: this command checks the nodes' certificates against that file",
             ));
         };
         let text = files::read(path.as_ref())?.unwrap_or_default();
@@ -64,66 +65,66 @@ impl HostCertificates {
         let authorities: Vec<X509Certificate<'_>> = blocks.iter().filter_map(|block| block.parse_x509().ok()).collect();
         if authorities.is_empty() {
             return Err(Error::new(
-                format!("{path} holds no certificate"),
+                format!("{path} contains no certificate"),
                 "set OPENBAO_CACERT to the cluster's CA file",
             ));
         }
         let mut nodes = Vec::new();
         for node in members(client).await? {
             let shown = doctor::shown_certificates(client, &node).await;
-            let shown = shown.first().and_then(|der| Shown::read(der, &authorities));
+            let shown = shown.first().and_then(|der| NodeCertificate::read(der, &authorities));
             nodes.push((node, shown));
         }
         let has_intermediate = authorities.iter().any(|ca| ca.issuer() != ca.subject());
-        let authorities = authorities.iter().map(Named::of).collect();
+        let authorities = authorities.iter().map(CaSummary::of).collect();
         Ok(Self { file: quoted(path), authorities, has_intermediate, nodes })
     }
 
-    /// Whether every node shows a certificate of a CA in the file.
+    /// Returns `true` if every node presents a certificate from a CA in the file.
     #[must_use]
     pub fn is_trusted(&self) -> bool {
         self.nodes.iter().all(|(_, shown)| shown.is_some())
     }
 
-    /// Whether every node shows a certificate of the newest CA in the file, which is its last one. In a file with an
-    /// intermediate CA, the order says nothing and each of them counts.
+    /// Returns `true` if every node presents a certificate from the newest CA, which is the last one in the file. If
+    /// the file contains an intermediate CA, the order is meaningless and any of its CAs is accepted.
     #[must_use]
     pub fn is_new(&self) -> bool {
         self.is_trusted() && (self.has_intermediate || self.outdated().next().is_none())
     }
 
-    /// The nodes whose certificates aren't of the newest CA yet.
-    fn outdated(&self) -> impl Iterator<Item = (&Origin, &Shown)> {
+    /// Returns the nodes whose certificates aren't from the newest CA yet.
+    fn outdated(&self) -> impl Iterator<Item = (&Origin, &NodeCertificate)> {
         let shown = self.nodes.iter().filter_map(|(node, shown)| Some((node, shown.as_ref()?)));
         shown.filter(|(_, shown)| shown.by + 1 < self.authorities.len())
     }
 }
 
-/// The addresses of all members for clients. One that is down is expected at the usual port.
+/// Returns the API address of each member. Assumes the default port for a node that is down.
 async fn members(client: &Client) -> Result<Vec<Origin>> {
     let up = client.sys().ha_status().await?;
     let mut members = Vec::new();
     for server in client.sys().raft().configuration().await?.servers {
         let node = node_at(&up, &server.address);
-        let url = node.map_or_else(|| usual_url(&server.address), |node| node.api_address.clone());
+        let url = node.map_or_else(|| default_url(&server.address), |node| node.api_address.clone());
         members.push(Origin::parse(&url)?);
     }
     Ok(members)
 }
 
-impl Named {
+impl CaSummary {
     fn of(certificate: &X509Certificate<'_>) -> Self {
         Self { name: certificate.subject().to_string(), until: last_day(certificate) }
     }
 }
 
-impl Shown {
+impl NodeCertificate {
     fn read(der: &[u8], authorities: &[X509Certificate<'_>]) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;
         let signed = |ca: &X509Certificate<'_>| certificate.verify_signature(Some(ca.public_key())).is_ok();
         let names = certificate.subject_alternative_name().ok().flatten();
         let names = names.iter().flat_map(|names| &names.value.general_names).filter_map(|name| match name {
-            // Nothing that a shell would understand.
+            // Skip names with shell metacharacters: they end up in a script.
             GeneralName::DNSName(name) if name.chars().all(|c| c.is_ascii_alphanumeric() || "-._*".contains(c)) => {
                 Some(format!("DNS:{name}"))
             }
@@ -138,7 +139,7 @@ impl Shown {
     }
 }
 
-/// In comments of a shell, so that the commands can follow.
+/// Formats each line as a shell comment, so that commands can follow.
 impl fmt::Display for HostCertificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (node, shown) in &self.nodes {
@@ -146,7 +147,7 @@ impl fmt::Display for HostCertificates {
                 Some((shown, by)) => {
                     writeln!(f, "# {node}: until {}, signed by {} (until {})", shown.until, by.name, by.until)?;
                 }
-                None => writeln!(f, "# {node}: no answer, or no certificate of a CA in {}", self.file)?,
+                None => writeln!(f, "# {node}: no response, or its certificate is not from a CA in {}", self.file)?,
             }
         }
         Ok(())
@@ -154,22 +155,23 @@ impl fmt::Display for HostCertificates {
 }
 
 impl HostCertificates {
-    /// The commands for the next step of replacing the CA, as a shell script.
+    /// Returns the commands for the next step of the CA rotation, as a shell script.
     #[must_use]
     pub fn next_step(&self) -> String {
         let file = &self.file;
         if !self.is_trusted() {
-            return "# Start what is down, or see which CA signed it, before you replace a CA.\n".to_owned();
+            return "# Before you rotate the CA, start the nodes that are down, or check which CA issued their \
+                    certificates.\n".to_owned();
         }
         if self.has_intermediate {
             return format!(
-                "# {file} holds an intermediate CA. Get the new certificates from whoever runs it: this command only \
-                 replaces a CA of the cluster's own.\n"
+                "# {file} contains an intermediate CA. Request new certificates from its operator: this command only \
+                 rotates the cluster's own CA.\n"
             );
         }
         if self.authorities.len() == 1 {
             return format!(
-                "\n# To replace the CA, first let everybody trust the new one too. In the folder with ca.key:\n\
+                "\n# To rotate the CA, first make all clients trust the new one too. In the folder with ca.key:\n\
                  {OPENSSL} -days 3650 -subj \"/CN=OpenBao CA $(date +%F)\" \
                  -addext keyUsage=critical,keyCertSign,cRLSign -keyout ca-new.key -out ca-new.crt &&\n\
                  echo | cat - ca-new.crt >> {file}\n{}# Then run this command again.\n",
@@ -179,12 +181,12 @@ impl HostCertificates {
         if self.is_new() {
             return format!(
                 "\n# Every node uses the new CA. Remove the old one:\n\
-                 cp ca-new.crt {file} && mv ca-new.key ca.key && rm ca-new.crt\n{}# Then the CA is replaced.\n",
+                 cp ca-new.crt {file} && mv ca-new.key ca.key && rm ca-new.crt\n{}# This completes the rotation.\n",
                 self.copy()
             );
         }
-        // If openssl fails, it leaves a new key beside the certificate of another node: nothing may be copied then.
-        let certify = |(node, shown): (&Origin, &Shown)| {
+        // If openssl fails, it leaves a new key next to another node's certificate, so `&&` must prevent the copy.
+        let certify = |(node, shown): (&Origin, &NodeCertificate)| {
             let host = host(node);
             format!(
                 "{OPENSSL} -CA ca-new.crt -CAkey ca-new.key -days 365 -subj \"/CN={host}\" \
@@ -195,17 +197,17 @@ impl HostCertificates {
             )
         };
         let commands: String = self.outdated().map(certify).collect();
-        format!("\n# Certificates of the new CA, one node after the other:\n{commands}# Then run this command again.\n")
+        format!("\n# Issue certificates from the new CA, node by node:\n{commands}# Then run this command again.\n")
     }
 
-    /// The commands that bring the CA file to the nodes.
+    /// Returns the commands that copy the CA file to the nodes.
     fn copy(&self) -> String {
         let to = |(node, _): &(Origin, _)| {
             format!("ssh {} sudo -u openbao tee /opt/openbao/tls/ca.crt < {} > /dev/null\n", host(node), self.file)
         };
         let commands: String = self.nodes.iter().map(to).collect();
         format!(
-            "{commands}# Copy {} to all clients and load balancers as well. baokit's clients read it again by themselves; \
+            "{commands}# Also copy {} to all clients and load balancers. baokit clients reload it automatically; \
              reload or restart the others.\n",
             self.file
         )

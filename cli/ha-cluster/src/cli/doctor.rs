@@ -1,4 +1,4 @@
-//! The command that examines a cluster.
+//! The `doctor` command.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,52 +8,52 @@ use baokit::doctor::Facts;
 use clap::Subcommand;
 use ha_cluster::{Cluster, Error, Result};
 
-use crate::{Place, print, tell};
+use crate::{Location, print, eprint_line};
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Examine a cluster for what goes wrong in production; with --url any other one
+    /// Check a cluster for common production problems; use --url for a remote cluster
     #[command(after_help = "\
-The exit status is 0 if nothing above a note is found, 1 for errors and warnings, and 2 for wrong arguments or if \
-something can't be checked.
+The exit status is 0 if there are only notes, 1 for errors and warnings, and 2 for invalid arguments or if a check \
+could not run.
 
-With --url, the CA and the credential come from OPENBAO_CACERT, OPENBAO_TOKEN and the like.")]
+With --url, the CA and the credential come from OPENBAO_CACERT, OPENBAO_TOKEN and related variables.")]
     Doctor {
-        /// The address of another cluster: its nodes, separated by commas, or its load balancer
+        /// Use a remote cluster: comma-separated node addresses, or its load balancer
         #[arg(long, value_delimiter = ',')]
         url: Vec<String>,
-        /// The settings of CRUDService or the Secrets API, as Docker Compose or systemd read them
+        /// The env file of CRUDService or the Secrets API, in Docker Compose or systemd format
         #[arg(long)]
         env_file: Option<PathBuf>,
-        /// Where the snapshots are [default: where `snapshot` puts them]
+        /// The snapshot folder [default: the one that `snapshot` uses]
         #[arg(long)]
         snapshots: Option<PathBuf>,
-        /// Print one JSON object
+        /// Print the report as JSON
         #[arg(long)]
         json: bool,
     },
 }
 
 impl Command {
-    pub async fn run(self, place: &Place) -> Result<ExitCode> {
-        // 1 means that something was found.
-        self.examine(place).await.or_else(|error| {
-            tell(&format!("ha-cluster: {error}"));
+    pub async fn run(self, location: &Location) -> Result<ExitCode> {
+        // Exit status 1 is reserved for findings.
+        self.examine(location).await.or_else(|error| {
+            eprint_line(&format!("ha-cluster: {error}"));
             Ok(ExitCode::from(2))
         })
     }
 
-    async fn examine(self, place: &Place) -> Result<ExitCode> {
+    async fn examine(self, location: &Location) -> Result<ExitCode> {
         let Self::Doctor { url, env_file, snapshots, json } = self;
         let mut facts = Facts::new();
         let unreadable = |path: &Path, error: &io::Error| {
-            Error::new(format!("could not read {}: {error}", path.display()), "name another one, or correct it")
+            Error::new(format!("could not read {}: {error}", path.display()), "check the path and the file's contents")
         };
         if let Some(path) = &env_file {
             facts.add_env_file(path).map_err(|error| unreadable(path, &error))?;
         }
         let (client, snapshots) = if url.is_empty() {
-            let cluster = Cluster::open(place.folder()?)?;
+            let cluster = Cluster::open(location.folder()?)?;
             (cluster.operator()?, snapshots.or_else(|| Some(cluster.snapshots())))
         } else {
             (ha_cluster::connect(url).await?, snapshots)

@@ -1,4 +1,4 @@
-//! The commands that change which nodes a cluster has, and their versions: of the one on this machine, or on real hosts.
+//! The `add`, `replace`, `remove` and `upgrade` commands, for local and remote clusters.
 
 use std::process::ExitCode;
 use std::str::FromStr;
@@ -6,65 +6,65 @@ use std::str::FromStr;
 use clap::{Args, CommandFactory, Subcommand, error::ErrorKind};
 use ha_cluster::{Change, Cluster, Members, NodeId, Result, connect};
 
-use crate::{Cli, Place, Which, print, show, tell};
+use crate::{Cli, Location, NodeArg, print, print_step, eprint_line};
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Add a node, and wait until it votes
+    /// Add a node, and wait until it is a voter
     Add {
         /// With --url: the new node's host, such as openbao-4.internal
         #[arg(requires = "url")]
         host: Option<String>,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
-    /// Put a new node in the place of one, with the same name and ports; its data may be broken or lost
+    /// Replace a node with a new one that has the same name and ports; works even if its data is corrupt or lost
     Replace {
-        /// node-1 and so on, or leader; with --url, a member's id
+        /// A node name such as node-1, or leader; with --url, a member ID
         node: String,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
     /// Remove a node from the cluster
     Remove {
-        /// node-1 and so on, or leader; with --url, a member's id
+        /// A node name such as node-1, or leader; with --url, a member ID
         node: String,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
-    /// Bring all nodes to a newer OpenBao, one by one, the leader last; continues an upgrade that was interrupted
+    /// Upgrade OpenBao one node at a time, the leader last; resumes an interrupted upgrade
     Upgrade {
-        /// The version, such as 2.7.2 [default: the newest that is found]
+        /// The version, such as 2.7.2 [default: the newest one installed]
         #[arg(long)]
         version: Option<String>,
         #[command(flatten)]
-        how: How,
+        how: ChangeArgs,
     },
 }
 
 #[derive(Args)]
-pub struct How {
+pub struct ChangeArgs {
     /// Check everything and show the plan, but change nothing
     #[arg(long)]
     dry_run: bool,
-    /// A cluster on other hosts, by the addresses of its nodes or of a load balancer, with the credential in OPENBAO_*.
-    /// `remove` works there; the others print the commands for each host
+    /// Use a remote cluster: node or load balancer addresses, with the credential in OPENBAO_*. `remove` acts on it
+    /// directly; the other commands print what to run on each host
     #[arg(long, value_name = "URL", value_delimiter = ',')]
     url: Vec<String>,
-    /// With --url: check the result, after you ran the commands
+    /// With --url: check the result after you have run the printed commands
     #[arg(long, requires = "url", conflicts_with = "dry_run")]
     check: bool,
 }
 
 impl Command {
-    pub async fn run(self, place: &Place) -> Result<ExitCode> {
+    pub async fn run(self, location: &Location) -> Result<ExitCode> {
         let (Self::Add { how, .. } | Self::Replace { how, .. } | Self::Remove { how, .. } | Self::Upgrade { how, .. }) =
             &self;
         if !how.url.is_empty() {
             print(&self.on_hosts(how).await?)?;
             return Ok(ExitCode::SUCCESS);
         }
-        let mut cluster = Cluster::open(place.folder()?)?;
+        let mut cluster = Cluster::open(location.folder()?)?;
         let change = match &self {
             Self::Add { .. } => Change::Add,
             Self::Replace { node, .. } => Change::Replace(find(node, &cluster).await?),
@@ -73,23 +73,23 @@ impl Command {
         };
         let plan = cluster.plan(&change).await?;
         if plan.is_empty() {
-            print(&format!("nothing to do: all nodes have OpenBao {}\n", cluster.version()))?;
+            print(&format!("nothing to do: all nodes run OpenBao {}\n", cluster.version()))?;
         } else if how.dry_run {
             print(&plan.to_string())?;
         } else {
-            tell(plan.to_string().trim_end());
-            cluster.change(&change, &show).await?;
+            eprint_line(plan.to_string().trim_end());
+            cluster.change(&change, &print_step).await?;
             print(&cluster.status().await?.to_string())?;
         }
         Ok(ExitCode::SUCCESS)
     }
 
-    async fn on_hosts(&self, how: &How) -> Result<String> {
+    async fn on_hosts(&self, how: &ChangeArgs) -> Result<String> {
         let members = Members::look(connect(&how.url).await?).await?;
         match self {
             Self::Add { host: Some(host), .. } if how.check => members.check(Some(Members::id_on(host)), None),
             Self::Add { host: Some(host), .. } => members.to_add(host),
-            Self::Add { host: None, .. } => wrong(ErrorKind::MissingRequiredArgument, "name the new node's host"),
+            Self::Add { host: None, .. } => usage_error(ErrorKind::MissingRequiredArgument, "specify the new node's host"),
             Self::Replace { node, .. } if how.check => members.check(Some(node), None),
             Self::Replace { node, .. } => members.to_replace(node),
             Self::Remove { node, .. } if how.check => members.check_removed(node),
@@ -100,19 +100,19 @@ impl Command {
             Self::Remove { node, .. } => members.remove(node).await,
             Self::Upgrade { version, .. } if how.check => members.check(None, version.as_deref()),
             Self::Upgrade { version: Some(version), .. } => members.to_upgrade(version),
-            Self::Upgrade { version: None, .. } => wrong(ErrorKind::MissingRequiredArgument, "name the new --version"),
+            Self::Upgrade { version: None, .. } => usage_error(ErrorKind::MissingRequiredArgument, "specify the new --version"),
         }
     }
 }
 
 async fn find(node: &str, cluster: &Cluster) -> Result<NodeId> {
-    match Which::from_str(node) {
+    match NodeArg::from_str(node) {
         Ok(which) => which.find(cluster).await,
-        Err(reason) => wrong(ErrorKind::InvalidValue, &format!("{node:?} is no node: {reason}")),
+        Err(reason) => usage_error(ErrorKind::InvalidValue, &format!("{node:?} is not a node: {reason}")),
     }
 }
 
-/// Ends the program as for every wrong argument.
-fn wrong(kind: ErrorKind, text: &str) -> ! {
+/// Exits with a usage error in clap's format.
+fn usage_error(kind: ErrorKind, text: &str) -> ! {
     Cli::command().error(kind, text).exit()
 }

@@ -1,4 +1,4 @@
-//! The content of a verified snapshot file: its Raft metadata, and whether unseal keys open it.
+//! Reads a snapshot file's Raft metadata, and checks whether unseal keys can decrypt it.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};
@@ -10,14 +10,14 @@ use base64ct::{Base64, Encoding};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-/// The size of a read. The first one includes the first tar header, however the file is compressed.
+/// The read buffer size. The first read includes the first tar header at any compression level.
 const CHUNK: usize = 64 * 1024;
 
-/// What a snapshot file says about itself.
+/// The metadata of a verified snapshot file.
 #[derive(Clone, Debug)]
 pub(super) struct Archive {
     pub meta: Meta,
-    /// When it was made, in seconds since the Unix epoch, by the clock of the node that made it.
+    /// The creation time in seconds since the Unix epoch, according to the node's clock.
     pub taken: u64,
     sealed: Vec<u8>,
 }
@@ -35,18 +35,18 @@ pub(super) struct Configuration {
     pub servers: Vec<Member>,
 }
 
-/// A node of the cluster that the snapshot was taken from.
+/// A member of the source cluster.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct Member {
     #[serde(rename = "ID")]
     pub id: String,
-    /// For the other nodes: host and port.
+    /// The cluster address, as `host:port`.
     pub address: String,
 }
 
 impl Archive {
-    /// Reads a whole file and compares its sums. Returns the reason if it is no snapshot or is damaged.
+    /// Reads a whole file and verifies its checksums. Returns the reason if it is damaged or not a snapshot.
     pub fn read(path: &Path) -> Result<Self, String> {
         let verifier = feed(path, u64::MAX).map_err(|error| error.to_string())?;
         let info = verifier.finish().map_err(|error| error.reason().unwrap_or_default().to_owned())?;
@@ -55,12 +55,12 @@ impl Archive {
         Ok(Self { meta, taken: info.created, sealed: info.sealed_checksums })
     }
 
-    /// Whether a file begins as a snapshot does. The rest may be cut off or damaged.
+    /// Returns `true` if the file starts like a snapshot. The rest may be truncated or damaged.
     pub fn begins(path: &Path) -> bool {
         feed(path, CHUNK as u64).is_ok_and(|verifier| verifier.starts_like_snapshot())
     }
 
-    /// Whether these shares of an unseal key open the cluster as the snapshot has it.
+    /// Returns `true` if the unseal key combined from `shares` decrypts the sealed checksums.
     pub fn opens_with(&self, shares: &[Zeroizing<String>]) -> bool {
         let open = || {
             let key = combine(&shares.iter().map(|share| decode(share)).collect::<Option<Vec<_>>>()?)?;
@@ -80,7 +80,7 @@ fn feed(path: &Path, limit: u64) -> io::Result<SnapshotVerifier> {
     Ok(verifier)
 }
 
-/// The first field of the Protobuf message that OpenBao writes: a nonce and what is encrypted.
+/// Extracts the first field of OpenBao's Protobuf message: the nonce followed by the ciphertext.
 fn ciphertext(message: &[u8]) -> Option<&[u8]> {
     let (0x0a, mut rest) = message.split_first().map(|(tag, rest)| (*tag, rest))? else { return None };
     let mut length = 0_usize;
@@ -98,8 +98,8 @@ fn decode(share: &str) -> Option<Zeroizing<Vec<u8>>> {
     Base64::decode_vec(share.trim()).ok().map(Zeroizing::new)
 }
 
-/// Combines shares as OpenBao splits them (Shamir's scheme over GF(2^8)): the last byte is the share's place on the
-/// polynomials, the others are their values there. A key that was not split is its only share.
+/// Combines OpenBao's Shamir shares over GF(2^8). A share's last byte is its x coordinate, and the other bytes are the
+/// y values, one per polynomial. A single share is the key itself.
 fn combine(shares: &[Zeroizing<Vec<u8>>]) -> Option<Zeroizing<Vec<u8>>> {
     if let [only] = shares {
         return Some(only.clone());
@@ -115,7 +115,7 @@ fn combine(shares: &[Zeroizing<Vec<u8>>]) -> Option<Zeroizing<Vec<u8>>> {
     Some(key)
 }
 
-/// The product in the field of AES.
+/// Multiplies in GF(2^8) with the AES polynomial.
 fn multiply(a: u8, b: u8) -> u8 {
     (0..8).rev().fold(0, |product: u8, bit| {
         let carry = if product & 0x80 == 0 { 0 } else { 0x1b };
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_make_the_key_in_any_order_and_too_few_do_not() {
+    fn combine_accepts_any_order_and_needs_enough_shares() {
         // The polynomials 7 + 3x + 5x² and 9 + x + 2x², at 1, 2, 3 and 200.
         let share = |x: u8| {
             let at = |c: [u8; 3]| c[0] ^ multiply(c[1], x) ^ multiply(c[2], multiply(x, x));
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_is_cut_off_has_no_text() {
+    fn truncated_message_has_no_ciphertext() {
         assert_eq!(ciphertext(&[0x0a, 2, 8, 9, 0x2a, 0]), Some([8, 9].as_slice()));
         for wrong in [&[][..], &[0x0a], &[0x0a, 2, 8], &[0x12, 1, 8], &[0x0a, 0xff, 0xff, 0xff, 0xff, 0xff]] {
             assert_eq!(ciphertext(wrong), None, "{wrong:?}");

@@ -1,11 +1,11 @@
-//! What the tests share: the program as a user runs it, and clusters that go away with their value.
+//! Shared test helpers: a CLI runner, and clusters that are removed on drop.
 
 #![allow(
     dead_code,
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
-    reason = "each test uses a part, and the helpers fail by panicking, as tests do"
+    reason = "each test uses only some helpers, and helpers fail by panicking"
 )]
 
 use std::env;
@@ -22,33 +22,33 @@ use baokit_openbao::Version;
 use ha_cluster::{Cluster, Options};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// How long something may take that is waited for.
+/// The timeout for `until`.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Three tests with clusters at a time: they wait most of it, but nodes that wait for a processor hold elections.
-static TURNS: Semaphore = Semaphore::const_new(3);
+/// Limits concurrent cluster tests to three. They mostly wait, but nodes that are starved of CPU start elections.
+static SLOTS: Semaphore = Semaphore::const_new(3);
 
-/// A folder for one cluster. What runs in it ends with this value, and its files are removed.
-pub struct Place {
+/// A folder for one cluster. Dropping it stops the cluster and removes the files.
+pub struct TestDir {
     path: PathBuf,
-    _turn: Option<SemaphorePermit<'static>>,
+    _slot: Option<SemaphorePermit<'static>>,
 }
 
-impl Place {
-    /// A folder that is not there yet, for one of the few clusters of its time.
+impl TestDir {
+    /// Waits for a cluster slot, and returns a folder that doesn't exist yet.
     pub async fn new() -> Self {
-        let turn = TURNS.acquire().await.unwrap();
-        let mut place = Self::beside();
-        place._turn = Some(turn);
-        place
+        let slot = SLOTS.acquire().await.unwrap();
+        let mut dir = Self::without_slot();
+        dir._slot = Some(slot);
+        dir
     }
 
-    /// Another one, beside that.
-    pub fn beside() -> Self {
+    /// Returns a folder without taking a slot.
+    pub fn without_slot() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("ha-cluster-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-        // By its real path, which is how the cluster names itself.
-        Self { path: env::temp_dir().canonicalize().unwrap().join(name), _turn: None }
+        // Use the canonical path, as the cluster does.
+        Self { path: env::temp_dir().canonicalize().unwrap().join(name), _slot: None }
     }
 
     pub fn path(&self) -> &Path {
@@ -64,16 +64,16 @@ impl Place {
         fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
     }
 
-    /// The program on this folder, not started yet.
+    /// Builds an ha-cluster command for this folder.
     pub fn command<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ha-cluster"));
         command.args(arguments).arg("--dir").arg(&self.path).stdin(Stdio::null());
         command
     }
 
-    /// Runs the program to its end.
-    pub fn run<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> Ran {
-        Ran::new(self.command(arguments).output().unwrap())
+    /// Runs ha-cluster to completion.
+    pub fn run<A: AsRef<OsStr>>(&self, arguments: impl IntoIterator<Item = A>) -> RunOutput {
+        RunOutput::new(self.command(arguments).output().unwrap())
     }
 
     pub fn open(&self) -> Cluster {
@@ -81,9 +81,9 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for TestDir {
     fn drop(&mut self) {
-        // Also where a test failed half-way, or cluster.json was broken on purpose and put back.
+        // This also cleans up after a failed test, or after cluster.json was deliberately broken and restored.
         if self.file("cluster.json").exists() {
             self.run(["down", "--delete-data"]);
         }
@@ -91,30 +91,30 @@ impl Drop for Place {
     }
 }
 
-/// What a run of the program said.
+/// The exit status and output of a command.
 #[derive(Debug, Default)]
-pub struct Ran {
+pub struct RunOutput {
     pub status: Option<i32>,
     pub out: String,
     pub err: String,
 }
 
-impl Ran {
+impl RunOutput {
     pub fn new(output: Output) -> Self {
         let text = |bytes| String::from_utf8(bytes).unwrap();
         Self { status: output.status.code(), out: text(output.stdout), err: text(output.stderr) }
     }
 
-    /// The run did what it says.
+    /// Asserts that the command succeeded.
     #[track_caller]
     pub fn ok(self) -> Self {
         assert_eq!(self.status, Some(0), "{}", self.err);
         self
     }
 
-    /// The run failed, and says these words.
+    /// Asserts that the command failed, and that stderr contains advice and each of `words`.
     #[track_caller]
-    pub fn refused(self, words: &[&str]) -> Self {
+    pub fn fails_with(self, words: &[&str]) -> Self {
         assert_eq!(self.status, Some(1), "{}{}", self.out, self.err);
         for word in words.iter().chain(&["what to do: "]) {
             assert!(self.err.contains(word), "{word:?} is missing in: {}", self.err);
@@ -123,10 +123,10 @@ impl Ran {
     }
 }
 
-/// A cluster that goes away with its value.
+/// A cluster that is removed on drop.
 pub struct Running {
     cluster: Cluster,
-    _place: Place,
+    _dir: TestDir,
 }
 
 impl Deref for Running {
@@ -137,24 +137,24 @@ impl Deref for Running {
     }
 }
 
-/// A cluster of its own for a test.
+/// Starts a new cluster for one test.
 pub async fn new_cluster(version: Version, nodes: u8) -> Running {
-    let place = Place::new().await;
+    let dir = TestDir::new().await;
     let options = Options { nodes: Some(nodes), version: Some(version.as_str().to_owned()), ..Options::default() };
-    let cluster = Cluster::up(place.path(), &options, &|_| ()).await.unwrap();
-    Running { cluster, _place: place }
+    let cluster = Cluster::up(dir.path(), &options, &|_| ()).await.unwrap();
+    Running { cluster, _dir: dir }
 }
 
-/// The code of the error that a call is meant to end with.
+/// Returns the error code of a call that is expected to fail.
 #[track_caller]
 pub fn code<T>(result: baokit::Result<T>) -> Code {
     match result {
-        Ok(_) => panic!("it should have been refused"),
+        Ok(_) => panic!("the call should have failed"),
         Err(error) => error.code(),
     }
 }
 
-/// Waits until something is true.
+/// Polls until `is_true` holds, and panics on timeout.
 pub async fn until(what: &str, is_true: impl AsyncFn() -> bool) {
     let end = Instant::now() + LIMIT;
     while !is_true().await {
