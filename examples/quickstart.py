@@ -1,4 +1,4 @@
-# Writes, reads and rotates a secret of the server that OPENBAO_URL names. In the root of the checkout, on a server in memory:
+# Writes, reads and rotates a secret on the server at OPENBAO_URL. To use an in-memory server, run from the repo root:
 #
 #     cargo run -p baokit-devserver -- target/venv/bin/python examples/quickstart.py
 

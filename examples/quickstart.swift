@@ -1,4 +1,4 @@
-// Writes, reads and rotates a secret of the server that OPENBAO_URL names. The README of the repository says how to run it.
+// Writes, reads and rotates a secret on the server at OPENBAO_URL. See docs/install/swift.md for how to run it.
 
 import Foundation
 

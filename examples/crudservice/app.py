@@ -51,7 +51,7 @@ def make_app() -> FastAPI:
 
         app.mount("/", api)
     if not authenticates():
-        # A web page could have its own name lead here, and ask as if it were a program of this machine.
+        # Prevent DNS rebinding: a web page could point its own domain at this address and send requests.
         app.add_middleware(TrustedHostMiddleware, allowed_hosts=["127.0.0.1", "localhost"])
     return app
 
@@ -65,10 +65,10 @@ def serve() -> None:
     logging.getLogger("baokit.audit").setLevel("INFO")
     host, _, port = os.environ.get("BIND", f"127.0.0.1:{os.environ.get('PORT', '8000')}").rpartition(":")
     if host != "127.0.0.1" and not authenticates():
-        raise SystemExit(f"BIND={host}:{port} lets other machines in: set SECRETS_API_REQUIRE_AUTH=true and OIDC_ISSUER")
+        raise SystemExit(f"BIND={host}:{port} allows remote access: set SECRETS_API_REQUIRE_AUTH=true and OIDC_ISSUER")
     app = make_app()
     config = uvicorn.Config(app, host=host.strip("[]"), port=int(port), proxy_headers=False, timeout_graceful_shutdown=10)
-    # With port 0 the system chooses one, so the socket comes before the greeting.
+    # Bind before printing the URL, because the OS chooses the port if it is 0.
     with config.bind_socket() as listener:
         listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # asyncio does this only for its own sockets.
         print(CALLS.format(url=f"http://127.0.0.1:{listener.getsockname()[1]}"), flush=True)
@@ -83,7 +83,7 @@ if __name__ == "__main__":
     if os.environ.get("OPENBAO_URL") or os.environ.get("ENVIRONMENT", "dev") not in ("dev", "test"):
         serve()
     else:
-        # Secrets are kept in memory until the program ends.
+        # The dev server keeps secrets in memory until the process exits.
         with DevServer() as server:
             os.environ.update(server.env)
             serve()

@@ -1,4 +1,4 @@
-"""What app.py needs of OpenBao, with baokit."""
+"""The OpenBao operations that app.py needs, implemented with baokit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The same with hvac alone. It has one node, and doesn't retry: during an election, callers get errors and old values."""
+"""The same operations with hvac. It uses one node and doesn't retry, so elections cause errors and stale reads."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ client = hvac.Client(url=os.environ.get("OPENBAO_URL"), token=os.environ.get("OP
 def parse(uri: str) -> dict[str, Any]:
     parts = URI.fullmatch(uri)
     if not parts:
-        raise InvalidRequest("this is no secret URI")
+        raise InvalidRequest("not a secret URI")
     if parts["mount"] not in os.environ.get("TENANT_ALLOWED_MOUNTS", "").split(","):
         raise InvalidRequest("the tenant may not use this mount")
     return parts.groupdict()
@@ -49,7 +49,7 @@ def rotate_now(uri: str, value: Any) -> dict[str, Any]:  # noqa: ANN401
         found = read_data(parts)
         data, old = found["data"], found["metadata"]["version"]
     except InvalidPath:
-        # A secret whose newest version is deleted ends here too, and the write below fails.
+        # This also happens if the latest version is deleted, in which case the write below fails.
         data, old = {}, 0
     if parts["key"]:
         value = {**data, **(value if isinstance(value, dict) and value.keys() == {parts["key"]} else {parts["key"]: value})}

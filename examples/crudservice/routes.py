@@ -1,4 +1,4 @@
-"""Routes of the application's own, on the three functions of by_baokit.py or by_hvac.py."""
+"""Custom routes built on the three functions in by_baokit.py or by_hvac.py."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class Rotation(BaseModel):
 def add_to(app: FastAPI, secrets: ModuleType) -> None:
     for check in ("SECRETS_API_REQUIRE_AUTH", "SECRETS_ENFORCE_SCOPES", "ENABLE_AUTHORIZATION"):
         if os.environ.get(check, "false").lower() not in ("false", "0", "no", "off"):
-            raise SystemExit(f"{check} is on, and these routes authenticate nobody: unset SECRETS_BY")
+            raise SystemExit(f"{check} is on, but these routes have no authentication: unset SECRETS_BY")
 
     @app.post("/api/secrets/rotate")
     async def rotate(rotation: Rotation) -> dict[str, Any]:

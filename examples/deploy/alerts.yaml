@@ -17,9 +17,9 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
       - alert: OpenBaoSealed
-        # A node that was unsealed since its start has two series.
+        # A node that has been unsealed since startup has two series.
         expr: max by (instance) (vault_core_unsealed) == 0
         for: 1m
         labels: { severity: critical }
@@ -30,19 +30,19 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} nodes lead, and there must be one. Restart a second one: it serves old data"
+          summary: "{{ $value }} nodes are active instead of one. Restart any extra leader: it serves stale data"
       - alert: OpenBaoNoFailureTolerated
         # Former leaders keep their last value.
         expr: max(vault_autopilot_failure_tolerance and on (instance) vault_core_active == 1) < 1
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: The cluster stops if one more node fails
+          summary: The cluster loses its quorum if one more node fails
       - alert: OpenBaoAuditFails
         expr: increase(vault_audit_log_request_failure[5m]) + increase(vault_audit_log_response_failure[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} can't write its audit, and refuses requests: look at the disk"
+          summary: "{{ $labels.instance }} can't write its audit log and is rejecting requests: check the disk"
       - alert: OpenBaoElections
         expr: sum(increase(vault_raft_state_candidate[30m])) > 5
         labels: { severity: warning }
@@ -53,7 +53,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} needs {{ $value }} ms for a request"
+          summary: "p99 request latency on {{ $labels.instance }} is {{ $value }} ms"
 
   - name: secrets-api
     rules:
@@ -62,24 +62,24 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
       - alert: SecretsApiAuditFails
         expr: increase(audit_sink_failed_total[5m]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} can't write its audit: look at the disk of AUDIT_FILE"
+          summary: "{{ $labels.instance }} can't write its audit log: check the disk that holds AUDIT_FILE"
       - alert: SecretsApiProviderUnreachable
         expr: sum by (instance, provider) (rate(provider_circuit_open_total[5m])) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} does not reach {{ $labels.provider }}"
+          summary: "{{ $labels.instance }} can't reach {{ $labels.provider }}"
       - alert: SecretsApiPdpFails
         expr: rate(pdp_error_total[5m]) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} gets no decisions from the PDP, and refuses requests"
+          summary: "{{ $labels.instance }} gets no decisions from the PDP and is rejecting requests"
       - alert: SecretsApiErrors
         expr: sum(rate(secrets_decisions_total{effect="error"}[5m])) / sum(rate(secrets_decisions_total[5m])) > 0.05
         for: 5m
@@ -91,9 +91,9 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "One request in a hundred waits {{ $value }} s for its provider"
+          summary: "p99 provider latency is {{ $value }} s"
       - alert: SecretsApiProbing
         expr: increase(tenant_mount_violation_total[15m]) + increase(anti_replay_total[15m]) > 20
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses many foreign mounts or used tokens: look into its audit"
+          summary: "{{ $labels.instance }} sees many mount violations or replayed tokens: check its audit log"

@@ -1,4 +1,5 @@
-# The nodes of compose.yaml, which gives each its name and addresses. The paths are those of OpenBao's image.
+# Shared configuration for the nodes in compose.yaml, which sets their names and addresses. Paths follow OpenBao's
+# image.
 
 ui = false
 

@@ -1,5 +1,5 @@
-# Three OpenBao nodes, Traefik and the Secrets API on one machine. Edit the lines that end in "# change". README.md says how
-# to make the certificates in the folder tls, and the file .env with the credentials of the Secrets API.
+# Three OpenBao nodes, Traefik and the Secrets API on one machine. Edit the lines that end in "# change". See README.md
+# for how to create the certificates in tls/ and the .env file with the Secrets API's credentials.
 
 x-openbao: &openbao
   image: docker.io/openbao/openbao:2.7.2
@@ -76,7 +76,7 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    # More than SHUTDOWN_TIMEOUT.
+    # Must exceed SHUTDOWN_TIMEOUT.
     stop_grace_period: 65s
     environment:
       OPENBAO_URL: https://openbao-1.internal:8200,https://openbao-2.internal:8200,https://openbao-3.internal:8200

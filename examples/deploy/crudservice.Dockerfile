@@ -1,4 +1,4 @@
-# The FastAPI application of examples/crudservice. In the root of the repository:
+# The FastAPI application in examples/crudservice. Build it from the repository root:
 #   docker build -f examples/deploy/crudservice.Dockerfile -t crudservice:0.2.0 .
 FROM docker.io/library/rust:1.95.0-slim-bookworm AS rust
 
@@ -15,7 +15,7 @@ FROM docker.io/library/python:3.13.5-slim-bookworm
 COPY --from=build /installed /usr/local
 COPY examples/crudservice /app
 USER 65532:65532
-# It refuses to serve other machines without authentication.
+# The application won't listen on a public address without authentication.
 ENV BIND=0.0.0.0:8000 ENVIRONMENT=production SECRETS_API_REQUIRE_AUTH=true
 EXPOSE 8000
 ENTRYPOINT ["python", "/app/app.py"]

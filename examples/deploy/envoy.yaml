@@ -1,4 +1,4 @@
-# Envoy 1.34 or later before an OpenBao cluster: /etc/envoy/envoy.yaml. Edit the lines that end in "# change".
+# Envoy 1.34 or later in front of an OpenBao cluster: /etc/envoy/envoy.yaml. Edit the lines that end in "# change".
 static_resources:
   listeners:
     - name: openbao
@@ -18,7 +18,7 @@ static_resources:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: openbao
                 use_remote_address: true
-                # OpenBao's own methods: LIST and SCAN.
+                # OpenBao uses the non-standard methods LIST and SCAN.
                 http_protocol_options: { allow_custom_methods: true }
                 http_filters:
                   - name: router
@@ -32,9 +32,9 @@ static_resources:
                         - match: { prefix: / }
                           route:
                             cluster: openbao
-                            # Longer than any request may take.
+                            # Longer than the slowest request.
                             timeout: 95s
-                            # Only what no node has received is sent to another one.
+                            # Retry only requests that never reached a node.
                             retry_policy: { retry_on: connect-failure, num_retries: 2 }
   clusters:
     - name: openbao
@@ -42,9 +42,9 @@ static_resources:
       dns_lookup_family: V4_PREFERRED
       connect_timeout: 2s
       common_lb_config:
-        # Or sealed nodes get requests again if more than half of the nodes are down.
+        # Disable panic mode, which would route to sealed nodes when more than half of the nodes are down.
         healthy_panic_threshold: { value: 0 }
-      # Every unsealed node serves: a standby forwards what only the leader can do.
+      # Route to every unsealed node: standbys forward requests that need the leader.
       health_checks:
         - http_health_check: { path: "/v1/sys/health?standbyok=true" }
           interval: 0.5s
@@ -56,7 +56,7 @@ static_resources:
         name: tls
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
-          # Each node's certificate must have the node's own name.
+          # Each node's certificate must include that node's host name.
           auto_host_sni: true
           auto_sni_san_validation: true
           common_tls_context:

@@ -1,9 +1,9 @@
-# The Secrets API in the namespace of OpenBao, as openbao-values.yaml installs it. Edit the lines that end in "# change".
+# The Secrets API, in the same namespace as OpenBao from openbao-values.yaml. Edit the lines that end in "# change".
 #
 #   kubectl create secret generic secrets-api --from-literal=TENANT_SALT="$(openssl rand -hex 32)"
 #   kubectl apply -f kubernetes.yaml
 #
-# It logs in with its service account: OpenBao needs the auth method kubernetes with a role secrets-api.
+# It logs in with its service account, so OpenBao needs the kubernetes auth method with a role named secrets-api.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -23,7 +23,7 @@ spec:
       labels: { app.kubernetes.io/name: secrets-api }
     spec:
       serviceAccountName: secrets-api
-      # More than SHUTDOWN_DELAY and SHUTDOWN_TIMEOUT together.
+      # Must exceed SHUTDOWN_DELAY plus SHUTDOWN_TIMEOUT.
       terminationGracePeriodSeconds: 70
       securityContext:
         runAsNonRoot: true
@@ -56,7 +56,7 @@ spec:
             - { name: SECRETS_ENFORCE_SCOPES, value: "true" }
             - { name: OIDC_ISSUER, value: "https://issuer.internal" } # change
             - { name: SECRETS_PUBLIC_URL, value: "https://secrets.internal" } # change
-            # Both replicas count the uses of a permit or a proof together: a KVv2 mount of its own.
+            # A dedicated KVv2 mount where the replicas share the use counts of permits and proofs.
             - { name: SECRETS_STORE, value: "openbao+kv2://pep/state" }
             - { name: SHUTDOWN_DELAY, value: "5" }
             - { name: SHUTDOWN_TIMEOUT, value: "60" }
@@ -99,7 +99,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: secrets-api }
 ---
-# Who may reach it: the proxy, and Prometheus.
+# Allow ingress only from the proxy and Prometheus.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

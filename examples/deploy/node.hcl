@@ -1,5 +1,5 @@
-# A node of an OpenBao 2.7 cluster: /etc/openbao/openbao.hcl. Edit the lines that end in "# change", and then on each host
-# those that end in "# change on each host". `systemctl reload openbao` reads certificates and audit devices again.
+# An OpenBao 2.7 cluster node: /etc/openbao/openbao.hcl. Edit the lines that end in "# change", and then on each host
+# those that end in "# change on each host". `systemctl reload openbao` reloads certificates and audit devices.
 
 ui           = false
 api_addr     = "https://openbao-1.internal:8200" # change on each host
@@ -12,7 +12,7 @@ storage "raft" {
   # Elections take a second or two, not ten.
   performance_multiplier = 1
 
-  # All nodes, this one too: the file needs no other change on each host.
+  # List all nodes, including this one, so that these blocks are the same on every host.
   retry_join {
     leader_api_addr     = "https://openbao-1.internal:8200" # change
     leader_ca_cert_file = "/opt/openbao/tls/ca.crt"
@@ -34,7 +34,7 @@ listener "tcp" {
   tls_key_file    = "/opt/openbao/tls/tls.key"
 }
 
-# Serves /v1/sys/metrics without a token, and nothing else. Let only Prometheus reach this port.
+# Serves only /v1/sys/metrics, without a token. Restrict this port to Prometheus.
 listener "tcp" {
   address       = "0.0.0.0:9101"
   tls_cert_file = "/opt/openbao/tls/tls.crt"
@@ -49,8 +49,8 @@ telemetry {
   disable_hostname = true
 }
 
-# OpenBao refuses every request that no audit device can record: openbao.logrotate keeps the disk
-# from filling up. A second device, on another disk, is safer still.
+# OpenBao rejects any request that no audit device can record, so openbao.logrotate keeps the disk from filling up. A
+# second device on another disk is safer still.
 audit "file" "file" {
   options {
     file_path = "/var/log/openbao/audit.log"

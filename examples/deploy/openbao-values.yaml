@@ -2,7 +2,7 @@
 #
 #   helm install openbao openbao --repo https://openbao.github.io/openbao-helm --version 0.29.2 -f openbao-values.yaml
 #
-# The secret openbao-tls has tls.crt, tls.key and ca.crt, as cert-manager writes them. The certificate is for
+# The secret openbao-tls contains tls.crt, tls.key and ca.crt, in cert-manager's layout. The certificate must cover
 # openbao-0.openbao-internal to openbao-2.openbao-internal, openbao, openbao.NAMESPACE.svc, localhost and 127.0.0.1.
 fullnameOverride: openbao
 global:
@@ -12,7 +12,7 @@ injector:
 server:
   image:
     tag: 2.7.2
-  # A sealed pod doesn't hold up the next ones.
+  # A sealed pod must not block the others from starting.
   podManagementPolicy: Parallel
   resources: # change
     requests: { cpu: 500m, memory: 512Mi }

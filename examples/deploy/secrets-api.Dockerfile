@@ -1,4 +1,4 @@
-# The Secrets API. In the root of the repository:
+# The Secrets API. Build it from the repository root:
 #   docker build -f examples/deploy/secrets-api.Dockerfile -t secrets-api:0.2.0 .
 FROM docker.io/library/rust:1.95.0-slim-bookworm AS build
 WORKDIR /source
@@ -6,7 +6,7 @@ COPY . .
 RUN cargo build --release --locked -p secrets-api
 
 FROM docker.io/library/debian:12.11-slim
-# The authorities that have signed the issuer's certificate.
+# CA certificates for verifying the OIDC issuer.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /source/target/release/secrets-api /usr/local/bin/
 USER 65532:65532

@@ -1,4 +1,4 @@
-# Traefik before an OpenBao cluster: /etc/traefik/dynamic/openbao.yaml. Edit the lines that end in "# change".
+# Traefik in front of an OpenBao cluster: /etc/traefik/dynamic/openbao.yaml. Edit the lines that end in "# change".
 http:
   routers:
     openbao:
@@ -8,7 +8,7 @@ http:
     openbao:
       loadBalancer:
         serversTransport: openbao
-        # Without it, requests also go to sealed nodes, which answer 503. A standby forwards what only the leader can do.
+        # Keeps requests away from sealed nodes, which return 503. Standbys forward requests that need the leader.
         healthCheck:
           path: /v1/sys/health?standbyok=true
           interval: 1s
@@ -19,7 +19,7 @@ http:
           - url: https://openbao-3.internal:8200 # change
   serversTransports:
     openbao:
-      # The CA of the nodes' certificates. Without it, every request is answered 500.
+      # The CA that issued the node certificates. Without it, every request fails with 500.
       rootCAs:
         - /etc/traefik/openbao-ca.crt # change
       forwardingTimeouts:

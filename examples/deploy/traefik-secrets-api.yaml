@@ -1,8 +1,8 @@
-# Traefik before the Secrets API: /etc/traefik/dynamic/secrets-api.yaml. Edit the lines that end in "# change".
+# Traefik in front of the Secrets API: /etc/traefik/dynamic/secrets-api.yaml. Edit the lines that end in "# change".
 http:
   routers:
     secrets-api:
-      # Not /metrics, which needs no token.
+      # Don't expose /metrics, which needs no token.
       rule: Host(`secrets.internal`) && PathPrefix(`/api/`) # change
       service: secrets-api
   services:

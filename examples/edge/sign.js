@@ -1,11 +1,11 @@
-// A Worker that signs what it is sent (HMAC-SHA256) with a key from OpenBao. It makes the key at the first need, so that nobody
-// ever sees it.
+// A Worker that signs request bodies (HMAC-SHA256) with a key from OpenBao. It generates the key on first use, so no
+// person ever sees it.
 
 import { Client } from "baokit";
 
 const KEY = "openbao+kv2://secret/edge/sign#key";
 const hex = (bytes) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
-/** One client for all requests, so that they share its log-in. */
+/** One client for all requests, so that they share a login. */
 let client;
 
 export default {
@@ -23,7 +23,7 @@ async function keyBytes() {
   } catch (error) {
     if (error.code !== "SECRET_NOT_FOUND") throw error;
     const key = hex(crypto.getRandomValues(new Uint8Array(32)));
-    // Of several first requests, only one writes its key. All read that one.
+    // If several first requests race, `cas: 0` lets only one write its key. All of them then read that key.
     await client.kv2("secret").write("edge/sign", { key }, { cas: 0 }).catch((error) => {
       if (error.code !== "CAS_CONFLICT") throw error;
     });

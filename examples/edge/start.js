@@ -1,4 +1,4 @@
-// Starts a Worker on this machine: `node start.js secrets-api.js`. Its env has the variables of this process.
+// Runs a Worker locally: `node start.js secrets-api.js`. The Worker's `env` gets this process's environment variables.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";

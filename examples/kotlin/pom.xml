@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A program that uses the installed library: mvn -f examples/kotlin compile exec:java -->
+<!-- An application that uses the installed library: mvn -f examples/kotlin compile exec:java -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -12,7 +12,7 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <kotlin.compiler.jvmTarget>17</kotlin.compiler.jvmTarget>
     <kotlin.version>2.2.21</kotlin.version>
-    <!-- Beside what the library leaves there, so that the sources stay clean. -->
+    <!-- Build next to the library's output to keep the source tree clean. -->
     <baokit.build>${project.basedir}/../../target/uniffi</baokit.build>
   </properties>
 

@@ -1,7 +1,7 @@
-//! baokit in a minute: write, read and rotate a secret, look at its versions, and see two refusals.
+//! baokit in a minute: write, read and rotate a secret, list its versions, and see two errors.
 //!
-//! It starts the dev server in memory, or uses the server that `OPENBAO_URL` (or `BAO_ADDR`,
-//! `VAULT_ADDR`) names, with the credential of the same environment.
+//! Uses the server at `OPENBAO_URL` (or `BAO_ADDR`, `VAULT_ADDR`) with the credential from the environment. If none is
+//! set, starts the in-memory dev server.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -15,13 +15,13 @@ quickstart: writes, reads and rotates a secret with baokit
 
 usage: cargo run -p quickstart
 
-Without settings it starts an OpenBao-compatible dev server in memory. To use a real one:
+By default, it starts an in-memory, OpenBao-compatible dev server. To use a real server:
 
   bao server -dev -dev-root-token-id=root
   OPENBAO_URL=http://127.0.0.1:8200 OPENBAO_TOKEN=root cargo run -p quickstart
 
 It needs a KVv2 mount called `secret`, and writes to secret/baokit/quickstart only.
-The exit status is 0 when every step went as it should.";
+The exit status is 0 if every step succeeded.";
 
 const SECRET: &str = "openbao+kv2://secret/baokit/quickstart";
 const TOKEN: &str = "openbao+kv2://secret/baokit/quickstart#token";
@@ -45,7 +45,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run() -> Result<()> {
-    // The server lives as long as this value.
+    // The dev server stops when `_server` is dropped.
     let (client, _server) = connect().await?;
     let node = client.settings().nodes().iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     step("connect", &format!("{node}, tenant mounts: secret"));
@@ -60,7 +60,7 @@ async fn run() -> Result<()> {
     step("rotate", &format!("{TOKEN}: {} -> {}", rotated.old_version, rotated.new_version));
 
     let token = client.read(TOKEN).await?;
-    // The only way to a value, and the one place where this program shows one.
+    // A secret's value is only available through an explicit `expose` call.
     step("expose", &format!("the token is now {:?} (shown because expose_str() was called)", token.expose_str()?));
 
     for version in client.versions(SECRET).await?.versions() {
@@ -72,7 +72,7 @@ async fn run() -> Result<()> {
     step(
         "pin",
         &format!(
-            "version {} still holds what was written first: {}",
+            "version {} still has the first value: {}",
             pinned.version(),
             pinned.expose_str()? == "first-value"
         ),
@@ -86,10 +86,10 @@ async fn run() -> Result<()> {
     Ok(())
 }
 
-/// A client for the server that the environment names, or for one in memory.
+/// Connects to the server from the environment, or starts an in-memory one.
 async fn connect() -> Result<(Client, Option<DevServer>)> {
     match Client::builder_from_env().allowed_mounts(["secret"]).deadline(Duration::from_secs(5)).build() {
-        // The environment names no server.
+        // No server is configured.
         Err(error) if error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL") => {}
         client => return Ok((client?, None)),
     }
@@ -104,11 +104,11 @@ fn step(name: &str, text: &str) {
     println!("{name:>9}  {text}");
 }
 
-/// The text of the error that a step is meant to end with.
+/// Returns the error message of a step that is expected to fail with `code`.
 fn expect<T>(result: Result<T>, code: Code) -> Result<String> {
     match result {
         Err(error) if error.code() == code => Ok(error.to_string()),
         Err(error) => Err(error),
-        Ok(_) => Err(Error::new(Code::Internal).because(format!("a step should have ended with {code}"))),
+        Ok(_) => Err(Error::new(Code::Internal).because(format!("a step should have failed with {code}"))),
     }
 }

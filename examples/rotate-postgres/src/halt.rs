@@ -1,18 +1,18 @@
-//! Simulates a process that dies in the middle of a rotation: one step never ends, until its task is dropped.
+//! Simulates a process that dies in the middle of a rotation: one step hangs until its task is dropped.
 
 use baokit::{Apply, ApplyError, Secret, SecretValue};
 use tokio::sync::Notify;
 
 use crate::TwoRoles;
 
-/// Where it stops.
+/// The step after which the rotation hangs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The new value is staged, and nothing is changed in the database.
+    /// The new value is staged, and the database is unchanged.
     Staged,
     /// The database has the new password.
     Applied,
-    /// And it works.
+    /// The new password has been tested.
     Tested,
 }
 
@@ -25,7 +25,7 @@ pub struct Halt<'a> {
 }
 
 impl<'a> Halt<'a> {
-    /// Stops after this step, and notifies `reached`.
+    /// Creates a wrapper that notifies `reached` and hangs after `step`.
     #[must_use]
     pub fn after(step: Step, roles: &'a TwoRoles, reached: &'a Notify) -> Self {
         Self { roles, after: step, reached }

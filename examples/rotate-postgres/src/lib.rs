@@ -1,17 +1,17 @@
-//! The password of a PostgreSQL role, rotated while clients go on connecting.
+//! Rotates the password of a PostgreSQL role while clients keep connecting.
 //!
-//! A role has one password, and the moment in which it changes is never the one in which all clients learn the new
-//! one. So there are two roles, `app_a` and `app_b`, with the rights of one owner, and the secret names the one that
-//! is in use: `{"user": "app_a", "password": "…"}`. A rotation gives the *other* role a new password, logs in with it,
-//! and then switches the secret. The role of before keeps its password until the next rotation, and so whoever still
-//! has the old secret is let in.
+//! A role has only one password, and clients can't all learn the new one at the instant it changes. This example
+//! therefore uses two roles, `app_a` and `app_b`, which inherit the privileges of one owner. The secret names the
+//! active one: `{"user": "app_a", "password": "…"}`. A rotation sets a new password on the *other* role, logs in with
+//! it, and then switches the secret. The previous role keeps its password until the next rotation, so clients with the
+//! old secret can still log in.
 //!
-//! | file | what it is about |
+//! | module | purpose |
 //! |---|---|
-//! | `roles` | the scheme: what the next secret is, and how it is applied, tested and undone; take this one along |
-//! | `pool` | clients that read the secret and connect, and count |
-//! | `server` | a PostgreSQL server of our own, in a folder that goes with it |
-//! | `halt` | a process that dies in the middle of a rotation |
+//! | `roles` | the scheme: builds, applies, tests and undoes the next secret; copy this into your project |
+//! | `pool` | clients that read the secret, connect, and count failures |
+//! | `server` | a temporary PostgreSQL server |
+//! | `halt` | simulates a crash in the middle of a rotation |
 
 mod halt;
 mod pool;
@@ -23,7 +23,7 @@ pub use pool::{Counts, Pool};
 pub use roles::{TwoRoles, next_secret};
 pub use server::Postgres;
 
-/// What ends this example.
+/// The error type of this example.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;
-/// A result with it.
+/// A result with this example's error type.
 pub type Result<T, E = Error> = std::result::Result<T, E>;

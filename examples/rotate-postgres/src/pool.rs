@@ -1,4 +1,4 @@
-//! Clients that read the secret and connect to the database again and again, and count failures.
+//! Clients that repeatedly read the secret and connect to the database, counting failures.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -10,14 +10,14 @@ use tokio::task::JoinSet;
 use crate::Result;
 use crate::roles::{TwoRoles, connect};
 
-/// How often each client connects before it reads the secret again. Until then it doesn't notice a rotation.
+/// How many connections a client opens before it reads the secret again and notices a rotation.
 const USES: usize = 5;
-/// How long a client waits between two connections.
+/// The pause between a client's connections.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How long all of them may take to see a new version.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// How long to wait for all clients to pick up a new version.
+const PICKUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// So many clients at work.
+/// A group of running clients.
 #[derive(Debug)]
 pub struct Pool {
     shared: Arc<Shared>,
@@ -34,19 +34,19 @@ struct Shared {
     versions: Vec<AtomicU64>,
 }
 
-/// The connections of all clients.
+/// Connection counts for all clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Counts {
-    /// Connections that were made, and did their work.
+    /// The number of connections that succeeded and ran their statement.
     pub made: u64,
-    /// Those that were refused, or could not do it.
+    /// The number of connections that were refused or whose statement failed.
     pub refused: u64,
-    /// Why the first of them was.
+    /// The reason for the first failure.
     pub first_refusal: Option<String>,
 }
 
 impl Pool {
-    /// Starts so many clients.
+    /// Starts `clients` tasks that connect with the secret at `uri`.
     #[must_use]
     pub fn start(clients: usize, client: &Client, uri: &'static str, roles: &TwoRoles) -> Self {
         let versions = (0..clients).map(|_| AtomicU64::new(0)).collect();
@@ -58,24 +58,24 @@ impl Pool {
         Self { shared, tasks }
     }
 
-    /// Waits until every client uses this version, or a later one.
+    /// Waits until every client uses `version` or a later one.
     ///
-    /// This is the one rule of the scheme: the next rotation takes the role that was in use before this version, so it
-    /// has to wait until nobody uses it. A program that rotates once a month, with clients that keep a secret for
-    /// minutes, need not ask.
+    /// The scheme has one rule: the next rotation changes the password of the previous role, so it must wait until no
+    /// client uses that role. An application that rotates monthly, with clients that cache the secret for minutes,
+    /// doesn't need this check.
     ///
     /// # Errors
-    /// Where a client does not get there within a minute.
+    /// Fails if a client doesn't pick up the version within a minute.
     pub async fn all_on(&self, version: u64) -> Result<()> {
         let all = async {
             while self.shared.versions.iter().any(|used| used.load(Ordering::Acquire) < version) {
                 tokio::time::sleep(PAUSE).await;
             }
         };
-        Ok(tokio::time::timeout(PATIENCE, all).await.map_err(|_| "a client does not see the new version")?)
+        Ok(tokio::time::timeout(PICKUP_TIMEOUT, all).await.map_err(|_| "a client did not pick up the new version")?)
     }
 
-    /// The connections so far.
+    /// Returns the counts so far.
     #[must_use]
     pub fn counts(&self) -> Counts {
         Counts {
@@ -85,7 +85,7 @@ impl Pool {
         }
     }
 
-    /// Ends the clients, each after its current work.
+    /// Stops each client after its current batch, and returns the final counts.
     pub async fn stop(mut self) -> Counts {
         self.shared.is_over.store(true, Ordering::Relaxed);
         while self.tasks.join_next().await.is_some() {}

@@ -1,17 +1,16 @@
-//! The scheme of two roles: what the next secret is, and how it is applied, tested and undone.
+//! The two-role scheme: how the next secret is built, applied, tested and undone.
 
 use baokit::{Apply, ApplyError, Secret, SecretValue};
 use postgres_protocol::password::scram_sha_256;
 use serde_json::{Value, json};
 use tokio_postgres::{Client, Config, NoTls};
 
-/// Owns what the application works on. Nobody logs in as this role.
+/// The role that owns the application's tables. It can't log in.
 const OWNER: &str = "app_owner";
-/// Take turns.
+/// The two login roles, which alternate.
 const ROLES: [&str; 2] = ["app_a", "app_b"];
 
-/// The secret that follows: the role that is not in use now, with a new password. For
-/// [`baokit::Rotation::make`].
+/// Builds the next secret: the inactive role with a new password. Pass this to [`baokit::Rotation::make`].
 #[must_use]
 pub fn next_secret(old: Option<&Secret>, password: &SecretValue) -> Value {
     let [a, b] = ROLES;
@@ -19,23 +18,23 @@ pub fn next_secret(old: Option<&Secret>, password: &SecretValue) -> Value {
     json!({"user": if in_use == Some(a) { b } else { a }, "password": password.expose()})
 }
 
-/// The database where the roles are.
+/// Applies rotations to the two roles in a database.
 #[derive(Clone, Debug)]
 pub struct TwoRoles {
     admin: Config,
 }
 
 impl TwoRoles {
-    /// With the log-in of a role that may change these two: a superuser, or one with `CREATEROLE`.
+    /// Uses `admin` to alter the two roles. It must log in as a superuser or a role with `CREATEROLE`.
     #[must_use]
     pub fn new(admin: Config) -> Self {
         Self { admin }
     }
 
-    /// Makes the roles, which can't log in before the first rotation, and a table for them to work on.
+    /// Creates the roles and a table for them to use. They can't log in before the first rotation.
     ///
     /// # Errors
-    /// Those of PostgreSQL.
+    /// Returns any PostgreSQL error.
     pub async fn set_up(&self) -> crate::Result<()> {
         let [a, b] = ROLES;
         let statements = format!(
@@ -48,19 +47,19 @@ impl TwoRoles {
         Ok(connect(&self.admin).await?.batch_execute(&statements).await?)
     }
 
-    /// The password as PostgreSQL keeps it, or none, with which a role can't log in.
+    /// Sets a role's SCRAM verifier. `None` removes the password, which disables login.
     async fn set_password(&self, role: &str, verifier: Option<&str>) -> Result<(), ApplyError> {
-        // The verifier is letters, digits and `$:+/=`, and the role is one of ours: neither needs an escape.
+        // No escaping is needed: the verifier has only letters, digits and `$:+/=`, and the role is one of `ROLES`.
         let password = verifier.map_or_else(|| "NULL".to_owned(), |verifier| format!("'{verifier}'"));
         let admin = connect(&self.admin).await.map_err(|error| failed("the administrator can't log in", &error))?;
         let statement = format!("ALTER ROLE {role} PASSWORD {password}");
         admin.batch_execute(&statement).await.map_err(|error| failed("the password can't be set", &error))
     }
 
-    /// The log-in that a secret holds.
+    /// Returns the connection settings for the user and password in `secret`.
     ///
     /// # Errors
-    /// A reason where it is no user and password of this scheme.
+    /// Fails unless the secret has a password and names one of the two roles.
     pub fn login(&self, secret: &Value) -> Result<Config, ApplyError> {
         let (role, password) = parts(secret)?;
         let mut config = self.admin.clone();
@@ -70,14 +69,14 @@ impl TwoRoles {
 }
 
 impl Apply for TwoRoles {
-    /// Setting a password again does no harm, so that a rotation that was cut off can begin here anew.
+    /// Sets the new password. This is idempotent, so an interrupted rotation can repeat it.
     async fn apply(&self, _old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
         let (role, password) = parts(new.expose())?;
-        // Made here, so that the password is in no statement, and in no log of statements.
+        // Hash the password locally to keep it out of the statement and the server's statement log.
         self.set_password(role, Some(&scram_sha_256(password.as_bytes()))).await
     }
 
-    /// Logs in, and looks whether the role may do what the application does.
+    /// Logs in and checks that the role has the permissions that the application needs.
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
         let config = self.login(new.expose())?;
         let client = connect(&config).await.map_err(|error| failed("the new role can't log in", &error))?;
@@ -85,7 +84,7 @@ impl Apply for TwoRoles {
         client.batch_execute(select).await.map_err(|error| failed("the new role may not read", &error))
     }
 
-    /// Takes the new password away. The one before it was replaced already, and the secret does not name this role.
+    /// Removes the new password. The role's previous password is already gone, and the secret doesn't name this role.
     async fn undo(&self, _old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
         match parts(new.expose()) {
             Ok((role, _)) => self.set_password(role, None).await,
@@ -95,18 +94,18 @@ impl Apply for TwoRoles {
     }
 }
 
-/// User and password, where the user is one of the two: a secret is data from outside, and its user is going to be a
-/// part of a statement.
+/// Extracts the user and password. The user must be one of `ROLES`, because the secret is untrusted input and the name
+/// is interpolated into SQL.
 fn parts(secret: &Value) -> Result<(&'static str, &str), ApplyError> {
     let field = |name| secret.get(name).and_then(Value::as_str);
     let role = ROLES.into_iter().find(|role| field("user") == Some(role));
     match (role, field("password")) {
         (Some(role), Some(password)) => Ok((role, password)),
-        _ => Err(ApplyError::new("the secret is no user and password of this scheme")),
+        _ => Err(ApplyError::new("the secret needs a password and one of the two roles as its user")),
     }
 }
 
-/// PostgreSQL's own words name roles and tables, and no password.
+/// Wraps a PostgreSQL error. Its messages mention roles and tables, but never passwords.
 fn failed(what: &str, error: &tokio_postgres::Error) -> ApplyError {
     match error.as_db_error() {
         Some(said) => ApplyError::new(format!("{what}: {}", said.message())),
@@ -114,10 +113,10 @@ fn failed(what: &str, error: &tokio_postgres::Error) -> ApplyError {
     }
 }
 
-/// A connection, which ends when the client is dropped.
+/// Opens a connection, which closes when the client is dropped.
 pub(crate) async fn connect(config: &Config) -> Result<Client, tokio_postgres::Error> {
     let (client, connection) = config.connect(NoTls).await?;
-    // What goes wrong here is told to the client's next statement too.
+    // Connection errors also surface on the client's next statement.
     tokio::spawn(async move { drop(connection.await) });
     Ok(client)
 }

@@ -1,5 +1,4 @@
-//! A PostgreSQL server of our own on 127.0.0.1, in a temporary folder that goes with it. A cluster of the system is
-//! neither used nor touched.
+//! A private PostgreSQL server on 127.0.0.1, in a temporary folder. The system's own cluster is never touched.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -17,19 +16,19 @@ use tokio_postgres::Config;
 use crate::Result;
 use crate::roles::connect;
 
-/// Where Debian puts the programs of each version, which are not on the PATH.
+/// Where Debian installs each version's binaries, which are not on `PATH`.
 const DEBIAN: &str = "/usr/lib/postgresql";
-/// The role that may do everything.
+/// The superuser role.
 const ADMIN: &str = "admin";
-/// How long the server may take to start, on a busy machine.
-const START: Duration = Duration::from_secs(60);
-/// How long it may take to end, before it is killed.
-const END: Duration = Duration::from_secs(10);
+/// How long the server may take to start on a busy machine.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long the server may take to shut down before it is killed.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A running server. Dropping it ends it and removes its folder.
+/// A running server. Dropping it stops the server and removes its folder.
 #[derive(Debug)]
 pub struct Postgres {
-    // Ended before the folder goes.
+    // Declared first, so that the server stops before its folder is removed.
     server: Server,
     _folder: Folder,
     admin: Config,
@@ -37,11 +36,11 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Makes a cluster and starts it. PostgreSQL refuses to run as root; started as root, it runs as `postgres`, or as
-    /// `nobody`.
+    /// Creates a database cluster and starts it. PostgreSQL refuses to run as root, so for root it runs as `postgres`
+    /// or `nobody`.
     ///
     /// # Errors
-    /// Where PostgreSQL is not installed, or does not start.
+    /// Fails if PostgreSQL is not installed or doesn't start.
     pub async fn start() -> Result<Self> {
         let programs = programs()?;
         let user = User::unprivileged()?;
@@ -68,7 +67,7 @@ impl Postgres {
         let child = user
             .command(&programs.join("postgres"), &folder)
             .args([OsStr::new("-D"), data.as_os_str(), "-p".as_ref(), port.to_string().as_ref()])
-            // Only this machine's programs; and as the folder does not outlive them, nothing need reach the disk.
+            // Listen on loopback only. The data is temporary, so skip fsync.
             .args(["-c", "listen_addresses=127.0.0.1", "-c", "unix_socket_directories=", "-c", "fsync=off"])
             .args(["-c", "max_connections=200"])
             .stdout(log.try_clone()?)
@@ -82,38 +81,38 @@ impl Postgres {
         Ok(Self { server, _folder: folder, admin, version })
     }
 
-    /// The log-in of the role that may do everything.
+    /// Returns the connection settings for the superuser.
     #[must_use]
     pub fn admin(&self) -> &Config {
         &self.admin
     }
 
-    /// The version that the server says it is.
+    /// Returns the version that the server reports.
     #[must_use]
     pub fn version(&self) -> &str {
         &self.version
     }
 
-    /// The number of its process.
+    /// Returns the process ID.
     #[must_use]
     pub fn pid(&self) -> u32 {
         self.server.0.id()
     }
 
-    /// The port on 127.0.0.1.
+    /// Returns the port on 127.0.0.1.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.admin.get_ports().first().copied().unwrap_or_default()
     }
 }
 
-/// Waits until it lets the administrator in.
+/// Waits until the superuser can log in, and returns the server version.
 async fn version_of(admin: &Config, server: &mut Server, folder: &Folder) -> Result<String> {
     let start = Instant::now();
     loop {
         match connect(admin).await {
             Ok(client) => return Ok(client.query_one("SHOW server_version", &[]).await?.try_get(0)?),
-            Err(error) if start.elapsed() > START || server.0.try_wait()?.is_some() => {
+            Err(error) if start.elapsed() > START_TIMEOUT || server.0.try_wait()?.is_some() => {
                 let log = fs::read_to_string(folder.path("log")).unwrap_or_default();
                 return Err(format!("PostgreSQL did not start: {error}\n{log}").into());
             }
@@ -122,7 +121,7 @@ async fn version_of(admin: &Config, server: &mut Server, folder: &Folder) -> Res
     }
 }
 
-/// The folder with `initdb` and `postgres`: that on the PATH, else Debian's newest.
+/// Finds the folder with `initdb` and `postgres`: on `PATH`, or else Debian's newest version.
 fn programs() -> Result<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut debian: Vec<(u32, PathBuf)> = fs::read_dir(DEBIAN)
@@ -156,7 +155,7 @@ impl User {
         };
         match find("postgres").or_else(|| find("nobody")) {
             Some(ids) => Ok(Self(Some(ids))),
-            None => Err("PostgreSQL refuses to run as root, and there is neither a user postgres nor nobody".into()),
+            None => Err("PostgreSQL refuses to run as root, and neither the user postgres nor nobody exists".into()),
         }
     }
 
@@ -170,7 +169,7 @@ impl User {
     fn command(self, program: &Path, folder: &Folder) -> Command {
         let mut command = Command::new(program);
         command.current_dir(&folder.0).stdin(Stdio::null());
-        // Variables such as PGHOST would lead to another cluster.
+        // Variables such as PGHOST could point to another cluster.
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("PG") {
                 command.env_remove(name);
@@ -183,7 +182,7 @@ impl User {
     }
 }
 
-/// A folder that is removed when this is dropped.
+/// A folder that is removed on drop.
 #[derive(Debug)]
 struct Folder(PathBuf);
 
@@ -208,20 +207,20 @@ impl Drop for Folder {
     }
 }
 
-/// A process that ends when this is dropped.
+/// A server process that is stopped on drop.
 #[derive(Debug)]
 struct Server(Child);
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // SIGINT is PostgreSQL's fast shutdown: it closes all connections and ends in order.
+        // SIGINT is PostgreSQL's fast shutdown: it closes all connections and exits cleanly.
         let pid = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw);
         if let Some(pid) = pid.filter(|_| matches!(self.0.try_wait(), Ok(None))) {
             let _ = kill_process(pid, Signal::INT);
         }
         let start = Instant::now();
         while matches!(self.0.try_wait(), Ok(None)) {
-            if start.elapsed() > END {
+            if start.elapsed() > SHUTDOWN_TIMEOUT {
                 let _ = self.0.kill();
                 let _ = self.0.wait();
             }

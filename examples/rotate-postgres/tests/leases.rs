@@ -1,10 +1,10 @@
-//! Leases: users of a real PostgreSQL that OpenBao makes, lengthens and takes away again. Both versions.
+//! Tests leases with real PostgreSQL users that OpenBao creates, renews and revokes, on both OpenBao versions.
 
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers fail by panicking"
 )]
 
 use std::time::Duration;
@@ -22,7 +22,7 @@ fn code<T: std::fmt::Debug>(result: baokit::Result<T>) -> Code {
     result.unwrap_err().code()
 }
 
-/// Writes as an administrator what is not modelled.
+/// Sends a raw admin request to an endpoint that has no typed API.
 async fn put(admin: &Client, path: &str, body: Value) {
     admin.request("POST", path, Some(SecretValue::from(body))).await.unwrap_or_else(|e| panic!("{path}: {e}"));
 }
@@ -80,7 +80,7 @@ async fn leases(version: Version) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(login.connect(NoTls).await.is_err(), "the user is gone");
-    // The lease goes a moment after its user.
+    // The lease is deleted shortly after the database user.
     for _ in 0..500 {
         if admin.sys().lookup_lease(&lease).await.is_err() {
             break;
@@ -98,12 +98,12 @@ async fn leases(version: Version) {
 }
 
 #[tokio::test]
-async fn users_of_a_database_are_lengthened_and_revoked_by_their_leases_on_2_7_2() {
+async fn database_leases_are_renewed_and_revoked_on_2_7_2() {
     leases(Version::V2_7_2).await;
 }
 
 #[tokio::test]
-async fn users_of_a_database_are_lengthened_and_revoked_by_their_leases_on_2_6_2() {
+async fn database_leases_are_renewed_and_revoked_on_2_6_2() {
     leases(Version::V2_6_2).await;
 }
 
@@ -129,7 +129,7 @@ async fn post(api: &SecretsApi, path: &str, mut body: Value) -> Value {
 }
 
 #[tokio::test]
-async fn secrets_api_reports_no_more_time_than_its_token_has() {
+async fn secrets_api_caps_lease_duration_at_token_ttl() {
     let server = Server::start(Version::V2_7_2).unwrap();
     let admin = Client::builder().url(server.url()).token("root").build().unwrap();
     let _postgres = database(&admin).await;

@@ -1,11 +1,11 @@
-//! The example on a real PostgreSQL server: as a user runs it, with steps that fail, and cut off after each step.
+//! Tests the example on a real PostgreSQL server: end to end, with failing steps, and interrupted after each step.
 //! Needs PostgreSQL.
 
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers fail by panicking"
 )]
 
 use std::future::poll_fn;
@@ -21,25 +21,25 @@ use tokio_postgres::{Config, NoTls};
 
 const SECRET: &str = "openbao+kv2://secret/app/database";
 
-/// Both servers, with the roles and version 1 of the secret, of `app_a`.
-struct Place {
+/// PostgreSQL and a dev server, with the roles created and version 1 of the secret naming `app_a`.
+struct Fixture {
     postgres: Postgres,
     server: DevServer,
     client: Client,
     roles: TwoRoles,
 }
 
-impl Place {
+impl Fixture {
     async fn new() -> Self {
         let postgres = Postgres::start().await.unwrap();
         let server = DevServer::start().await.unwrap();
         let roles = TwoRoles::new(postgres.admin().clone());
         roles.set_up().await.unwrap();
         let client = client(&server);
-        let place = Self { postgres, server, client, roles };
-        place.rotate().await.unwrap();
-        assert_eq!((place.version().await, place.user().await.as_str()), (1, "app_a"));
-        place
+        let fixture = Self { postgres, server, client, roles };
+        fixture.rotate().await.unwrap();
+        assert_eq!((fixture.version().await, fixture.user().await.as_str()), (1, "app_a"));
+        fixture
     }
 
     fn rotation(&self) -> Rotation {
@@ -63,8 +63,8 @@ impl Place {
         self.roles.login(secret.expose()).unwrap()
     }
 
-    /// Whether the user and password of a version are let in.
-    async fn lets_in(&self, version: u64) -> bool {
+    /// Returns `true` if the credentials in `version` can log in.
+    async fn can_log_in(&self, version: u64) -> bool {
         self.login(version).await.connect(NoTls).await.is_ok()
     }
 
@@ -88,13 +88,13 @@ impl Place {
         }
     }
 
-    /// How often the secret was written.
+    /// Returns the number of writes to the secret.
     fn writes(&self) -> usize {
         let log = self.server.requests();
         log.iter().filter(|it| it.method == "POST" && it.target == "/v1/secret/data/app/database").count()
     }
 
-    /// Begins a rotation and drops it where it is to be cut off; the operation id remains.
+    /// Starts a rotation and drops it at the given point. Returns the operation ID.
     async fn cut(&self, at: Cut) -> String {
         let rotation = self.rotation();
         match at {
@@ -102,17 +102,17 @@ impl Place {
                 let reached = Notify::new();
                 let dies = Halt::after(step, &self.roles, &reached);
                 tokio::select! {
-                    result = self.client.rotate_applied(SECRET, &rotation, &dies) => panic!("it is over: {result:?}"),
+                    result = self.client.rotate_applied(SECRET, &rotation, &dies) => panic!("the rotation finished: {result:?}"),
                     () = reached.notified() => {}
                 }
             }
             Cut::Written => {
                 let before = self.writes();
                 let mut work = Box::pin(self.client.rotate_applied(SECRET, &rotation, &self.roles));
-                // Looked at before the answer is: what follows the write is not begun.
+                // Check before polling, so that the rotation never sees the write's response.
                 poll_fn(|context| match self.writes() > before {
                     true => Poll::Ready(()),
-                    false => work.as_mut().poll(context).map(|result| panic!("it is over: {result:?}")),
+                    false => work.as_mut().poll(context).map(|result| panic!("the rotation finished: {result:?}")),
                 })
                 .await;
             }
@@ -127,7 +127,7 @@ enum Cut {
     Written,
 }
 
-/// A process of its own.
+/// Returns a new client, which stands in for a separate process.
 fn client(server: &DevServer) -> Client {
     Client::builder().url(server.url()).token(server.root_token()).allowed_mounts(["secret"]).build().unwrap()
 }
@@ -137,7 +137,7 @@ fn leftovers(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_example_ends_well_and_leaves_nothing_behind() {
+fn example_succeeds_and_leaves_no_files() {
     let folder = std::env::temp_dir().join(format!("test-of-rotate-postgres-{}", std::process::id()));
     std::fs::create_dir(&folder).unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_rotate-postgres"));
@@ -158,90 +158,90 @@ fn the_example_ends_well_and_leaves_nothing_behind() {
 }
 
 #[tokio::test]
-async fn the_role_of_before_is_let_in_until_the_next_rotation() {
-    let place = Place::new().await;
+async fn previous_role_can_log_in_until_next_rotation() {
+    let fixture = Fixture::new().await;
     for (version, user) in [(2, "app_b"), (3, "app_a"), (4, "app_b")] {
-        let done = place.rotate().await.unwrap();
-        assert_eq!((done.new_version, place.user().await.as_str()), (version, user));
-        assert!(place.lets_in(version).await && place.lets_in(version - 1).await);
-        assert!(version < 3 || !place.lets_in(version - 2).await);
+        let done = fixture.rotate().await.unwrap();
+        assert_eq!((done.new_version, fixture.user().await.as_str()), (version, user));
+        assert!(fixture.can_log_in(version).await && fixture.can_log_in(version - 1).await);
+        assert!(version < 3 || !fixture.can_log_in(version - 2).await);
     }
-    let process = format!("/proc/{}", place.postgres.pid());
+    let process = format!("/proc/{}", fixture.postgres.pid());
     assert!(Path::new(&process).exists());
-    drop(place);
+    drop(fixture);
     assert!(!Path::new(&process).exists());
 }
 
 #[tokio::test]
-async fn a_step_that_fails_is_undone_and_the_secret_is_as_it_was() {
-    let place = Place::new().await;
-    place.rotate().await.unwrap();
-    place.rotate().await.unwrap();
-    // The new password is set, and the log-in with it is refused.
-    place.execute("ALTER ROLE app_b NOLOGIN").await;
-    let error = place.rotate().await.unwrap_err();
+async fn failed_step_is_undone_and_secret_is_unchanged() {
+    let fixture = Fixture::new().await;
+    fixture.rotate().await.unwrap();
+    fixture.rotate().await.unwrap();
+    // Setting the new password succeeds, but logging in with it fails.
+    fixture.execute("ALTER ROLE app_b NOLOGIN").await;
+    let error = fixture.rotate().await.unwrap_err();
     assert_eq!(error.code(), Code::RotationFailed);
     assert!(error.to_string().contains("test failed: the new role can't log in"), "{error}");
-    assert_eq!((place.version().await, place.user().await.as_str(), place.has_stage()), (3, "app_a", false));
-    assert!(place.lets_in(3).await);
-    // Nobody knows a password of the other role now.
-    place.execute("ALTER ROLE app_b LOGIN").await;
-    let (client, connection) = place.postgres.admin().connect(NoTls).await.unwrap();
+    assert_eq!((fixture.version().await, fixture.user().await.as_str(), fixture.has_stage()), (3, "app_a", false));
+    assert!(fixture.can_log_in(3).await);
+    // The undo step has removed the other role's password.
+    fixture.execute("ALTER ROLE app_b LOGIN").await;
+    let (client, connection) = fixture.postgres.admin().connect(NoTls).await.unwrap();
     tokio::spawn(connection);
     let none = "SELECT rolpassword IS NULL FROM pg_authid WHERE rolname = 'app_b'";
     assert!(client.query_one(none, &[]).await.unwrap().get::<_, bool>(0));
 
-    // Without the rights of the owner the log-in does not help.
-    place.execute("REVOKE app_owner FROM app_b").await;
-    let error = place.rotate().await.unwrap_err();
+    // The login succeeds, but the role lacks the owner's privileges.
+    fixture.execute("REVOKE app_owner FROM app_b").await;
+    let error = fixture.rotate().await.unwrap_err();
     assert!(error.to_string().contains("test failed: the new role may not read: permission denied"), "{error}");
-    place.execute("GRANT app_owner TO app_b").await;
-    assert_eq!((place.rotate().await.unwrap().new_version, place.user().await.as_str()), (4, "app_b"));
+    fixture.execute("GRANT app_owner TO app_b").await;
+    assert_eq!((fixture.rotate().await.unwrap().new_version, fixture.user().await.as_str()), (4, "app_b"));
 
-    // The database can't be reached at all.
-    let mut nowhere = place.postgres.admin().clone();
+    // The administrator can't connect at all.
+    let mut nowhere = fixture.postgres.admin().clone();
     nowhere.password("wrong");
     let nowhere = TwoRoles::new(nowhere);
-    let error = place.client.rotate_applied(SECRET, &place.rotation(), &nowhere).await.unwrap_err();
+    let error = fixture.client.rotate_applied(SECRET, &fixture.rotation(), &nowhere).await.unwrap_err();
     assert!(error.to_string().contains("apply failed: the administrator can't log in"), "{error}");
-    assert!(place.lets_in(4).await);
-    assert_eq!(place.version().await, 4);
-    // What could not be undone is to be resumed: it still has its lease.
-    assert_eq!(place.rotate().await.unwrap_err().code(), Code::RotationInProgress);
+    assert!(fixture.can_log_in(4).await);
+    assert_eq!(fixture.version().await, 4);
+    // A rotation that couldn't be undone keeps its lease until it is resumed.
+    assert_eq!(fixture.rotate().await.unwrap_err().code(), Code::RotationInProgress);
 }
 
 #[tokio::test]
-async fn cut_off_after_each_step_and_resumed_it_makes_one_version_and_leaves_no_stage() {
-    let place = Place::new().await;
+async fn resumed_rotation_writes_one_version_and_removes_stage() {
+    let fixture = Fixture::new().await;
     let steps = [Cut::After(Step::Staged), Cut::After(Step::Applied), Cut::After(Step::Tested), Cut::Written];
     for (before, cut) in (1..).zip(steps) {
-        let op = place.cut(cut).await;
+        let op = fixture.cut(cut).await;
         let is_written = matches!(cut, Cut::Written);
-        assert_eq!((place.version().await, place.has_stage()), (before + u64::from(is_written), true), "{cut:?}");
-        assert!(place.lets_in(before).await, "{cut:?}: who has the secret of before is let in");
-        // Who does not have the id waits.
-        assert_eq!(place.rotate().await.unwrap_err().code(), Code::RotationInProgress, "{cut:?}");
+        assert_eq!((fixture.version().await, fixture.has_stage()), (before + u64::from(is_written), true), "{cut:?}");
+        assert!(fixture.can_log_in(before).await, "{cut:?}: the previous secret still works");
+        // A caller without the operation ID has to wait.
+        assert_eq!(fixture.rotate().await.unwrap_err().code(), Code::RotationInProgress, "{cut:?}");
 
-        let another = client(&place.server);
+        let another = client(&fixture.server);
         let resumed = another.resume_rotation(op).generate(Generator::new().length(40)).make(next_secret);
         for _ in 0..2 {
-            let done = another.rotate_applied(SECRET, &resumed, &place.roles).await.unwrap();
-            assert_eq!((done.old_version, done.new_version, place.version().await), (before, before + 1, before + 1));
-            assert!(!place.has_stage(), "{cut:?}");
-            assert!(place.lets_in(before).await && place.lets_in(before + 1).await, "{cut:?}");
+            let done = another.rotate_applied(SECRET, &resumed, &fixture.roles).await.unwrap();
+            assert_eq!((done.old_version, done.new_version, fixture.version().await), (before, before + 1, before + 1));
+            assert!(!fixture.has_stage(), "{cut:?}");
+            assert!(fixture.can_log_in(before).await && fixture.can_log_in(before + 1).await, "{cut:?}");
         }
     }
 }
 
 #[tokio::test]
-async fn a_secret_that_names_another_role_touches_nothing() {
-    let place = Place::new().await;
-    let wrong = place
+async fn secret_with_unknown_role_is_rejected() {
+    let fixture = Fixture::new().await;
+    let wrong = fixture
         .client
         .rotation()
         .make(|_, password| serde_json::json!({"user": "admin\" SUPERUSER; --", "password": password.expose()}));
-    let error = place.client.rotate_applied(SECRET, &wrong, &place.roles).await.unwrap_err();
+    let error = fixture.client.rotate_applied(SECRET, &wrong, &fixture.roles).await.unwrap_err();
     assert_eq!(error.code(), Code::RotationFailed);
-    assert_eq!((place.version().await, place.has_stage()), (1, false));
-    place.rotate().await.unwrap();
+    assert_eq!((fixture.version().await, fixture.has_stage()), (1, false));
+    fixture.rotate().await.unwrap();
 }

@@ -1,7 +1,6 @@
-//! A cluster of OpenBao that stores its data in PostgreSQL. What it says of its state is a position in PostgreSQL's
-//! log.
+//! Tests an OpenBao cluster with PostgreSQL storage, whose state index is a position in PostgreSQL's write-ahead log.
 
-#![allow(clippy::unwrap_used, reason = "the helpers of tests fail by panicking, as tests do")]
+#![allow(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 use baokit::Client;
 use baokit::sys::MountConfig;
@@ -11,7 +10,7 @@ use rotate_postgres::Postgres;
 use serde_json::{Value, json};
 
 #[tokio::test]
-async fn openbao_on_postgresql_counts_by_positions_in_its_log() {
+async fn postgresql_storage_uses_wal_position_as_index() {
     let postgres = Postgres::start().await.unwrap();
     let (user, password) = (postgres.admin().get_user().unwrap(), postgres.admin().get_password().unwrap());
     let password = std::str::from_utf8(password).unwrap();
