@@ -1,7 +1,7 @@
-//! What the cache costs: the time of a read that it answers, of a few secrets and of many, and the memory
-//! of each secret. Figures to look at, never a verdict; `tests/bench/run --times` starts it.
+//! Measures the latency of a hit in a small and a large cache, and the memory used per secret.
+//! The results are informational and never fail a run. Run with `tests/bench/run --times`.
 
-#![allow(missing_docs, reason = "it is a program")]
+#![allow(missing_docs, reason = "benchmark binary")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::hint::black_box;
@@ -13,21 +13,21 @@ use baokit_core::SecretUri;
 
 const FEW: usize = 100;
 const MANY: usize = 100_000;
-/// Reads in one sample.
+/// Reads per sample.
 const READS: usize = 5_000;
-/// The best of so many samples counts: whatever else runs on the machine only adds.
+/// Samples per measurement. The fastest is reported, because noise can only add time.
 const SAMPLES: usize = 60;
 
-/// The bytes that are allocated, as they were asked for.
+/// Bytes currently allocated, excluding allocator overhead.
 static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
 
-struct Counting;
+struct CountingAllocator;
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-#[allow(unsafe_code, reason = "an allocator can't be written without; it hands everything on to the system's")]
-unsafe impl GlobalAlloc for Counting {
+#[allow(unsafe_code, reason = "GlobalAlloc is an unsafe trait; this only forwards to the system allocator")]
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         ALLOCATED.fetch_add(layout.size(), Ordering::Relaxed);
         unsafe { System.alloc(layout) }
@@ -39,14 +39,14 @@ unsafe impl GlobalAlloc for Counting {
     }
 }
 
-/// The nanoseconds of one read, of these keys in turn.
+/// Returns the mean nanoseconds per read, cycling through `keys`.
 fn sample<T>(keys: &[T], read: impl Fn(&T)) -> f64 {
     let start = Instant::now();
     keys.iter().cycle().take(READS).for_each(read);
     start.elapsed().as_nanos() as f64 / READS as f64
 }
 
-/// The best of several samples in each of two caches, taken in turn, so that both have the same weather.
+/// Returns the fastest sample for each cache. Samples alternate so that noise affects both equally.
 fn compare<T>(caches: [(&Cached, &[T]); 2], read: impl Fn(&Cached, &T)) -> [f64; 2] {
     let mut best = [f64::MAX; 2];
     for _ in 0..SAMPLES {
@@ -57,9 +57,9 @@ fn compare<T>(caches: [(&Cached, &[T]); 2], read: impl Fn(&Cached, &T)) -> [f64;
     best
 }
 
-fn uris(places: impl Iterator<Item = usize>) -> (Vec<String>, Vec<SecretUri>) {
-    let texts: Vec<_> = places.map(Cached::uri).collect();
-    let parsed = texts.iter().map(|text| SecretUri::parse(text).expect("it is legal")).collect();
+fn uris(indices: impl Iterator<Item = usize>) -> (Vec<String>, Vec<SecretUri>) {
+    let texts: Vec<_> = indices.map(Cached::uri).collect();
+    let parsed = texts.iter().map(|text| SecretUri::parse(text).expect("valid URI")).collect();
     (texts, parsed)
 }
 
@@ -69,7 +69,7 @@ fn row(name: &str, [few, many]: [f64; 2]) {
 
 fn main() {
     if !std::env::args().any(|argument| argument == "--bench") {
-        // A test of all targets only wants to see it compile.
+        // Under `cargo test --all-targets`, it only needs to compile.
         return;
     }
     let few = Cached::new(FEW);
@@ -79,15 +79,15 @@ fn main() {
     println!("each of {MANY} cached secrets takes {:.0} bytes beyond its {DATA} bytes of data", bytes - DATA as f64);
 
     let (texts, parsed) = uris(0..FEW);
-    println!("\n{:<44}{:>10}{:>18}{:>13}", "a cached read", "of 100", "of 100,000", "ratio");
-    // The same 100 in both: what a program reads again and again, among all that it has ever read.
+    println!("\n{:<44}{:>10}{:>18}{:>13}", "cached read", "of 100", "of 100,000", "ratio");
+    // The same 100 secrets in both caches: a small working set among everything the application has read.
     let from_parsed = |cache: &Cached, uri: &SecretUri| drop(black_box(cache.read_uri(uri)));
-    row("100 secrets in turn, from parsed URIs", compare([(&few, &parsed[..]), (&many, &parsed[..])], from_parsed));
+    row("100 secrets, parsed URIs", compare([(&few, &parsed[..]), (&many, &parsed[..])], from_parsed));
     let from_text = |cache: &Cached, text: &String| drop(black_box(cache.read(text)));
-    row("100 secrets in turn, from text", compare([(&few, &texts[..]), (&many, &texts[..])], from_text));
-    // What follows does not fit into the processor's caches: it is the memory that gets slower.
-    let (_, spread) = uris((0..FEW).map(|place| place * (MANY / FEW)));
-    row("100 spread over all", compare([(&few, &parsed[..]), (&many, &spread[..])], from_parsed));
-    let (_, all) = uris((0..READS).map(|place| place * 7919 % MANY));
-    row("5,000 far apart", compare([(&few, &parsed[..]), (&many, &all[..])], from_parsed));
+    row("100 secrets, URI strings", compare([(&few, &texts[..]), (&many, &texts[..])], from_text));
+    // These cases exceed the CPU caches, so the slowdown comes from memory latency.
+    let (_, spread) = uris((0..FEW).map(|index| index * (MANY / FEW)));
+    row("100 secrets spread across the cache", compare([(&few, &parsed[..]), (&many, &spread[..])], from_parsed));
+    let (_, all) = uris((0..READS).map(|index| index * 7919 % MANY));
+    row("5,000 scattered secrets", compare([(&few, &parsed[..]), (&many, &all[..])], from_parsed));
 }

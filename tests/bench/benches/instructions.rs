@@ -1,9 +1,9 @@
-//! Instructions (Callgrind) and allocations (DHAT) of the steps that every read takes.
+//! Counts instructions (Callgrind) and allocations (DHAT) for each step of a read.
 //!
-//! `tests/bench/run` starts it and compares with the baseline. What a benchmark returns is dropped
-//! outside of what is counted.
+//! `tests/bench/run` runs this and compares the counts with the baseline. Dropping a benchmark's
+//! return value is not counted.
 
-#![allow(missing_docs, reason = "the macros make public items without documentation")]
+#![allow(missing_docs, reason = "the macros generate undocumented public items")]
 
 use std::hint::black_box;
 
@@ -11,11 +11,11 @@ use baokit_bench::service::{Authenticator, Permitted};
 use baokit_bench::{Cached, ESCAPED, LONG, PINNED, TYPICAL, WHOLE, Warm};
 use baokit_core::{Result, Secret, SecretUri};
 use baokit_service::bearer::Authenticated;
-use baokit_service::{Permit, Result as Answer};
+use baokit_service::{Permit, Result as ServiceResult};
 use gungraun::{Dhat, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main};
 
-/// Parses once before it counts: the first allocation of a size costs whatever the allocator's
-/// state makes of it, which depends on the length of paths and arguments.
+/// Warms up the allocator. The cost of the first allocation of a given size depends on allocator state,
+/// which varies with the length of paths and arguments.
 fn parsed_before(uri: &'static str) -> &'static str {
     drop(black_box(SecretUri::parse(uri)));
     uri
@@ -44,17 +44,17 @@ fn read((client, uri): (Warm, &'static str)) -> (Warm, Result<Secret>) {
     (client, secret)
 }
 
-/// A cache of so many secrets, and the URI of one that was read before it counts.
+/// Returns a cache of `entries` secrets, and the URI of one that has already been read.
 fn cached(entries: usize) -> (Cached, String, SecretUri) {
     let (client, text) = (Cached::new(entries), Cached::uri(entries / 2));
-    let uri = SecretUri::parse(&text).expect("it is legal");
+    let uri = SecretUri::parse(&text).expect("valid URI");
     drop((client.read(&text), client.read_uri(&uri)));
     (client, text, uri)
 }
 
 #[library_benchmark]
 #[bench::of_100(args = (100), setup = cached)]
-// Under Valgrind more take minutes to read; the times of 100,000 are those of the bench `cache`.
+// Larger caches take minutes to fill under Valgrind. The `cache` benchmark times 100,000 entries.
 #[bench::of_2k(args = (2_000), setup = cached)]
 fn cached_parsed((client, text, uri): (Cached, String, SecretUri)) -> (Cached, String, SecretUri, Result<Secret>) {
     let secret = black_box(client.read_uri(black_box(&uri)));
@@ -68,7 +68,7 @@ fn cached_text((client, text, uri): (Cached, String, SecretUri)) -> (Cached, Str
     (client, text, uri, secret)
 }
 
-/// A service that has permitted the typical read before.
+/// Returns a service that has already authorised the typical read.
 fn permitted() -> Permitted {
     let service = Permitted::new(TYPICAL);
     drop((service.known(TYPICAL), service.shown(TYPICAL)));
@@ -77,21 +77,21 @@ fn permitted() -> Permitted {
 
 #[library_benchmark]
 #[bench::known(setup = permitted)]
-fn enforce(service: Permitted) -> (Permitted, (Answer<Permit>, String)) {
+fn enforce(service: Permitted) -> (Permitted, (ServiceResult<Permit>, String)) {
     let permit = black_box(service.known(black_box(TYPICAL)));
     (service, permit)
 }
 
 #[library_benchmark]
 #[bench::shown(setup = permitted)]
-fn enforce_token(service: Permitted) -> (Permitted, (Answer<Permit>, String)) {
+fn enforce_token(service: Permitted) -> (Permitted, (ServiceResult<Permit>, String)) {
     let permit = black_box(service.shown(black_box(TYPICAL)));
     (service, permit)
 }
 
 #[library_benchmark]
 #[bench::cached(args = ("ES256"), setup = Authenticator::new)]
-fn token(authenticator: Authenticator) -> (Authenticator, Answer<Authenticated>) {
+fn token(authenticator: Authenticator) -> (Authenticator, ServiceResult<Authenticated>) {
     let caller = black_box(authenticator.cached());
     (authenticator, caller)
 }
@@ -100,7 +100,7 @@ fn token(authenticator: Authenticator) -> (Authenticator, Answer<Authenticated>)
 #[bench::es256(args = ("ES256"), setup = Authenticator::new)]
 #[bench::rs256(args = ("RS256"), setup = Authenticator::new)]
 #[bench::eddsa(args = ("EdDSA"), setup = Authenticator::new)]
-fn new_token(authenticator: Authenticator) -> (Authenticator, Answer<Authenticated>) {
+fn new_token(authenticator: Authenticator) -> (Authenticator, ServiceResult<Authenticated>) {
     let caller = black_box(authenticator.first());
     (authenticator, caller)
 }

@@ -1,5 +1,5 @@
-//! The times of the steps whose instructions `instructions.rs` counts: figures to look at, on this machine and at this
-//! moment, never a verdict. `tests/bench/run --times` starts it.
+//! Measures wall-clock time for the steps that `instructions.rs` counts. The results depend on the machine and its
+//! load, so they never fail a run. Run with `tests/bench/run --times`.
 
 use std::fmt;
 
@@ -8,7 +8,7 @@ use baokit_bench::{ESCAPED, LONG, PINNED, TYPICAL, WHOLE, Warm};
 use baokit_core::{Result, Secret, SecretUri};
 use divan::{Bencher, black_box};
 
-/// A URI under the name that the instruction counts give it.
+/// A case name, matching the one in `instructions.rs`, and its URI.
 #[derive(Clone, Copy)]
 struct Case(&'static str, &'static str);
 
@@ -35,14 +35,14 @@ fn read(bencher: Bencher, case: Case) {
     bencher.with_inputs(|| client.load()).bench_local_values(|()| -> Result<Secret> { client.read(black_box(case.1)) });
 }
 
-/// From the text of a URI to the permit by a grant, and the reference for the record: for a caller whom the host knows.
+/// Parses a URI, authorises it from a cached grant and computes the audit reference, for an authenticated caller.
 #[divan::bench(sample_size = 1000)]
 fn enforce_known(bencher: Bencher) {
     let service = Permitted::new(TYPICAL);
     bencher.bench_local(|| service.known(black_box(TYPICAL)));
 }
 
-/// The same for a token that is shown once more.
+/// Like `enforce_known`, for a caller that presents a previously verified token.
 #[divan::bench(sample_size = 1000)]
 fn enforce_shown(bencher: Bencher) {
     let service = Permitted::new(TYPICAL);

@@ -1,4 +1,4 @@
-// Reads a secret with the client that is named, as tests/lib/peers.py asks: a number of reads for each line of its input.
+// Benchmark driver for tests/lib/peers.py. Each input line is a number of reads to run with the named client.
 
 import { createInterface } from "node:readline";
 

@@ -1,6 +1,6 @@
-"""Reads a secret with the client that is named, as tests/lib/peers.py asks: a number of reads for each line of its input.
+"""Benchmark driver for tests/lib/peers.py. Each input line is a number of reads to run with the named client.
 
-They run one after the other, in threads, or in tasks of asyncio.
+The reads run sequentially, in threads, or in asyncio tasks.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ def threads(client: str) -> Callable[[int], object]:
 
 def tasks(client: str) -> Callable[[int], object]:
     loop = asyncio.new_event_loop()
-    read = loop.run_until_complete(waiting(client))
+    read = loop.run_until_complete(async_reader(client))
 
     async def some(count: int) -> None:
         for _ in range(count):
@@ -45,7 +45,7 @@ def tasks(client: str) -> Callable[[int], object]:
     return lambda count: loop.run_until_complete(all_of(count))
 
 
-async def waiting(client: str) -> Callable[[], Awaitable[object]]:
+async def async_reader(client: str) -> Callable[[], Awaitable[object]]:
     if client == "baokit":
         from baokit import AsyncClient
 
@@ -60,14 +60,14 @@ async def waiting(client: str) -> Callable[[], Awaitable[object]]:
     theirs = aiohttp.ClientSession(headers={"X-Vault-Token": os.environ["OPENBAO_TOKEN"]})
 
     async def get() -> object:
-        async with theirs.get(f"{os.environ['OPENBAO_URL']}/v1/secret/data/bench") as answer:
-            return (await answer.json())["data"]["data"]
+        async with theirs.get(f"{os.environ['OPENBAO_URL']}/v1/secret/data/bench") as response:
+            return (await response.json())["data"]["data"]
 
     return get
 
 
 def shares(count: int, most: int) -> list[int]:
-    """So many reads in equal parts."""
+    """Splits `count` reads into at most `most` equal parts."""
     parts = min(count, most)
     return [count // parts] * parts
 

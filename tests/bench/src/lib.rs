@@ -1,12 +1,12 @@
-//! What the benchmarks have in common: their inputs, and a host that answers at once.
+//! Shared benchmark inputs and a mock host.
 //!
-//! The figures are of core alone, so the host does as little as a host can: its answer lies ready,
-//! its clock stands still, and no future ever waits.
+//! The benchmarks measure only the core, so the host does as little as possible: responses are prepared in advance,
+//! the clock is frozen, and futures are always ready.
 
 pub mod service;
 
-/// Keys and the tokens that they sign: those of the service's own tests.
-#[allow(missing_docs, reason = "it is a part of another crate's tests")]
+/// Signing keys and tokens, shared with the service's tests.
+#[allow(missing_docs, reason = "shared with another crate's tests")]
 #[path = "../../../core/service/tests/service/bearer/keys.rs"]
 pub mod keys;
 
@@ -24,11 +24,11 @@ use baokit_core::uri::Provider;
 use baokit_core::{Client, Host, Now, ReadOptions, Result, Secret, SecretUri, Settings};
 use zeroize::Zeroizing;
 
-/// A URI as most callers write it.
+/// A typical URI, which selects one key.
 pub const TYPICAL: &str = "openbao+kv2://secret/app/api#token";
-/// The whole secret instead of one of its keys.
+/// A URI of a whole secret.
 pub const WHOLE: &str = "openbao+kv2://secret/app/api";
-/// One key of a version that is pinned.
+/// One key of a pinned version.
 pub const PINNED: &str = "openbao+kv2://secret/app/api?version=3#token";
 /// Escapes in the path and in the fragment.
 pub const ESCAPED: &str = "openbao+kv2://secret/app/api%20key%20%C3%BC#my%20token";
@@ -38,23 +38,22 @@ pub const LONG: &str = concat!(
     "/application/component/subsystem/database/primary/credentials/rotation/current#token",
 );
 
-/// What OpenBao 2.7 answers to the read of a small secret.
-const ANSWER: &str = concat!(
+/// OpenBao 2.7's response to a read of a small secret.
+const RESPONSE: &str = concat!(
     r#"{"request_id":"c9a1b5ee-0a2b-9d4f-5a43-2d4d3d4a3c11","lease_id":"","renewable":false,"lease_duration":0,"#,
     r#""data":{"data":{"password":"correct horse battery staple","token":"a1b2c3d4e5f6a7b8c9d0","user":"app"},"#,
     r#""metadata":{"created_time":"2026-01-02T03:04:05.678901234Z","custom_metadata":null,"deletion_time":"","#,
     r#""destroyed":false,"version":3}},"wrap_info":null,"warnings":null,"auth":null}"#,
 );
 
-/// A host without a world: it answers each request with the next answer that was laid ready, or with what it always says
-/// to that target.
+/// A mock host that returns the next queued response, or else the fixed response for the request target.
 #[derive(Clone, Debug, Default)]
-struct Canned {
+struct MockHost {
     next: Rc<RefCell<VecDeque<Response>>>,
     always: Rc<[(&'static str, String)]>,
 }
 
-impl Host for Canned {
+impl Host for MockHost {
     fn now(&self) -> Now {
         Now { monotonic: Duration::from_secs(100), wall: Duration::from_secs(1_800_000_000) }
     }
@@ -64,8 +63,8 @@ impl Host for Canned {
     }
 
     async fn send(&self, request: Request) -> std::result::Result<Response, Failure> {
-        let answer = self.next.borrow_mut().pop_front();
-        Ok(answer.unwrap_or_else(|| {
+        let response = self.next.borrow_mut().pop_front();
+        Ok(response.unwrap_or_else(|| {
             let known = self.always.iter().find(|(target, _)| *target == request.target());
             known.map_or_else(|| json(404, r#"{"errors":[]}"#), |(_, body)| json(200, body))
         }))
@@ -87,45 +86,44 @@ fn json(status: u16, body: &str) -> Response {
     Response::new(status, Zeroizing::new(body.as_bytes().to_vec())).header("content-type", b"application/json")
 }
 
-/// A client that has read once: what a service that runs for a while does, not what the first call
-/// of a program costs.
+/// A client that has already completed one read, to measure steady-state rather than first-call cost.
 #[derive(Debug)]
 pub struct Warm {
-    host: Canned,
-    client: Client<Canned>,
+    host: MockHost,
+    client: Client<MockHost>,
 }
 
 impl Warm {
-    /// Makes the client and reads once.
+    /// Creates the client and performs one read.
     ///
     /// # Panics
-    /// Where the read does not give the value: figures of a failure would be worthless.
+    /// Panics if the read fails, since the benchmark would measure the error path.
     #[must_use]
     pub fn new() -> Self {
-        let host = Canned::default();
-        let client = Client::new(host.clone(), settings().build().expect("the settings are legal"));
+        let host = MockHost::default();
+        let client = Client::new(host.clone(), settings().build().expect("valid settings"));
         let warm = Self { host, client };
         warm.load();
-        let secret = warm.read(TYPICAL).expect("the answer is a legal one");
+        let secret = warm.read(TYPICAL).expect("valid response");
         assert_eq!(secret.expose_str().expect("the key holds a string"), "a1b2c3d4e5f6a7b8c9d0");
         warm
     }
 
-    /// Lays one answer ready, so that making it is no part of what is measured.
+    /// Queues one response, so that building it isn't measured.
     pub fn load(&self) {
-        self.host.next.borrow_mut().push_back(json(200, ANSWER));
+        self.host.next.borrow_mut().push_back(json(200, RESPONSE));
     }
 
-    /// One read, from the text of the URI to the secret, with the answer that was loaded.
+    /// Parses `uri` and reads the secret from the queued response.
     ///
     /// # Errors
-    /// Those of [`Client::read`].
+    /// See [`Client::read`].
     pub fn read(&self, uri: &str) -> Result<Secret> {
-        at_once(self.client.read(uri))
+        poll_once(self.client.read(uri))
     }
 }
 
-/// How many bytes of keys and values the secret of `ANSWER` holds.
+/// The total size of the keys and values in `RESPONSE`, in bytes.
 pub const DATA: usize = "password".len()
     + "correct horse battery staple".len()
     + "token".len()
@@ -133,49 +131,49 @@ pub const DATA: usize = "password".len()
     + "user".len()
     + "app".len();
 
-/// A client whose cache holds so many secrets, each of a path of its own.
+/// A client with a populated cache. Each secret has its own path.
 #[derive(Debug)]
 pub struct Cached(Warm);
 
 impl Cached {
-    /// Makes the client and reads all the secrets once.
+    /// Creates the client and reads `entries` secrets into its cache.
     ///
     /// # Panics
-    /// Where they can't be read, or are not all kept.
+    /// Panics if a read fails or a secret isn't cached.
     #[must_use]
     pub fn new(entries: usize) -> Self {
         let cache = CacheConfig::new(Duration::from_secs(3600)).max_entries(entries).max_bytes(1 << 30);
-        let host = Canned::default();
-        let client = Client::new(host.clone(), settings().cache(cache).build().expect("the settings are legal"));
+        let host = MockHost::default();
+        let client = Client::new(host.clone(), settings().cache(cache).build().expect("valid settings"));
         let cached = Self(Warm { host, client });
-        for place in 0..entries {
+        for index in 0..entries {
             cached.0.load();
-            drop(cached.0.read(&Self::uri(place)).expect("the answer is a legal one"));
+            drop(cached.0.read(&Self::uri(index)).expect("valid response"));
         }
         assert_eq!(cached.0.client.cache_metrics().entries, entries);
         cached
     }
 
-    /// The URI of one key of the secret at this place.
+    /// Returns the URI of one key of the secret at `index`.
     #[must_use]
-    pub fn uri(place: usize) -> String {
-        format!("openbao+kv2://secret/app/api-{place}#token")
+    pub fn uri(index: usize) -> String {
+        format!("openbao+kv2://secret/app/api-{index}#token")
     }
 
-    /// One read that the cache answers, from text.
+    /// Parses `uri` and reads it from the cache.
     ///
     /// # Errors
-    /// Those of [`Client::read`]: the host has no answer to anything else.
+    /// See [`Client::read`]. A cache miss fails, because no response is queued.
     pub fn read(&self, uri: &str) -> Result<Secret> {
         self.0.read(uri)
     }
 
-    /// One read that the cache answers, of what was parsed before.
+    /// Reads a parsed URI from the cache.
     ///
     /// # Errors
-    /// The same.
+    /// See [`Cached::read`].
     pub fn read_uri(&self, uri: &SecretUri) -> Result<Secret> {
-        at_once(self.0.client.read_uri(uri, ReadOptions::new()))
+        poll_once(self.0.client.read_uri(uri, ReadOptions::new()))
     }
 }
 
@@ -185,10 +183,10 @@ impl Default for Warm {
     }
 }
 
-/// The result of work that never waits.
-fn at_once<T>(work: impl Future<Output = T>) -> T {
+/// Polls a future that must be ready immediately.
+fn poll_once<T>(work: impl Future<Output = T>) -> T {
     match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
-        Poll::Pending => panic!("the host answers at once, so nothing may wait"),
+        Poll::Pending => panic!("the future is pending, but the mock host is always ready"),
     }
 }

@@ -1,6 +1,6 @@
-//! What the service adds to a read: from the text of a URI to the permit, and a caller who comes back or is new.
+//! Fixtures for the service's overhead per read: authorising a URI, and verifying a cached or new token.
 
-// The host is of one thread.
+// The host is single-threaded.
 #![allow(clippy::arc_with_non_send_sync)]
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use baokit_service::{Enforcer, Permit, Result, Who};
 use serde_json::json;
 
 use crate::keys::Key;
-use crate::{Canned, at_once};
+use crate::{MockHost, poll_once};
 
 const START: u64 = 1_800_000_000;
 const ISSUER: &str = "https://issuer.example";
@@ -39,10 +39,10 @@ fn settings() -> Settings {
         };
         Some(value.to_owned())
     };
-    Settings::from_lookup(lookup).expect("the settings are legal")
+    Settings::from_lookup(lookup).expect("valid settings")
 }
 
-/// A token as issuers make them, and the header that brings it.
+/// Returns an `Authorization` header with a realistic access token.
 fn authorization(key: &Key) -> String {
     let claims = json!({
         "iss": ISSUER, "sub": "svc-billing", "aud": "crud.secrets", "client_id": "billing",
@@ -52,8 +52,8 @@ fn authorization(key: &Key) -> String {
     format!("Bearer {}", key.token("k1", &claims))
 }
 
-/// A host that plays the issuer and a PDP that permits everything, a million times.
-fn outside(key: &Key) -> Canned {
+/// Returns a host that acts as the issuer and as a PDP whose grants allow a million uses.
+fn host(key: &Key) -> MockHost {
     let keys = json!({"keys": [key.jwk_with(json!({"kid": "k1", "use": "sig"}))]});
     let context = json!({"ttl_seconds": 3600, "max_uses": 1_000_000, "decision_id": "d-1"});
     let always = [
@@ -61,7 +61,7 @@ fn outside(key: &Key) -> Canned {
         ("/access/v1/evaluation", json!({"decision": true, "context": context})),
         ("/v1/sys/internal/ui/mounts/secret", json!({"data": {"type": "kv", "options": {"version": "2"}}})),
     ];
-    Canned { always: always.map(|(target, body)| (target, body.to_string())).into(), ..Canned::default() }
+    MockHost { always: always.map(|(target, body)| (target, body.to_string())).into(), ..MockHost::default() }
 }
 
 fn presented<'a>(headers: &'a [&'a str]) -> Presented<'a> {
@@ -70,46 +70,46 @@ fn presented<'a>(headers: &'a [&'a str]) -> Presented<'a> {
     presented
 }
 
-/// A service that has permitted this caller this URI before.
+/// A service with a cached grant for one caller and URI.
 pub struct Permitted {
-    enforcer: Enforcer<Canned>,
+    enforcer: Enforcer<MockHost>,
     authorization: String,
     caller: Caller,
 }
 
 impl Permitted {
-    /// Has the caller's token verified and the PDP asked, once.
+    /// Verifies the caller's token and queries the PDP once.
     ///
     /// # Panics
-    /// Where the service refuses: figures of a refusal would be worthless.
+    /// Panics if access is denied, since the benchmark would measure the error path.
     #[must_use]
     pub fn new(uri: &str) -> Self {
-        let of_client = crate::settings().build().expect("the settings are legal");
+        let client_settings = crate::settings().build().expect("valid settings");
         let key = key("ES256");
-        let outside = outside(&key);
-        let client = Arc::new(Client::new(outside.clone(), of_client));
-        let enforcer = Enforcer::new(client, outside.clone(), settings());
+        let host = host(&key);
+        let client = Arc::new(Client::new(host.clone(), client_settings));
+        let enforcer = Enforcer::new(client, host.clone(), settings());
         let authorization = authorization(&key);
         let headers = [authorization.as_str()];
-        let found = at_once(Bearer::new(&settings()).authenticate(&outside, &presented(&headers)));
-        let caller = found.expect("the token is right").caller;
+        let found = poll_once(Bearer::new(&settings()).authenticate(&host, &presented(&headers)));
+        let caller = found.expect("valid token").caller;
         let permitted = Self { enforcer, authorization, caller };
         for _ in 0..2 {
             drop(permitted.known(uri).0.expect("the PDP permits it"));
             drop(permitted.shown(uri).0.expect("the PDP permits it"));
         }
         let metrics = permitted.enforcer.audit().metrics().render();
-        assert!(metrics.contains("grant_miss_total 1\n"), "the PDP was asked once:\n{metrics}");
+        assert!(metrics.contains("grant_miss_total 1\n"), "expected exactly one PDP query:\n{metrics}");
         permitted
     }
 
-    /// From the text of a URI to the permit, by the grant that is there, for a caller whom the host knows; and the name
-    /// of the secret on record.
+    /// Authorises `uri` from the cached grant for an authenticated caller. Returns the permit and the secret's audit
+    /// reference.
     pub fn known(&self, uri: &str) -> (Result<Permit>, String) {
         self.permit(Who::known(self.caller.clone()), uri)
     }
 
-    /// The same for a caller who shows the token once more.
+    /// Like [`Permitted::known`], but the caller presents its token again.
     pub fn shown(&self, uri: &str) -> (Result<Permit>, String) {
         let headers = [self.authorization.as_str()];
         self.permit(Who::presented(presented(&headers), Context::default()), uri)
@@ -121,31 +121,31 @@ impl Permitted {
             Err(error) => return (Err(error), String::new()),
         };
         let reference = self.enforcer.audit().references().of(resource.as_str());
-        (at_once(self.enforcer.permit(&mut who, Operation::Read.purpose(), resource)), reference)
+        (poll_once(self.enforcer.permit(&mut who, Operation::Read.purpose(), resource)), reference)
     }
 }
 
-/// A service that has the issuer's keys.
+/// A service that has already fetched the issuer's keys.
 #[derive(Debug)]
 pub struct Authenticator {
-    outside: Canned,
+    host: MockHost,
     bearer: Bearer,
-    /// The header of a token that was verified before.
+    /// The header of a token that has been verified.
     known: String,
-    /// That of one that was not.
-    strange: String,
+    /// The header of a token that hasn't been seen yet.
+    unseen: String,
 }
 
 impl Authenticator {
-    /// With a key for this algorithm.
+    /// Creates an authenticator with a key for `algorithm`.
     ///
     /// # Panics
-    /// Where a token is refused.
+    /// Panics if the token is rejected.
     #[must_use]
     pub fn new(algorithm: &str) -> Self {
         let key = key(algorithm);
         let known = authorization(&key);
-        let strange = format!(
+        let unseen = format!(
             "Bearer {}",
             key.token(
                 "k1",
@@ -156,29 +156,29 @@ impl Authenticator {
                 })
             )
         );
-        let authenticator = Self { outside: outside(&key), bearer: Bearer::new(&settings()), known, strange };
-        authenticator.cached().expect("the token is right");
+        let authenticator = Self { host: host(&key), bearer: Bearer::new(&settings()), known, unseen };
+        authenticator.cached().expect("valid token");
         authenticator
     }
 
-    /// Authenticates a caller whose token was verified before.
+    /// Authenticates a previously verified token.
     ///
     /// # Errors
-    /// Those of [`Bearer::authenticate`].
+    /// See [`Bearer::authenticate`].
     pub fn cached(&self) -> Result<Authenticated> {
         self.authenticate(&self.known)
     }
 
-    /// Authenticates one whose token was not, the first time this is called.
+    /// Authenticates a token that isn't cached until after the first call.
     ///
     /// # Errors
-    /// Those of [`Bearer::authenticate`].
+    /// See [`Bearer::authenticate`].
     pub fn first(&self) -> Result<Authenticated> {
-        self.authenticate(&self.strange)
+        self.authenticate(&self.unseen)
     }
 
     fn authenticate(&self, authorization: &str) -> Result<Authenticated> {
         let headers = [authorization];
-        at_once(self.bearer.authenticate(&self.outside, &presented(&headers)))
+        poll_once(self.bearer.authenticate(&self.host, &presented(&headers)))
     }
 }

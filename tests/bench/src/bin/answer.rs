@@ -1,34 +1,34 @@
-//! Answers each request with the bytes of its input, at once: what a read takes is the client's own time then. It prints
-//! its address, and runs until somebody ends it.
+//! An HTTP server that immediately responds to every request with the bytes read from stdin, so that benchmarks measure
+//! only the client. Prints its URL and runs until killed.
 
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::thread;
 
 fn main() -> io::Result<()> {
-    let mut answer = Vec::new();
-    io::stdin().read_to_end(&mut answer)?;
+    let mut response = Vec::new();
+    io::stdin().read_to_end(&mut response)?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
     println!("http://{}", listener.local_addr()?);
     thread::scope(|scope| {
         for connection in listener.incoming() {
-            let (connection, answer) = (connection?, &answer);
-            scope.spawn(move || serve(connection, answer));
+            let (connection, response) = (connection?, &response);
+            scope.spawn(move || serve(connection, response));
         }
         Ok(())
     })
 }
 
-fn serve(mut connection: TcpStream, answer: &[u8]) -> io::Result<()> {
+fn serve(mut connection: TcpStream, response: &[u8]) -> io::Result<()> {
     let (mut request, mut length) = ([0; 8192], 0);
     loop {
         match connection.read(&mut request[length..])? {
             0 => return Ok(()),
             more => length += more,
         }
-        // Requests that read have no body.
+        // Read requests have no body.
         if request[..length].ends_with(b"\r\n\r\n") {
-            connection.write_all(answer)?;
+            connection.write_all(response)?;
             length = 0;
         }
     }
