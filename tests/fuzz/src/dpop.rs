@@ -1,4 +1,4 @@
-//! Proofs of possession: raw text, texts put together from true proofs, and whatever a key might sign.
+//! Fuzzes DPoP proofs: raw strings, mutations of valid proofs, and arbitrary signed content.
 
 use std::cell::OnceCell;
 
@@ -6,16 +6,16 @@ use baokit_service::bearer::{Bearer, Presented, UsedProof};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
-use crate::Judged;
+use crate::Verdict;
 use crate::jwt::{halves, text};
 use crate::keys::{Key, hash};
-use crate::world::{ISSUER, START, World, at_once, settings};
+use crate::world::{ISSUER, START, World, poll_once, settings};
 
 const PATH: &str = "/api/secrets/value";
 const ADDRESS: &str = "https://secrets.example/api/secrets/value";
 
-/// A token that is bound to a key, and proofs of that key that are accepted.
-struct Stage {
+/// A key-bound token and valid proofs for it.
+struct Fixture {
     world: World,
     bearer: Bearer,
     authorization: String,
@@ -25,9 +25,9 @@ struct Stage {
     proofs: Vec<String>,
 }
 
-thread_local!(static STAGE: OnceCell<Stage> = const { OnceCell::new() });
+thread_local!(static FIXTURE: OnceCell<Fixture> = const { OnceCell::new() });
 
-fn stage() -> Stage {
+fn fixture() -> Fixture {
     let (issuer, holder) = (Key::ed(1), Key::ed(3));
     let set = json!({"keys": [issuer.jwk_with(json!({"kid": "ed"}))]}).to_string();
     let claims = json!({
@@ -38,7 +38,7 @@ fn stage() -> Stage {
     let header = json!({"typ": "dpop+jwt", "alg": "EdDSA", "jwk": holder.jwk()});
     let claims = |jti| json!({"jti": jti, "htm": "GET", "htu": ADDRESS, "iat": START, "ath": ath});
     let proofs = ["p1", "p2"].map(|jti| holder.sign(&header, &claims(jti))).to_vec();
-    let stage = Stage {
+    let fixture = Fixture {
         world: World::new(move |_, _| crate::world::json(200, set.as_bytes())),
         bearer: Bearer::new(&settings(&[
             ("OIDC_ISSUER", ISSUER),
@@ -52,20 +52,20 @@ fn stage() -> Stage {
         stranger: Key::ed(4),
         proofs,
     };
-    for proof in &stage.proofs {
-        assert!(stage.accepts(proof).is_some(), "a true proof is accepted");
+    for proof in &fixture.proofs {
+        assert!(fixture.accepts(proof).is_some(), "rejected a valid proof");
     }
-    stage
+    fixture
 }
 
-impl Stage {
+impl Fixture {
     fn accepts(&self, proof: &str) -> Option<UsedProof> {
         let (authorization, proofs) = ([self.authorization.as_str()], [proof]);
         let mut presented = Presented::new("GET", PATH);
         presented.authorization = &authorization;
         presented.dpop = &proofs;
-        match at_once(self.bearer.authenticate(&self.world, &presented)) {
-            Ok(authenticated) => Some(authenticated.proof.expect("a bound token was sent, so a proof was seen")),
+        match poll_once(self.bearer.authenticate(&self.world, &presented)) {
+            Ok(authenticated) => Some(authenticated.proof.expect("a bound token requires a proof")),
             Err(error) => {
                 assert!(!error.to_string().chars().any(char::is_control), "a control character in an error");
                 None
@@ -74,57 +74,57 @@ impl Stage {
     }
 }
 
-/// As in [`jwt`](crate::jwt), with proofs. In what is signed `@jwk` stands for the key that signs, `@holder` for the one
-/// that the token is bound to, `@ath` for the hash of the token.
-pub fn run(data: &[u8]) -> Judged {
-    let Some((mode, data)) = data.split_first() else { return Judged::NoInput };
-    STAGE.with(|cell| {
-        let stage = cell.get_or_init(stage);
+/// The input format is that of [`jwt`](crate::jwt), with proofs instead of tokens. In signed content, `@jwk` expands to
+/// the signing key, `@holder` to the key that the token is bound to, and `@ath` to the token's hash.
+pub fn run(data: &[u8]) -> Verdict {
+    let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
+    FIXTURE.with(|cell| {
+        let fixture = cell.get_or_init(fixture);
         match mode % 4 {
-            2 | 3 => signed(stage, data, mode % 4 == 2),
-            change => match text(data, change == 1, &stage.proofs) {
-                None => Judged::NoInput,
+            2 | 3 => signed(fixture, data, mode % 4 == 2),
+            change => match text(data, change == 1, &fixture.proofs) {
+                None => Verdict::Reject,
                 Some(text) => {
-                    if stage.accepts(&text).is_some() {
+                    if fixture.accepts(&text).is_some() {
                         let sent = text.trim_matches([' ', '\t']);
-                        assert!(stage.proofs.iter().any(|proof| proof == sent), "a proof that nobody made");
+                        assert!(fixture.proofs.iter().any(|proof| proof == sent), "accepted a forged proof");
                     }
-                    Judged::Worth
+                    Verdict::Keep
                 }
             },
         }
     })
 }
 
-fn signed(stage: &Stage, data: &[u8], by_holder: bool) -> Judged {
-    let Some((header, payload)) = halves(data) else { return Judged::NoInput };
-    let key = if by_holder { &stage.holder } else { &stage.stranger };
+fn signed(fixture: &Fixture, data: &[u8], by_holder: bool) -> Verdict {
+    let Some((header, payload)) = halves(data) else { return Verdict::Reject };
+    let key = if by_holder { &fixture.holder } else { &fixture.stranger };
     let filled = |text: &str| {
-        let text = text.replace("@jwk", &key.jwk().to_string()).replace("@holder", &stage.holder.jwk().to_string());
-        text.replace("@ath", &stage.ath)
+        let text = text.replace("@jwk", &key.jwk().to_string()).replace("@holder", &fixture.holder.jwk().to_string());
+        text.replace("@ath", &fixture.ath)
     };
     let (header, payload) = (filled(header), filled(payload));
-    let Some(used) = stage.accepts(&key.sign_texts(&header, &payload)) else { return Judged::Worth };
-    assert!(by_holder, "a proof of a stranger");
-    assert_eq!(used.jkt, stage.holder.thumbprint());
+    let Some(used) = fixture.accepts(&key.sign_texts(&header, &payload)) else { return Verdict::Keep };
+    assert!(by_holder, "accepted a proof signed with the wrong key");
+    assert_eq!(used.jkt, fixture.holder.thumbprint());
     let header: Value = serde_json::from_str(&header).expect("the header is JSON");
     assert!(header["typ"].as_str().is_some_and(|kind| kind.eq_ignore_ascii_case("dpop+jwt")));
-    assert!(header["jwk"].get("d").is_none(), "a private key was shown");
+    assert!(header["jwk"].get("d").is_none(), "accepted a JWK with a private key");
     let claims: Value = serde_json::from_str(&payload).expect("the payload is JSON");
-    assert_eq!((&claims["htm"], &claims["ath"]), (&json!("GET"), &json!(stage.ath)));
+    assert_eq!((&claims["htm"], &claims["ath"]), (&json!("GET"), &json!(fixture.ath)));
     assert_eq!(claims["jti"], used.jti.as_str());
-    let made = claims["iat"].as_f64().expect("it says when it was made");
-    assert!((made - START as f64).abs() < 61.0, "it was made at another time");
-    let htu = claims["htu"].as_str().expect("it says what it is for");
-    // Query and fragment do not count (RFC 9449, section 4.3).
+    let issued = claims["iat"].as_f64().expect("iat is a number");
+    assert!((issued - START as f64).abs() < 61.0, "iat is outside the allowed window");
+    let htu = claims["htu"].as_str().expect("htu is a string");
+    // The query and fragment are ignored (RFC 9449, section 4.3).
     let htu = htu.split(['?', '#']).next().unwrap_or_default();
-    // Of which the web's reader would forgive each.
-    assert!(!htu.contains(|c: char| c.is_whitespace() || c.is_control() || c == '\\'), "htu is no plain address");
-    let address = url::Url::parse(htu).expect("htu is an address");
+    // Check these first: the WHATWG URL parser tolerates them.
+    assert!(!htu.contains(|c: char| c.is_whitespace() || c.is_control() || c == '\\'), "htu contains illegal characters");
+    let address = url::Url::parse(htu).expect("htu is a URL");
     assert_eq!((address.scheme(), address.host_str()), ("https", Some("secrets.example")));
     assert_eq!(address.port_or_known_default(), Some(443));
-    // An escaped letter is that letter (RFC 3986, section 6.2.2.2), an escaped slash is no slash.
-    assert!(!address.path().to_ascii_lowercase().contains("%2f"), "a slash of another kind");
+    // An escaped letter equals the letter (RFC 3986, section 6.2.2.2), but an escaped slash is not a separator.
+    assert!(!address.path().to_ascii_lowercase().contains("%2f"), "htu contains an escaped slash");
     assert_eq!(percent_decode_str(address.path()).decode_utf8().as_deref(), Ok(PATH));
-    Judged::Worth
+    Verdict::Keep
 }

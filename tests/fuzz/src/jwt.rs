@@ -1,4 +1,4 @@
-//! Access tokens: raw text, texts put together from true tokens, and whatever an issuer might sign.
+//! Fuzzes access tokens: raw strings, mutations of valid tokens, and arbitrary signed content.
 
 use std::cell::OnceCell;
 
@@ -7,12 +7,12 @@ use baokit_service::bearer::{Bearer, Presented};
 use baokit_service::caller::Caller;
 use serde_json::{Value, json};
 
-use crate::Judged;
+use crate::Verdict;
 use crate::keys::Key;
-use crate::world::{ISSUER, START, World, at_once, settings};
+use crate::world::{ISSUER, START, World, poll_once, settings};
 
 /// The issuer's keys, a service that trusts them, and tokens that it accepts.
-struct Stage {
+struct Fixture {
     world: World,
     bearer: Bearer,
     signer: Key,
@@ -20,9 +20,9 @@ struct Stage {
     tokens: Vec<String>,
 }
 
-thread_local!(static STAGE: OnceCell<Stage> = const { OnceCell::new() });
+thread_local!(static FIXTURE: OnceCell<Fixture> = const { OnceCell::new() });
 
-fn stage() -> Stage {
+fn fixture() -> Fixture {
     let keys = [("ed", Key::ed(1)), ("ec", Key::ec(1)), ("rsa", Key::rsa())];
     let set: Vec<Value> = keys.iter().map(|(kid, key)| key.jwk_with(json!({"kid": kid, "use": "sig"}))).collect();
     let set = json!({"keys": set}).to_string();
@@ -30,7 +30,7 @@ fn stage() -> Stage {
         "iss": ISSUER, "sub": "alice", "aud": "crud.secrets", "client_id": "cli", "scope": "secrets.read",
         "jti": "t1", "iat": START, "exp": START + 1_000_000_000,
     });
-    let stage = Stage {
+    let fixture = Fixture {
         world: World::new(move |_, _| crate::world::json(200, set.as_bytes())),
         bearer: Bearer::new(&settings(&[
             ("OIDC_ISSUER", ISSUER),
@@ -41,19 +41,19 @@ fn stage() -> Stage {
         stranger: Key::ed(2),
         tokens: keys.iter().map(|(kid, key)| key.token(kid, &claims)).collect(),
     };
-    for token in &stage.tokens {
-        assert!(stage.accepts(token).is_some(), "a true token is accepted");
+    for token in &fixture.tokens {
+        assert!(fixture.accepts(token).is_some(), "rejected a valid token");
     }
-    stage
+    fixture
 }
 
-impl Stage {
+impl Fixture {
     fn accepts(&self, token: &str) -> Option<Caller> {
         let authorization = format!("Bearer {token}");
         let headers = [authorization.as_str()];
         let mut presented = Presented::new("GET", "/api/secrets/value");
         presented.authorization = &headers;
-        match at_once(self.bearer.authenticate(&self.world, &presented)) {
+        match poll_once(self.bearer.authenticate(&self.world, &presented)) {
             Ok(authenticated) => Some(authenticated.caller),
             Err(error) => {
                 assert!(!error.to_string().chars().any(char::is_control), "a control character in an error");
@@ -63,61 +63,61 @@ impl Stage {
     }
 }
 
-/// The first byte says what the rest is: a text (0), a text and one byte that is changed in it (1), or a header and
-/// below it a payload, signed by the issuer (2) or by somebody else (3). In texts `@0` stands for the first true token,
-/// and `@h0`, `@p0` and `@s0` for its parts.
-pub fn run(data: &[u8]) -> Judged {
-    let Some((mode, data)) = data.split_first() else { return Judged::NoInput };
-    STAGE.with(|cell| {
-        let stage = cell.get_or_init(stage);
+/// The first byte selects what follows: a string (0), a string with one byte mutated (1), or a header line and a
+/// payload, signed by the issuer (2) or an untrusted key (3). In strings, `@0` expands to the first valid token, and
+/// `@h0`, `@p0` and `@s0` to its header, payload and signature.
+pub fn run(data: &[u8]) -> Verdict {
+    let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
+    FIXTURE.with(|cell| {
+        let fixture = cell.get_or_init(fixture);
         match mode % 4 {
-            2 | 3 => signed(stage, data, mode % 4 == 2),
-            change => match text(data, change == 1, &stage.tokens) {
-                None => Judged::NoInput,
+            2 | 3 => signed(fixture, data, mode % 4 == 2),
+            change => match text(data, change == 1, &fixture.tokens) {
+                None => Verdict::Reject,
                 Some(text) => {
-                    if stage.accepts(&text).is_some() {
+                    if fixture.accepts(&text).is_some() {
                         let sent = text.trim_matches([' ', '\t']);
-                        assert!(stage.tokens.iter().any(|token| token == sent), "a token that nobody made");
+                        assert!(fixture.tokens.iter().any(|token| token == sent), "accepted a forged token");
                     }
-                    Judged::Worth
+                    Verdict::Keep
                 }
             },
         }
     })
 }
 
-fn signed(stage: &Stage, data: &[u8], by_issuer: bool) -> Judged {
-    let Some((header, payload)) = halves(data) else { return Judged::NoInput };
-    let key = if by_issuer { &stage.signer } else { &stage.stranger };
-    let Some(caller) = stage.accepts(&key.sign_texts(header, payload)) else { return Judged::Worth };
-    assert!(by_issuer, "a token of a stranger");
+fn signed(fixture: &Fixture, data: &[u8], by_issuer: bool) -> Verdict {
+    let Some((header, payload)) = halves(data) else { return Verdict::Reject };
+    let key = if by_issuer { &fixture.signer } else { &fixture.stranger };
+    let Some(caller) = fixture.accepts(&key.sign_texts(header, payload)) else { return Verdict::Keep };
+    assert!(by_issuer, "accepted a token signed with an untrusted key");
     let header: Value = serde_json::from_str(header).expect("the header is JSON");
     assert_eq!(header["alg"], "EdDSA");
     assert!(["crit", "jku", "x5u", "jwk"].iter().all(|name| header.get(name).is_none()));
     let claims: Value = serde_json::from_str(payload).expect("the payload is JSON");
     assert_eq!(claims["iss"], ISSUER);
-    // Clocks may be a minute apart. Time has passed for tokens whose key nobody knows.
-    let now = stage.world.now().wall.as_secs_f64();
-    assert!(claims["exp"].as_f64().is_some_and(|end| end > now - 61.0), "it has ended");
+    // Allow a minute of clock skew. Tokens with an unknown key may have advanced the clock.
+    let now = fixture.world.now().wall.as_secs_f64();
+    assert!(claims["exp"].as_f64().is_some_and(|end| end > now - 61.0), "accepted an expired token");
     for name in ["nbf", "iat"] {
-        let begins = claims.get(name).map(|value| value.as_f64().expect("it is a number"));
-        assert!(begins.is_none_or(|begins| begins < now + 61.0), "{name} lies in the future");
+        let begins = claims.get(name).map(|value| value.as_f64().expect("the claim is a number"));
+        assert!(begins.is_none_or(|begins| begins < now + 61.0), "{name} is in the future");
     }
     assert_eq!(caller.subject.as_deref(), claims["sub"].as_str());
     assert_eq!(caller.token_jti.as_deref(), claims["jti"].as_str());
-    assert!(claims.get("cnf").is_none(), "it is bound to a key, and none was shown");
+    assert!(claims.get("cnf").is_none(), "accepted a bound token without a proof");
     let audience = claims.get("aud").filter(|audience| **audience != json!([]));
-    assert_eq!(audience.is_some(), !caller.audience.is_empty(), "an audience came or went");
-    Judged::Worth
+    assert_eq!(audience.is_some(), !caller.audience.is_empty(), "the audience doesn't match the claims");
+    Verdict::Keep
 }
 
-/// Header and payload, at the first line's end.
+/// Splits the input into header and payload at the first newline.
 pub(crate) fn halves(data: &[u8]) -> Option<(&str, &str)> {
     std::str::from_utf8(data).ok()?.split_once('\n')
 }
 
-/// A text in which true tokens stand where they are named, and, where `change` says so, one byte is another: the
-/// first three bytes say where and which.
+/// Expands the token placeholders in `data`. If `change` is set, also replaces one byte: the first three bytes of
+/// `data` give its position and new value.
 pub(crate) fn text(data: &[u8], change: bool, tokens: &[String]) -> Option<String> {
     let (edit, data) = if change { data.split_at_checked(3)? } else { data.split_at(0) };
     let mut text = std::str::from_utf8(data).ok()?.to_owned();
@@ -134,6 +134,6 @@ pub(crate) fn text(data: &[u8], change: bool, tokens: &[String]) -> Option<Strin
         *bytes.get_mut(usize::from(u16::from_be_bytes([*high, *low])) % length)? = *byte;
         text = String::from_utf8(bytes).ok()?;
     }
-    // No host lets a header with these through.
+    // Hosts reject headers that contain these characters.
     (!text.contains(['\0', '\r', '\n'])).then_some(text)
 }

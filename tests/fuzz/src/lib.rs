@@ -1,16 +1,16 @@
-//! What is fuzzed, each as one function from bytes to a verdict. A panic is a finding.
+//! The fuzz targets. Each is a function from bytes to a [`Verdict`], and a panic is a finding.
 //!
-//! | target | what is read | what must hold, beside that nothing panics |
+//! | target | input | invariant, besides not panicking |
 //! |---|---|---|
-//! | [`uri`] | URIs, prefixes, pointers | canonical text is a fixed point; the web's reader of addresses changes nothing in the wire path |
-//! | [`jwt`] | access tokens | none is accepted that was not signed by the issuer as it stands, nor one whose claims are wrong |
+//! | [`uri`] | URIs, prefixes, pointers | canonicalisation is idempotent; URL parsing preserves the wire path |
+//! | [`jwt`] | access tokens | only unmodified tokens signed by the issuer, with valid claims, are accepted |
 //! | [`dpop`] | proofs of possession | the same, for the key that the token is bound to |
-//! | [`jwks`] | key sets and discovery documents | a token is accepted only where its key is in the set |
-//! | [`query`] | request lines and headers of the Secrets API | never a 500, always JSON, never kept by a cache |
-//! | [`body`] | bodies of the Secrets API | the same, and no error repeats a value |
-//! | [`pdp`] | answers of a PDP | a permit only where `decision` is `true` |
+//! | [`jwks`] | key sets and discovery documents | a token is accepted only if its key is in the set |
+//! | [`query`] | request lines and headers of the Secrets API | never a 500, always JSON, never cacheable |
+//! | [`body`] | request bodies of the Secrets API | the same, and no error echoes a value |
+//! | [`pdp`] | PDP responses | access is permitted only if `decision` is `true` |
 //!
-//! They go in by the public entry points, with a host that answers at once.
+//! The targets call the public API, using a host that responds immediately.
 
 pub mod api;
 pub mod dpop;
@@ -20,26 +20,26 @@ pub mod pdp;
 pub mod uri;
 pub mod world;
 
-/// Keys, tokens and proofs: those of the service's own tests.
-#[allow(missing_docs, reason = "it is a part of another crate's tests")]
+/// Keys, tokens and proofs, shared with the service's tests.
+#[allow(missing_docs, reason = "shared with another crate's tests")]
 #[path = "../../../core/service/tests/service/bearer/keys.rs"]
 pub mod keys;
 
 pub use api::{body, query};
 
-/// Whether an input may be built upon.
+/// Whether the fuzzer should keep an input in its corpus.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Judged {
-    /// It reached what is fuzzed.
-    Worth,
-    /// It is not of the form that the target takes.
-    NoInput,
+pub enum Verdict {
+    /// The input reached the code under test.
+    Keep,
+    /// The input isn't in the target's format.
+    Reject,
 }
 
-/// One target.
-pub type Target = fn(&[u8]) -> Judged;
+/// A fuzz target.
+pub type Target = fn(&[u8]) -> Verdict;
 
-/// All targets, by their names.
+/// All targets, by name.
 pub const TARGETS: [(&str, Target); 7] = [
     ("uri", uri::run),
     ("jwt", jwt::run),
@@ -50,7 +50,7 @@ pub const TARGETS: [(&str, Target); 7] = [
     ("pdp", pdp::run),
 ];
 
-/// The target with this name.
+/// Looks up a target by name.
 #[must_use]
 pub fn target(name: &str) -> Option<Target> {
     TARGETS.iter().find(|(known, _)| *known == name).map(|(_, target)| *target)

@@ -1,10 +1,10 @@
-//! The program that libFuzzer drives. `tests/fuzz/run` builds it, and says by `FUZZ_TARGET` what is to be fuzzed.
+//! The libFuzzer entry point. `tests/fuzz/run` builds it and selects the target with `FUZZ_TARGET`.
 
 #![no_main]
 
 use std::sync::OnceLock;
 
-use baokit_fuzz::{Judged, Target, target};
+use baokit_fuzz::{Verdict, Target, target};
 use libfuzzer_sys::{Corpus, fuzz_target};
 
 static TARGET: OnceLock<Target> = OnceLock::new();
@@ -12,14 +12,14 @@ static TARGET: OnceLock<Target> = OnceLock::new();
 fuzz_target!(
     init: {
         let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
-        let Some(found) = target(&name) else { panic!("FUZZ_TARGET is {name:?}, which is no target") };
+        let Some(found) = target(&name) else { panic!("unknown FUZZ_TARGET {name:?}") };
         let _ = TARGET.set(found);
     },
     |data: &[u8]| -> Corpus {
-        let Some(target) = TARGET.get() else { panic!("nothing was chosen") };
+        let Some(target) = TARGET.get() else { panic!("no target selected") };
         match target(data) {
-            Judged::Worth => Corpus::Keep,
-            Judged::NoInput => Corpus::Reject,
+            Verdict::Keep => Corpus::Keep,
+            Verdict::Reject => Corpus::Reject,
         }
     }
 );

@@ -1,4 +1,4 @@
-//! Answers of a PDP, to one question and to several.
+//! Fuzzes PDP responses to single and batch evaluations.
 
 use std::cell::OnceCell;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use baokit_service::purpose::Purpose;
 use baokit_service::settings::Settings;
 use serde_json::Value;
 
-use crate::Judged;
-use crate::world::{World, at_once, json, settings};
+use crate::Verdict;
+use crate::world::{World, poll_once, json, settings};
 
 thread_local!(static SETTINGS: OnceCell<Settings> = const { OnceCell::new() });
 
-/// The first byte says how much is asked, and where the answer goes: to one question (0), to three (1), or to the
-/// search for the end points (2).
-pub fn run(data: &[u8]) -> Judged {
-    let Some((mode, data)) = data.split_first() else { return Judged::NoInput };
+/// The first byte selects the request that the rest responds to: a single evaluation (0), a batch of three (1), or
+/// endpoint discovery (2).
+pub fn run(data: &[u8]) -> Verdict {
+    let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
     let (mode, body) = (mode % 3, data.to_vec());
     let world = World::new(move |request, _| match request.target().starts_with("/.well-known/") {
         true if mode == 2 => json(200, &body),
@@ -39,27 +39,27 @@ pub fn run(data: &[u8]) -> Judged {
     };
     let names = ["openbao+kv2://secret/a", "openbao+kv2://secret/b", "openbao+kv2://secret/c"];
     if mode == 1 {
-        let Ok(decisions) = at_once(pdp.evaluate_all(&world, &names.map(question))) else { return Judged::Worth };
-        assert_eq!(decisions.len(), names.len(), "one decision for each question");
-        let said: Value = serde_json::from_slice(data).expect("the answer is JSON");
-        for (place, decision) in decisions.iter().enumerate() {
-            check(decision, &said["evaluations"][place]);
+        let Ok(decisions) = poll_once(pdp.evaluate_all(&world, &names.map(question))) else { return Verdict::Keep };
+        assert_eq!(decisions.len(), names.len(), "expected one decision per evaluation");
+        let response: Value = serde_json::from_slice(data).expect("the response is JSON");
+        for (index, decision) in decisions.iter().enumerate() {
+            check(decision, &response["evaluations"][index]);
         }
-    } else if let Ok(decision) = at_once(pdp.evaluate(&world, &question(names[0]))) {
+    } else if let Ok(decision) = poll_once(pdp.evaluate(&world, &question(names[0]))) {
         if mode == 2 {
-            assert!(!decision.permit, "the PDP said no");
+            assert!(!decision.permit, "permitted although the PDP denied");
         } else {
-            check(&decision, &serde_json::from_slice(data).expect("the answer is JSON"));
+            check(&decision, &serde_json::from_slice(data).expect("the response is JSON"));
         }
     }
-    for address in world.asked() {
-        assert!(address.starts_with("https://pdp.example:443/"), "a question went elsewhere");
+    for address in world.requested() {
+        assert!(address.starts_with("https://pdp.example:443/"), "sent a request to another origin");
     }
-    Judged::Worth
+    Verdict::Keep
 }
 
-fn check(decision: &Decision, said: &Value) {
-    assert!(!decision.permit || said["decision"] == Value::Bool(true), "a permit that nobody gave");
+fn check(decision: &Decision, response: &Value) {
+    assert!(!decision.permit || response["decision"] == Value::Bool(true), "permitted without `decision: true`");
     assert!(decision.ttl.is_none_or(|ttl| ttl <= Duration::from_secs(86_400)));
     assert!(decision.max_uses.is_none_or(|uses| (1..=1_000_000).contains(&uses)));
     for name in [&decision.decision_id, &decision.policy_version].into_iter().flatten() {

@@ -1,5 +1,4 @@
-//! A host whose answers are there at once and whose clock moves only when somebody sleeps; and the settings of a
-//! service on it.
+//! A mock host that responds immediately and whose clock advances only on `sleep`, and a helper for service settings.
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -15,35 +14,35 @@ use zeroize::Zeroizing;
 
 /// The issuer of the tokens.
 pub const ISSUER: &str = "https://issuer.example";
-/// Now, in seconds since 1970.
+/// The initial wall-clock time, in Unix seconds.
 pub const START: u64 = 1_800_000_000;
 
-type Answer = dyn Fn(&Request, Duration) -> Response;
+type Handler = dyn Fn(&Request, Duration) -> Response;
 
-/// The host.
+/// The mock host.
 #[derive(Clone)]
 pub struct World {
-    answer: Rc<Answer>,
+    handler: Rc<Handler>,
     slept: Rc<Cell<Duration>>,
-    asked: Rc<RefCell<Vec<String>>>,
+    requested: Rc<RefCell<Vec<String>>>,
 }
 
 impl World {
-    /// A host that answers so; it is told the time since 1970.
-    pub fn new(answer: impl Fn(&Request, Duration) -> Response + 'static) -> Self {
-        Self { answer: Rc::new(answer), slept: Rc::default(), asked: Rc::default() }
+    /// Creates a host that passes each request, with the current Unix time, to `handler`.
+    pub fn new(handler: impl Fn(&Request, Duration) -> Response + 'static) -> Self {
+        Self { handler: Rc::new(handler), slept: Rc::default(), requested: Rc::default() }
     }
 
-    /// Every address that was asked for.
+    /// Returns the URLs requested so far.
     #[must_use]
-    pub fn asked(&self) -> Vec<String> {
-        self.asked.borrow().clone()
+    pub fn requested(&self) -> Vec<String> {
+        self.requested.borrow().clone()
     }
 
-    /// Sets the clock back to the beginning, and forgets what was asked for.
-    pub fn begin(&self) {
+    /// Resets the clock and clears the recorded URLs.
+    pub fn reset(&self) {
         self.slept.set(Duration::ZERO);
-        self.asked.borrow_mut().clear();
+        self.requested.borrow_mut().clear();
     }
 }
 
@@ -57,8 +56,8 @@ impl Host for World {
     }
 
     async fn send(&self, request: Request) -> Result<Response, Failure> {
-        self.asked.borrow_mut().push(request.url());
-        Ok((self.answer)(&request, self.now().wall))
+        self.requested.borrow_mut().push(request.url());
+        Ok((self.handler)(&request, self.now().wall))
     }
 
     async fn sleep(&self, duration: Duration) {
@@ -66,26 +65,26 @@ impl Host for World {
     }
 }
 
-/// An answer in JSON.
+/// Builds a JSON response.
 #[must_use]
 pub fn json(status: u16, body: &[u8]) -> Response {
     Response::new(status, Zeroizing::new(body.to_vec())).header("content-type", b"application/json")
 }
 
-/// The result of work that never waits.
-pub fn at_once<T>(work: impl Future<Output = T>) -> T {
+/// Polls a future that must be ready immediately.
+pub fn poll_once<T>(work: impl Future<Output = T>) -> T {
     match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(result) => result,
-        Poll::Pending => panic!("the host answers at once, so nothing may wait"),
+        Poll::Pending => panic!("the future is pending, but the mock host is always ready"),
     }
 }
 
-/// Settings of these keys.
+/// Builds service settings from key-value pairs.
 #[must_use]
 pub fn settings(pairs: &[(&str, &str)]) -> Settings {
     let lookup = |key: &str| pairs.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
     match Settings::from_lookup(lookup) {
         Ok(settings) => settings,
-        Err(error) => panic!("the settings are legal: {error}"),
+        Err(error) => panic!("invalid settings: {error}"),
     }
 }
