@@ -1,8 +1,8 @@
 """Adds, replaces and removes nodes, upgrades a cluster and changes its CA, while clients in Rust, Python and JavaScript
 read, write and rotate secrets.
 
-The clients must see no error, and the cluster must hold each acknowledged write at the end. Prints what each command and
-each client took. README.md beside this file has the commands that build what it needs.
+No client may see an error, and the cluster must hold every acknowledged write at the end. Prints timings for each command
+and client. See README.md in this directory for the build steps.
 """
 
 from __future__ import annotations
@@ -27,18 +27,18 @@ CARGO = ["cargo", "run", "-q", "-p"]
 HA_CLUSTER = os.environ.get("HA_CLUSTER", " ".join([*CARGO, "ha-cluster", "--"])).split()
 RUST_CLIENT = os.environ.get("RUST_CLIENT", " ".join([*CARGO, "chaos", "--example", "client"])).split()
 NPM_PACKAGE = Path(os.environ.get("NPM_PACKAGE", ROOT / "target" / "npm"))
-# The CA comes early: clients need it for new connections alone, and later changes make them open some.
+# Rotate the CA early: clients only need it for new connections, which the later changes force them to open.
 CHANGES = ["add", "rotate-certs", "replace leader", "remove node-1", "upgrade --version 2.7.2"]
-# Between two calls of a client, so that the machine has time for the cluster.
-REST = 0.1
-# OpenBao keeps ten versions of a secret. No secret gets more, so each write can be compared at the end.
+# The pause between a client's calls, which leaves CPU time for the cluster.
+PAUSE = 0.1
+# OpenBao keeps ten versions of a secret. Staying within that lets us verify every write at the end.
 VERSIONS = 10
-# Far beyond a client's own deadline of 30 s: a client that hangs is a fault too.
-LIMIT = 120
+# Well above the client's own 30 s deadline, to detect a client that hangs.
+TIMEOUT = 120
 
 
-class Fault(Exception):
-    """What no client may see."""
+class CheckFailed(Exception):
+    """A test failure."""
 
 
 class History:
@@ -49,16 +49,16 @@ class History:
         self._shared = itertools.count()
 
     def shared(self) -> str:
-        """The secret that all clients write to at the moment."""
+        """Returns the path of the secret that all clients currently write to."""
         return f"changes/shared/{next(self._shared) // VERSIONS}"
 
     def add(self, path: str, version: int, key: str, value: str) -> None:
         other = self.written[path].setdefault(version, (key, value))
         if other != (key, value):
-            raise Fault(f"{path}: version {version} was reported for {other} and for {(key, value)}")
+            raise CheckFailed(f"{path}: version {version} was reported for {other} and for {(key, value)}")
 
     async def compare(self, client: AsyncClient) -> int:
-        """Finds each write in the cluster, and nothing else. Returns the number of writes."""
+        """Checks that the cluster holds exactly the acknowledged writes. Returns their number."""
         secrets = iter(self.written.items())
 
         async def some() -> None:
@@ -66,48 +66,48 @@ class History:
                 uri = f"openbao+kv2://secret/{path}"
                 newest = (await client.versions(uri)).current_version
                 if sorted(versions) != list(range(1, newest + 1)):
-                    raise Fault(f"{path}: {newest} versions are stored, and {sorted(versions)} were acknowledged")
+                    raise CheckFailed(f"{path}: {newest} versions are stored, but {sorted(versions)} were acknowledged")
                 for version, (key, value) in versions.items():
                     found = (await client.read(f"{uri}#{key}?version={version}")).expose_str()
                     if found != value:
-                        raise Fault(f"{path}, version {version}: {key} is {found}, and {value} was written")
+                        raise CheckFailed(f"{path}, version {version}: {key} is {found}, but {value} was written")
 
         await asyncio.gather(*(some() for _ in range(8)))
         return sum(map(len, self.written.values()))
 
 
 class Worker:
-    """A client in a process of its own."""
+    """A client running in a subprocess."""
 
     def __init__(self, name: str, process: asyncio.subprocess.Process, history: History) -> None:
         self.name, self.process, self.history = name, process, history
         self.calls, self.longest = 0, 0.0
 
     async def call(self, operation: str, path: str, key: str, value: str = "") -> tuple[int, str]:
-        """Has the client do something; returns the version and the value."""
+        """Runs an operation in the client. Returns the version and the value."""
         line = f"{operation} openbao+kv2://secret/{path}#{key} {value}".rstrip()
         start = time.monotonic()
         stdin, stdout = self.process.stdin, self.process.stdout
         assert stdin and stdout
         stdin.write(f"{line}\n".encode())
         try:
-            answer = (await asyncio.wait_for(stdout.readline(), LIMIT)).decode().split()
+            response = (await asyncio.wait_for(stdout.readline(), TIMEOUT)).decode().split()
         except asyncio.TimeoutError:
-            raise Fault(f"{self.name}: no answer to {line} within {LIMIT} s") from None
-        if len(answer) != 2:
-            raise Fault(f"{self.name}: {line} failed after {time.monotonic() - start:.1f} s; its error is above")
+            raise CheckFailed(f"{self.name}: no response to {line} within {TIMEOUT} s") from None
+        if len(response) != 2:
+            raise CheckFailed(f"{self.name}: {line} failed after {time.monotonic() - start:.1f} s; see the error above")
         self.calls += 1
         self.longest = max(self.longest, time.monotonic() - start)
-        await asyncio.sleep(REST)
-        return int(answer[0]), answer[1]
+        await asyncio.sleep(PAUSE)
+        return int(response[0]), response[1]
 
     async def change(self, operation: str, path: str, key: str, value: str) -> None:
-        """Writes or rotates, and reads at once what it wrote."""
+        """Writes or rotates a value, then immediately reads it back."""
         version, _ = await self.call(operation, path, key, value)
         self.history.add(path, version, key, value)
         found, now = await self.call("read", path, key)
         if now != value or found < version:
-            raise Fault(f"{self.name}: {path}#{key} is {now} in version {found}, right after {value} in version {version}")
+            raise CheckFailed(f"{self.name}: {path}#{key} is {now} (version {found}), expected {value} (version {version})")
 
     async def work(self, end: asyncio.Event) -> None:
         key = self.name.replace(" ", "-")
@@ -117,24 +117,24 @@ class Worker:
             own = f"changes/{key}/{number // (VERSIONS // 2)}"
             await self.change("write", own, key, f"written-{number}")
             await self.change("rotate", own, key, f"rotated-{number}")
-            # A rotation stops where another client writes the same secret, so only writes go to that.
+            # Rotation fails on a concurrent write, so the shared secret only gets plain writes.
             await self.change("write", self.history.shared(), key, f"shared-{number}")
 
 
 async def cluster(folder: Path, command: str) -> str:
-    """Runs a command of ha-cluster, and returns what it prints."""
+    """Runs an ha-cluster command and returns its output."""
     words = [*HA_CLUSTER, *command.split(), "--dir", str(folder)]
     child = await asyncio.create_subprocess_exec(*words, cwd=ROOT, stdout=asyncio.subprocess.PIPE)
     output, _ = await child.communicate()
     if child.returncode != 0:
-        raise Fault(f"ha-cluster {command} failed; its error is above")
+        raise CheckFailed(f"ha-cluster {command} failed; see the error above")
     return output.decode()
 
 
 async def start(folder: Path, history: History) -> list[Worker]:
-    """Each client twice: with the load balancer's address, and with the nodes' addresses."""
+    """Starts two clients per language: one for the load balancer, and one for the node list."""
     project = folder.with_name("project")
-    # A project that has the package installed. npm would do the same, since the package needs no others.
+    # Equivalent to `npm install`, since the package has no dependencies.
     shutil.copytree(NPM_PACKAGE, project / "node_modules" / "baokit")
     shutil.copy(HERE / "examples" / "client.mjs", project)
     programs = {
@@ -189,11 +189,11 @@ def main() -> int:
         folder = Path(parent).resolve() / "cluster"
         try:
             asyncio.run(change_everything(folder))
-        except Fault as fault:
-            print(f"fault: {fault}", file=sys.stderr)
+        except CheckFailed as failure:
+            print(f"failure: {failure}", file=sys.stderr)
             return 1
         finally:
-            with suppress(Fault):
+            with suppress(CheckFailed):
                 asyncio.run(cluster(folder, "down --delete-data"))
     return 0
 

@@ -1,7 +1,7 @@
 """Reads, writes and rotates with baokit for Python and with plain hvac on a real cluster, while its leader is killed.
 
-Prints for each client how many calls failed and how many reads were wrong. The exit status is 1 if baokit had any of them.
-README.md beside this file has the command.
+Prints the number of failed calls and wrong reads per client. Exits with 1 if baokit had any.
+See README.md in this directory for usage.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ from baokit import AsyncClient, Client
 ROOT = Path(__file__).resolve().parents[3]
 HA_CLUSTER = os.environ.get("HA_CLUSTER", "cargo run -q -p ha-cluster --").split()
 WORKERS = 3
-# Between two calls of a worker, so that the machine has time for the cluster.
-REST = 0.03
-# How long the load runs on after a kill before the node comes back, and after that before the next one is killed.
-WITHOUT, AGAIN = 15, 10
-# What a read finds where no secret is.
+# The pause between a worker's calls, which leaves CPU time for the cluster.
+PAUSE = 0.03
+# Seconds from a kill until the node is restarted, and from then until the next kill.
+DOWNTIME, UPTIME = 15, 10
+# The result of reading a missing secret.
 NOTHING = "nothing"
 
 
-class Ways(Protocol):
-    """What a worker does with a secret."""
+class Operations(Protocol):
+    """The operations that a worker performs."""
 
     async def write(self, path: str, value: str) -> None: ...
     async def rotate(self, path: str, value: str) -> None: ...
@@ -43,7 +43,7 @@ class Ways(Protocol):
 
 
 class Blocking:
-    """baokit's blocking client, which all threads share."""
+    """baokit's blocking client, shared by all threads."""
 
     def __init__(self, env: dict[str, str]) -> None:
         self._client = Client.from_env(env)
@@ -59,7 +59,7 @@ class Blocking:
 
 
 class Asyncio:
-    """baokit's client for asyncio."""
+    """baokit's asyncio client."""
 
     def __init__(self, env: dict[str, str]) -> None:
         self._client = AsyncClient.from_env(env)
@@ -75,7 +75,7 @@ class Asyncio:
 
 
 class Hvac:
-    """hvac as its documentation shows its use."""
+    """hvac, used as its documentation recommends."""
 
     def __init__(self, env: dict[str, str]) -> None:
         client = hvac.Client(url=env["OPENBAO_URL"], verify=env["OPENBAO_CACERT"])
@@ -104,7 +104,7 @@ class Hvac:
 
 
 class Tally:
-    """What became of a client's calls."""
+    """Call statistics for one client."""
 
     def __init__(self, name: str) -> None:
         self.is_ours = name.startswith("baokit")
@@ -112,28 +112,28 @@ class Tally:
         self.errors: Counter[str] = Counter()
         self.longest = 0.0
 
-    def tell(self, text: object) -> None:
-        """What goes wrong with baokit is to be looked into."""
+    def report(self, text: object) -> None:
+        """Prints `text` for baokit clients only, whose failures need investigating."""
         if self.is_ours:
             print(text, file=sys.stderr)
 
 
-async def work(ways: Ways, path: str, tally: Tally, end: asyncio.Event) -> None:
-    """Writes, rotates and reads a secret that nobody else writes."""
+async def work(operations: Operations, path: str, tally: Tally, end: asyncio.Event) -> None:
+    """Writes, rotates and reads a secret that has no other writer."""
     number, possible = 0, {NOTHING}
     while not end.is_set():
-        for change in (ways.write, ways.rotate):
+        for change in (operations.write, operations.rotate):
             number += 1
             value = str(number)
-            # A write that failed may have been carried out.
+            # A failed write may still have been applied.
             changed = await call(change(path, value), tally)
             possible = {value} if changed is not FAILED else possible | {value}
-            found = await call(ways.read(path), tally)
+            found = await call(operations.read(path), tally)
             if found is FAILED:
                 continue
             if found not in possible:
                 tally.wrong += 1
-                tally.tell(f"{path}: read {found}, not {' or '.join(sorted(possible))}")
+                tally.report(f"{path}: read {found}, not {' or '.join(sorted(possible))}")
             else:
                 possible = {str(found)}
 
@@ -141,23 +141,23 @@ async def work(ways: Ways, path: str, tally: Tally, end: asyncio.Event) -> None:
 FAILED = object()
 
 
-async def call(made: Any, tally: Tally) -> object:  # noqa: ANN401
-    """The result of a call, or FAILED."""
+async def call(pending: Any, tally: Tally) -> object:  # noqa: ANN401
+    """Returns the result of a call, or FAILED."""
     tally.calls += 1
     start = time.monotonic()
     try:
-        return await made
+        return await pending
     except Exception as error:
         tally.errors[getattr(error, "code", None) or type(error).__name__] += 1
-        tally.tell(error)
+        tally.report(error)
         return FAILED
     finally:
         tally.longest = max(tally.longest, time.monotonic() - start)
-        await asyncio.sleep(REST)
+        await asyncio.sleep(PAUSE)
 
 
 async def cluster(folder: str, *words: str) -> str:
-    """Runs a command of ha-cluster, and returns what it prints."""
+    """Runs an ha-cluster command and returns its output."""
     child = await asyncio.create_subprocess_exec(*HA_CLUSTER, "--dir", folder, *words, cwd=ROOT, stdout=subprocess.PIPE)
     output, _ = await child.communicate()
     if child.returncode != 0:
@@ -166,7 +166,7 @@ async def cluster(folder: str, *words: str) -> str:
 
 
 async def kill_leader(folder: str) -> str:
-    """Kills the node that leads. On a busy machine an election may be under way already, so it is tried for a minute."""
+    """Kills the leader. Retries for a minute, since a busy machine may already be in an election."""
     for _ in range(60):
         with suppress(SystemExit):
             return (await cluster(folder, "kill", "leader")).split(";")[0]
@@ -177,23 +177,23 @@ async def kill_leader(folder: str) -> str:
 async def measure(folder: str, kills: int) -> dict[str, Tally]:
     await cluster(folder, "up")
     nodes, balancer = [json.loads(await cluster(folder, "env", "--format", "json", *more)) for more in (["--nodes"], [])]
-    clients: dict[str, list[Ways]] = {
+    clients: dict[str, list[Operations]] = {
         "baokit, blocking, the list of nodes": [Blocking(nodes)] * WORKERS,
         "baokit, asyncio, HAProxy": [Asyncio(balancer)] * WORKERS,
         "hvac, HAProxy": [Hvac(balancer) for _ in range(WORKERS)],
     }
     tallies, end = {name: Tally(name) for name in clients}, asyncio.Event()
     load = [
-        asyncio.create_task(work(ways, f"load/{name.replace(' ', '-')}/{index}", tallies[name], end))
+        asyncio.create_task(work(operations, f"load/{name.replace(' ', '-')}/{index}", tallies[name], end))
         for name, workers in clients.items()
-        for index, ways in enumerate(workers)
+        for index, operations in enumerate(workers)
     ]
     for number in range(kills):
-        await asyncio.sleep(AGAIN)
+        await asyncio.sleep(UPTIME)
         print(f"kill {number + 1} of {kills}: {await kill_leader(folder)}", file=sys.stderr)
-        await asyncio.sleep(WITHOUT)
+        await asyncio.sleep(DOWNTIME)
         await cluster(folder, "up")
-    await asyncio.sleep(AGAIN)
+    await asyncio.sleep(UPTIME)
     end.set()
     await asyncio.gather(*load)
     return tallies
@@ -201,7 +201,7 @@ async def measure(folder: str, kills: int) -> dict[str, Tally]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0] if __doc__ else None)
-    parser.add_argument("--kills", type=int, default=3, help="how often the leader is killed; 3 by default")
+    parser.add_argument("--kills", type=int, default=3, help="number of leader kills (default: 3)")
     kills = parser.parse_args().kills
     with tempfile.TemporaryDirectory() as parent:
         folder = str(Path(parent).resolve() / "cluster")

@@ -1,5 +1,5 @@
-//! The real OpenBao server for tests: finds the binary that `tests/openbao/fetch` put in place, starts
-//! it on a free port of 127.0.0.1, waits until it answers, and ends it when the [`Server`] is dropped.
+//! Runs a real OpenBao server for tests. Finds the binary installed by `tests/openbao/fetch`, starts it on a free
+//! port of 127.0.0.1, waits until it is ready, and kills it when the [`Server`] is dropped.
 //!
 //! ```no_run
 //! use baokit_openbao::{Server, Version};
@@ -11,7 +11,7 @@
 //!
 //! Tests in other languages start it through this package's binary.
 //!
-//! The environment variable `BAO_BIN` names another binary, used for every version.
+//! Set `BAO_BIN` to use a different binary for every version.
 
 mod server;
 pub mod wire;
@@ -21,22 +21,22 @@ pub use server::{Server, Settings, Unsealing};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The versions that tests start.
+/// An OpenBao version that tests can start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Version {
     /// 2.7.2
     V2_7_2,
     /// 2.6.2
     V2_6_2,
-    /// 2.6.1, the oldest that can be had; tests/openbao/fetch fetches it where it is asked for.
+    /// 2.6.1, the oldest available. `tests/openbao/fetch` only downloads it on request.
     V2_6_1,
 }
 
 impl Version {
-    /// Those that everything is tested on: the one in use, and the last before the consistency headers.
+    /// The versions that everything is tested on: the current one, and the last without consistency headers.
     pub const ALL: [Version; 2] = [Version::V2_7_2, Version::V2_6_2];
 
-    /// As text: `2.7.2`.
+    /// Returns the version string, such as `2.7.2`.
     pub fn as_str(self) -> &'static str {
         match self {
             Version::V2_7_2 => "2.7.2",
@@ -45,7 +45,7 @@ impl Version {
         }
     }
 
-    /// The binary, or an error that says how to get it.
+    /// Returns the path of the binary, or an error that explains how to install it.
     pub fn binary(self) -> io::Result<PathBuf> {
         if let Some(named) = std::env::var_os("BAO_BIN").filter(|named| !named.is_empty()) {
             return Ok(PathBuf::from(named));
@@ -56,7 +56,7 @@ impl Version {
         }
         Err(io::Error::new(
             io::ErrorKind::NotFound,
-            format!("the OpenBao {} server is not there: run tests/openbao/fetch {0} first", self.as_str()),
+            format!("the OpenBao {} server is not installed: run tests/openbao/fetch {0} first", self.as_str()),
         ))
     }
 }

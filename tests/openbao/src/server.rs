@@ -1,4 +1,4 @@
-//! Starting and ending a server process.
+//! Starts and stops server processes.
 
 use crate::{Version, wire};
 use std::fs;
@@ -9,19 +9,19 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// How long a server may take until it answers.
-const READY: Duration = Duration::from_secs(30);
-/// How often a start is tried again when another program took the port.
-const TRIES: usize = 5;
+/// How long to wait for a server to become ready.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+/// How many times to attempt a start, in case another process takes the port.
+const START_ATTEMPTS: usize = 5;
 
-/// What `sys/health` answers.
+/// Status codes of `sys/health`.
 const ACTIVE: u16 = 200;
 const STANDBY: u16 = 429;
 
-/// Settings of a server, by their names in its configuration.
+/// Server settings, keyed by their names in the configuration file.
 pub type Settings = serde_json::Map<String, serde_json::Value>;
 
-/// A running server. Dropping it ends the process and removes its files.
+/// A running server. Dropping it kills the process and removes its files.
 #[derive(Debug)]
 pub struct Server {
     version: Version,
@@ -29,39 +29,39 @@ pub struct Server {
     url: String,
     tls_url: Option<String>,
     child: Child,
-    folder: Folder,
+    folder: TempDir,
 }
 
-/// A folder that goes away with its value, also where a start fails half-way.
+/// A directory that is removed on drop, even if startup fails.
 #[derive(Debug)]
-struct Folder(PathBuf);
+struct TempDir(PathBuf);
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// What opens an initialised server.
+/// The credentials of an initialised server.
 #[derive(Clone, Debug)]
 pub struct Unsealing {
-    /// The one key share.
+    /// The only unseal key share.
     pub key: String,
     /// The root token.
     pub root_token: String,
 }
 
 impl Server {
-    /// `bao server -dev`: unsealed, in memory, KVv2 at `secret/`, root token `root`.
+    /// Starts `bao server -dev`: unsealed, in memory, with KVv2 at `secret/` and the root token `root`.
     pub fn start(version: Version) -> io::Result<Server> {
         retry(|| {
-            let (address, folder) = place(version)?;
+            let (address, folder) = allocate(version)?;
             Server::spawn(version, address, folder, &dev(address), true)
         })
     }
 
-    /// The same as [`Server::start`], with a second listener that speaks TLS with this certificate and key, as PEM
-    /// texts, and asks for the client's. [`Server::tls_url`] names it.
+    /// Like [`Server::start`], with a second listener at [`Server::tls_url`] that uses this PEM certificate and key
+    /// and requests a client certificate.
     pub fn start_with_tls(version: Version, certificate: &str, key: &str) -> io::Result<Server> {
         Self::start_with_listener(version, certificate, key, &Settings::new())
     }
@@ -74,7 +74,7 @@ impl Server {
         settings: &Settings,
     ) -> io::Result<Server> {
         retry(|| {
-            let (address, folder) = place(version)?;
+            let (address, folder) = allocate(version)?;
             let tls = free_address()?;
             let [certificate, key] = [("server.pem", certificate), ("server.key", key)].map(|(name, text)| {
                 let path = folder.0.join(name);
@@ -99,23 +99,23 @@ impl Server {
         })
     }
 
-    /// A server on Raft storage that nobody has initialised yet.
+    /// Starts an uninitialised server with Raft storage.
     pub fn start_uninitialized(version: Version) -> io::Result<Server> {
         Self::start_uninitialized_with(version, &Settings::new())
     }
 
-    /// The same with these settings added to its configuration, or in place of its own.
+    /// Like [`Server::start_uninitialized`], with `settings` added to the configuration, overriding the defaults.
     pub fn start_uninitialized_with(version: Version, settings: &Settings) -> io::Result<Server> {
         Self::start_node(version, "one", settings)
     }
 
-    /// A standby in the cluster of a server on Raft storage, unsealed. It has no vote, and so it never leads.
+    /// Starts a standby, joins it to the Raft cluster of `leader` and unseals it. As a non-voter, it never leads.
     pub fn start_standby(leader: &Server, unsealing: &Unsealing, settings: &Settings) -> io::Result<Server> {
         let standby = Self::start_node(leader.version, "two", settings)?;
         let join = serde_json::json!({ "leader_api_addr": leader.url, "non_voter": true }).to_string();
         let reply = wire::exchange(standby.address, "POST", "/v1/sys/storage/raft/join", &[], join.as_bytes())?;
         if reply.status != 200 {
-            return Err(io::Error::other(format!("joining answered {}", reply.status)));
+            return Err(io::Error::other(format!("joining failed with status {}", reply.status)));
         }
         standby.unseal_standby(unsealing)?;
         Ok(standby)
@@ -123,13 +123,13 @@ impl Server {
 
     fn start_node(version: Version, node: &str, settings: &Settings) -> io::Result<Server> {
         retry(|| {
-            let (address, folder) = place(version)?;
+            let (address, folder) = allocate(version)?;
             let cluster = free_address()?;
             let data = folder.0.join("data");
             fs::create_dir_all(&data)?;
-            // The first node leads after 2 s instead of 7. A standby keeps the usual patience with its leader.
+            // The first node elects itself after 2 s instead of 7. A standby keeps the default timeouts.
             let multiplier = if node == "one" { "1" } else { "5" };
-            // Written as JSON, so that no path needs escaping by hand.
+            // Use JSON so that paths don't need manual escaping.
             let mut config = serde_json::json!({
                 "ui": false,
                 "api_addr": format!("http://{address}"),
@@ -155,12 +155,12 @@ impl Server {
     pub fn initialize(&self) -> io::Result<Unsealing> {
         let body = br#"{"secret_shares":1,"secret_threshold":1}"#;
         let reply = wire::exchange(self.address, "PUT", "/v1/sys/init", &[], body)?;
-        let answer: serde_json::Value = serde_json::from_slice(&reply.body)?;
+        let response: serde_json::Value = serde_json::from_slice(&reply.body)?;
         let text = |value: Option<&serde_json::Value>| value.and_then(|v| v.as_str()).map(str::to_owned);
-        let key = text(answer.get("keys_base64").and_then(|keys| keys.get(0)));
-        match (key, text(answer.get("root_token"))) {
+        let key = text(response.get("keys_base64").and_then(|keys| keys.get(0)));
+        match (key, text(response.get("root_token"))) {
             (Some(key), Some(root_token)) => Ok(Unsealing { key, root_token }),
-            _ => Err(io::Error::other(format!("the initialisation answered {}", reply.status))),
+            _ => Err(io::Error::other(format!("initialisation failed with status {}", reply.status))),
         }
     }
 
@@ -169,7 +169,7 @@ impl Server {
         self.unseal_until(unsealing, ACTIVE)
     }
 
-    /// The same for a server that becomes a standby, because another one leads.
+    /// Unseals a server and waits until it is a standby.
     pub fn unseal_standby(&self, unsealing: &Unsealing) -> io::Result<()> {
         self.unseal_until(unsealing, STANDBY)
     }
@@ -178,49 +178,49 @@ impl Server {
         let body = serde_json::json!({ "key": unsealing.key }).to_string();
         let reply = wire::exchange(self.address, "PUT", "/v1/sys/unseal", &[], body.as_bytes())?;
         if reply.status != 200 {
-            return Err(io::Error::other(format!("unsealing answered {}", reply.status)));
+            return Err(io::Error::other(format!("unsealing failed with status {}", reply.status)));
         }
-        let end = Instant::now() + READY;
+        let end = Instant::now() + READY_TIMEOUT;
         while Instant::now() < end {
             if self.health() == Some(health) {
                 return Ok(());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        Err(io::Error::new(io::ErrorKind::TimedOut, format!("the health did not become {health}")))
+        Err(io::Error::new(io::ErrorKind::TimedOut, format!("timed out waiting for health status {health}")))
     }
 
-    /// Its version.
+    /// Returns the server's version.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// Where it is, as `http://127.0.0.1:port`.
+    /// Returns the URL, as `http://127.0.0.1:port`.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Where it speaks TLS, as `https://127.0.0.1:port`; none where it does not.
+    /// Returns the URL of the TLS listener, as `https://127.0.0.1:port`, if there is one.
     pub fn tls_url(&self) -> Option<&str> {
         self.tls_url.as_deref()
     }
 
-    /// The socket that it listens on.
+    /// Returns the address that the server listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The root token of [`Server::start`]; [`Server::initialize`] returns another.
+    /// Returns the root token of a server from [`Server::start`]. [`Server::initialize`] generates a different one.
     pub fn root_token(&self) -> &str {
         "root"
     }
 
-    /// The process id, for tests that stop and continue it.
+    /// Returns the process ID, for tests that pause and resume the server.
     pub fn process_id(&self) -> u32 {
         self.child.id()
     }
 
-    /// What the server has written to its log so far.
+    /// Returns the server's log so far.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.0.join("log")).unwrap_or_default()
     }
@@ -228,14 +228,14 @@ impl Server {
     fn spawn(
         version: Version,
         address: SocketAddr,
-        folder: Folder,
+        folder: TempDir,
         arguments: &[String],
         dev: bool,
     ) -> io::Result<Server> {
         let log = fs::File::create(folder.0.join("log"))?;
         let child = Command::new(version.binary()?)
             .args(arguments)
-            // Settings of the caller's are not for this server, and it shall write nothing at home.
+            // Isolate the server from the caller's environment and home directory.
             .env_clear()
             .env("HOME", &folder.0)
             .env("PATH", "/usr/bin:/bin")
@@ -246,13 +246,13 @@ impl Server {
             .spawn()?;
         let url = format!("http://{address}");
         let mut server = Server { version, address, url, tls_url: None, child, folder };
-        let end = Instant::now() + READY;
+        let end = Instant::now() + READY_TIMEOUT;
         while Instant::now() < end {
             if let Some(status) = server.child.try_wait()? {
                 // Most likely the port was taken between choosing and binding it.
                 return Err(io::Error::new(
                     io::ErrorKind::AddrInUse,
-                    format!("the server ended with {status}: {}", last_lines(&server.log())),
+                    format!("the server exited with {status}: {}", last_lines(&server.log())),
                 ));
             }
             let ready = match server.health() {
@@ -267,7 +267,7 @@ impl Server {
         }
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
-            format!("the server did not answer: {}", last_lines(&server.log())),
+            format!("the server did not become ready: {}", last_lines(&server.log())),
         ))
     }
 
@@ -296,7 +296,7 @@ fn dev(address: SocketAddr) -> Vec<String> {
 
 fn retry(start: impl Fn() -> io::Result<Server>) -> io::Result<Server> {
     let mut last = io::Error::other("not tried");
-    for _ in 0..TRIES {
+    for _ in 0..START_ATTEMPTS {
         match start() {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => last = error,
             other => return other,
@@ -309,13 +309,13 @@ fn free_address() -> io::Result<SocketAddr> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
 }
 
-/// A free port and a new folder.
-fn place(version: Version) -> io::Result<(SocketAddr, Folder)> {
+/// Allocates a free port and a temporary directory.
+fn allocate(version: Version) -> io::Result<(SocketAddr, TempDir)> {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     version.binary()?;
     let count = COUNT.fetch_add(1, Ordering::Relaxed);
     let name = format!("baokit-openbao-{}-{count}", std::process::id());
-    let folder = Folder(std::env::temp_dir().join(name));
+    let folder = TempDir(std::env::temp_dir().join(name));
     fs::create_dir_all(&folder.0)?;
     Ok((free_address()?, folder))
 }

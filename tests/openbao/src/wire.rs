@@ -1,32 +1,32 @@
-//! One HTTP/1.1 exchange over a socket of its own, with the path sent byte for byte as given. Tests need
-//! that: an ordinary client would tidy up the very paths that are to be tried out.
+//! A minimal HTTP/1.1 client that opens one connection per request and sends the path byte for byte. An ordinary
+//! client would normalise the paths that the tests need to send.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Longer than any answer of a server on this machine takes.
-const LIMIT: Duration = Duration::from_secs(20);
+/// Longer than a local server takes to respond to any request.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug)]
 pub struct Reply {
-    /// The status.
+    /// The status code.
     pub status: u16,
-    /// Names in lower case, and values.
+    /// The headers, with lowercase names.
     pub headers: Vec<(String, String)>,
-    /// The body, chunks put together.
+    /// The body, with chunked encoding removed.
     pub body: Vec<u8>,
 }
 
 impl Reply {
-    /// The value of a header, by its name in lower case.
+    /// Returns the value of a header. `name` must be lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
 }
 
-/// Sends a request and reads the whole answer.
+/// Sends a request and reads the whole response.
 pub fn exchange(
     to: SocketAddr,
     method: &str,
@@ -34,9 +34,9 @@ pub fn exchange(
     headers: &[(String, String)],
     body: &[u8],
 ) -> io::Result<Reply> {
-    let mut socket = TcpStream::connect_timeout(&to, LIMIT)?;
-    socket.set_read_timeout(Some(LIMIT))?;
-    socket.set_write_timeout(Some(LIMIT))?;
+    let mut socket = TcpStream::connect_timeout(&to, TIMEOUT)?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    socket.set_write_timeout(Some(TIMEOUT))?;
     let mut head = format!("{method} {target} HTTP/1.1\r\nHost: {to}\r\nConnection: close\r\n");
     for (name, value) in headers {
         head.push_str(&format!("{name}: {value}\r\n"));
@@ -46,19 +46,19 @@ pub fn exchange(
     }
     head.push_str("\r\n");
     socket.write_all(head.as_bytes())?;
-    // A server that refuses a body answers before it has read it all, and may close meanwhile.
+    // A server that rejects the body may respond and close the connection before reading all of it.
     let sent = socket.write_all(body);
-    let mut answer = Vec::new();
-    let received = socket.read_to_end(&mut answer);
-    match parse(&answer, method == "HEAD") {
+    let mut response = Vec::new();
+    let received = socket.read_to_end(&mut response);
+    match parse(&response, method == "HEAD") {
         Some(reply) => Ok(reply),
-        None => Err(sent.and(received.map(drop)).err().unwrap_or_else(|| io::Error::other("the answer is no HTTP"))),
+        None => Err(sent.and(received.map(drop)).err().unwrap_or_else(|| io::Error::other("invalid HTTP response"))),
     }
 }
 
-fn parse(answer: &[u8], head_only: bool) -> Option<Reply> {
-    let end = answer.windows(4).position(|four| four == b"\r\n\r\n")?;
-    let (head, rest) = answer.split_at_checked(end)?;
+fn parse(response: &[u8], head_only: bool) -> Option<Reply> {
+    let end = response.windows(4).position(|four| four == b"\r\n\r\n")?;
+    let (head, rest) = response.split_at_checked(end)?;
     let body = rest.get(4..)?;
     let head = String::from_utf8_lossy(head);
     let mut lines = head.split("\r\n");
@@ -91,9 +91,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_are_put_together_and_cut_short_ones_refused() {
-        let answer = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n";
-        assert_eq!(parse(answer, false).unwrap().body, b"abcde");
-        assert!(parse(&answer[..answer.len() - 10], false).is_none());
+    fn chunked_body_is_decoded_unless_truncated() {
+        let response = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n";
+        assert_eq!(parse(response, false).unwrap().body, b"abcde");
+        assert!(parse(&response[..response.len() - 10], false).is_none());
     }
 }

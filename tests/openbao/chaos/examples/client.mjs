@@ -1,4 +1,4 @@
-// What client.rs does, in JavaScript.
+// The JavaScript equivalent of client.rs.
 
 import { createInterface } from "node:readline";
 import { Client } from "baokit";
@@ -13,7 +13,7 @@ for await (const line of createInterface({ input: process.stdin })) {
     const { newVersion } = await client[operation](uri, value);
     console.log(newVersion, value);
   } else {
-    throw new TypeError(`read, write or rotate, not ${line}`);
+    throw new TypeError(`expected read, write or rotate, got ${line}`);
   }
 }
 client.close();

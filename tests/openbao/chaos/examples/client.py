@@ -1,4 +1,4 @@
-"""What client.rs does, in Python."""
+"""The Python equivalent of client.rs."""
 
 import sys
 
@@ -15,4 +15,4 @@ with Client.from_env() as client:
             case ["rotate", uri, value]:
                 print(client.rotate(uri, value).new_version, value, flush=True)
             case _:
-                sys.exit(f"read, write or rotate, not {line}")
+                sys.exit(f"expected read, write or rotate, got {line}")

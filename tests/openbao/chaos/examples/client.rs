@@ -1,5 +1,5 @@
-//! Does what each line of its input says, such as `write openbao+kv2://secret/app#key value`, and answers with the
-//! version and the value. It ends at the first error. `changes.py` starts it.
+//! The Rust client for `changes.py`. Runs one command per input line, such as
+//! `write openbao+kv2://secret/app#key value`, and prints the version and the value. Exits on the first error.
 
 use std::io::stdin;
 
@@ -18,7 +18,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
             ["write", uri, value] => println!("{} {value}", client.write(uri, value).await?.new_version),
             ["rotate", uri, value] => println!("{} {value}", client.rotate(uri, value).await?.new_version),
-            _ => return Err(format!("read, write or rotate, not {line}").into()),
+            _ => return Err(format!("expected read, write or rotate, got {line}").into()),
         }
     }
     Ok(())

@@ -1,8 +1,8 @@
-//! Compares the whole history with what the cluster holds at the end, and reports each breach of a rule.
+//! Checks a history against the cluster's final state and reports every rule violation.
 //!
-//! It trusts no client: which value became which version stands in the cluster. Every secret has one writer, and every
-//! value is written by one operation, which is what makes each rule below a plain comparison. Each has a hand-made
-//! history in the tests that breaks it.
+//! Clients aren't trusted: the cluster determines which value became which version. Each secret has one writer and each
+//! value is written by one operation, so every rule is a simple comparison. The tests include a violating history for
+//! each rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,34 +12,34 @@ use baokit::Code;
 
 use crate::history::{Kind, Operation, Outcome, Stored};
 
-/// How much later than its deadline an operation may be seen to end, on a machine that is busy with three nodes.
+/// How far an operation may overrun its deadline, on a machine that also runs three nodes.
 const SLACK: Duration = Duration::from_secs(3);
 
-/// The rules that every history has to keep.
+/// The rules that every history must satisfy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
-    /// What was acknowledged is there.
+    /// Every acknowledged write is stored.
     Lost,
-    /// One operation makes one version, and two make two.
+    /// Each write creates at most one version, and no two writes report the same version.
     Duplicate,
-    /// No read is older than what the same client has seen, nor than what it was told to expect.
+    /// No read is older than a version the client has seen, or than its `min_version`.
     Stale,
-    /// What is read was written.
+    /// Every value read was written.
     Unwritten,
-    /// Where there is one writer, nothing conflicts but its own earlier write that was Indeterminate.
+    /// A sole writer can only conflict with its own earlier `Indeterminate` write.
     FalseConflict,
-    /// What failed, and is not Indeterminate, did not happen.
+    /// A write that failed with an error other than `Indeterminate` was not applied.
     FailedButExecuted,
-    /// Rights and mounts are there all the time, and no state is impossible.
+    /// Permissions and mounts never change, so errors about them must not occur, nor may internal errors.
     FalseRefusal,
-    /// An operation is over at its deadline.
+    /// Every operation finishes by its deadline.
     Late,
 }
 
-/// A breach of a rule.
+/// A rule violation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Violation {
-    /// The rule.
+    /// The violated rule.
     pub rule: Rule,
     /// What happened.
     pub text: String,
@@ -51,18 +51,18 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What the history says in numbers.
+/// The violations and statistics of a history.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Verdict {
-    /// The breaches.
+    /// The violations found.
     pub violations: Vec<Violation>,
-    /// Writes that were acknowledged.
+    /// The number of acknowledged writes.
     pub acknowledged: usize,
-    /// Reads that were answered.
+    /// The number of completed reads.
     pub read: usize,
-    /// Writes whose outcome the client could not know, and how many of those are there.
+    /// The number of `Indeterminate` writes, and how many of them were applied.
     pub indeterminate: (usize, usize),
-    /// Conflicts with the writer's own earlier write that was Indeterminate.
+    /// The number of conflicts with the writer's own earlier `Indeterminate` write.
     pub own_conflicts: usize,
     /// The other errors, by code.
     pub errors: BTreeMap<&'static str, usize>,
@@ -79,9 +79,9 @@ impl Verdict {
 
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (unknown, there) = self.indeterminate;
-        write!(f, "{} writes and {} reads answered, {unknown} writes Indeterminate", self.acknowledged, self.read)?;
-        write!(f, " ({there} of them there), {} conflicts with these", self.own_conflicts)?;
+        let (unknown, applied) = self.indeterminate;
+        write!(f, "{} writes and {} reads succeeded, {unknown} writes Indeterminate", self.acknowledged, self.read)?;
+        write!(f, " ({applied} applied), {} conflicts with them", self.own_conflicts)?;
         for (code, count) in &self.errors {
             write!(f, ", {count} {code}")?;
         }
@@ -89,20 +89,20 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Checks a history that is over. `deadline` is that of every operation.
+/// Checks a completed history. `deadline` applies to every operation.
 #[must_use]
 pub fn check(history: &[Operation], truth: &Stored, deadline: Duration) -> Verdict {
     let mut verdict = Verdict::default();
-    let places = ValueIndex::new(truth);
+    let index = ValueIndex::new(truth);
     for operation in history {
-        count(&mut verdict, operation, &places);
+        count(&mut verdict, operation, &index);
         if operation.end.saturating_sub(operation.start) > deadline + SLACK {
-            verdict.add(Rule::Late, operation, "it was over long after its deadline");
+            verdict.add(Rule::Late, operation, "finished long after its deadline");
         }
     }
-    writes(&mut verdict, history, &places);
-    conflicts(&mut verdict, history, &places);
-    reads(&mut verdict, history, &places);
+    writes(&mut verdict, history, &index);
+    conflicts(&mut verdict, history, &index);
+    reads(&mut verdict, history, &index);
     verdict
 }
 
@@ -132,53 +132,53 @@ impl<'a> ValueIndex<'a> {
     }
 }
 
-fn count(verdict: &mut Verdict, operation: &Operation, places: &ValueIndex<'_>) {
-    let is_there = operation.kind.value().is_some_and(|value| !places.of(&operation.path, value).is_empty());
+fn count(verdict: &mut Verdict, operation: &Operation, index: &ValueIndex<'_>) {
+    let is_stored = operation.kind.value().is_some_and(|value| !index.of(&operation.path, value).is_empty());
     match &operation.outcome {
         Outcome::Wrote(_) => verdict.acknowledged += 1,
         Outcome::Read(..) | Outcome::Absent => verdict.read += 1,
         Outcome::Failed(Code::Indeterminate, _) => {
             verdict.indeterminate.0 += 1;
-            verdict.indeterminate.1 += usize::from(is_there);
+            verdict.indeterminate.1 += usize::from(is_stored);
         }
         Outcome::Failed(code, _) => *verdict.errors.entry(code.as_str()).or_default() += 1,
     }
     let Outcome::Failed(code, _) = &operation.outcome else { return };
     let refusals = [Code::PermissionDenied, Code::AuthenticationFailed, Code::MountNotFound, Code::RequestRejected];
     if refusals.contains(code) || matches!(code, Code::Internal | Code::MalformedAnswer | Code::PathRewritten) {
-        verdict.add(Rule::FalseRefusal, operation, "nothing was changed that would deserve it");
+        verdict.add(Rule::FalseRefusal, operation, "no injected fault explains this error");
     }
-    if is_there && *code != Code::Indeterminate && *code != Code::CasConflict {
-        verdict.add(Rule::FailedButExecuted, operation, "its value is there");
+    if is_stored && *code != Code::Indeterminate && *code != Code::CasConflict {
+        verdict.add(Rule::FailedButExecuted, operation, "its value was stored");
     }
 }
 
-fn writes(verdict: &mut Verdict, history: &[Operation], places: &ValueIndex<'_>) {
-    let mut made = BTreeSet::new();
+fn writes(verdict: &mut Verdict, history: &[Operation], index: &ValueIndex<'_>) {
+    let mut reported = BTreeSet::new();
     for operation in history {
         let Some(value) = operation.kind.value() else { continue };
         let path = operation.path.as_str();
-        let versions = places.of(path, value);
+        let versions = index.of(path, value);
         if versions.len() > 1 {
-            verdict.add(Rule::Duplicate, operation, format_args!("its value is in the versions {versions:?}"));
+            verdict.add(Rule::Duplicate, operation, format_args!("its value is in versions {versions:?}"));
         }
         let Outcome::Wrote(version) = operation.outcome else { continue };
-        if !places.holds(path, version, value) {
-            let held = places.truth.get(path).and_then(|held| held.get(&version));
+        if !index.holds(path, version, value) {
+            let held = index.truth.get(path).and_then(|held| held.get(&version));
             verdict.add(Rule::Lost, operation, format_args!("that version holds {held:?}"));
         }
-        if !made.insert((path, version)) {
-            verdict.add(Rule::Duplicate, operation, "another write was told the same version");
+        if !reported.insert((path, version)) {
+            verdict.add(Rule::Duplicate, operation, "another write reported the same version");
         }
     }
 }
 
-fn conflicts(verdict: &mut Verdict, history: &[Operation], places: &ValueIndex<'_>) {
-    // What a writer did not know of its own earlier writes: the only thing that it may conflict with.
+fn conflicts(verdict: &mut Verdict, history: &[Operation], index: &ValueIndex<'_>) {
+    // `Indeterminate` writes that were applied are the only legitimate cause of a conflict.
     let mut unknown: BTreeMap<&str, Vec<(&Operation, u64)>> = BTreeMap::new();
     for operation in history {
         if let (Outcome::Failed(Code::Indeterminate, _), Some(value)) = (&operation.outcome, operation.kind.value()) {
-            let versions = places.of(&operation.path, value);
+            let versions = index.of(&operation.path, value);
             unknown.entry(&operation.path).or_default().extend(versions.iter().map(|version| (operation, *version)));
         }
     }
@@ -188,21 +188,21 @@ fn conflicts(verdict: &mut Verdict, history: &[Operation], places: &ValueIndex<'
         };
         let earlier = unknown.get(operation.path.as_str()).into_iter().flatten();
         let mut earlier = earlier.filter(|(other, _)| other.start < operation.start);
-        if !places.of(&operation.path, value).is_empty() {
-            verdict.add(Rule::FalseConflict, operation, "its own value is there");
+        if !index.of(&operation.path, value).is_empty() {
+            verdict.add(Rule::FalseConflict, operation, "its own value was stored");
         } else if earlier.any(|(_, version)| !matches!(operation.kind, Kind::Cas(cas, _) if *version != cas + 1)) {
             verdict.own_conflicts += 1;
         } else {
-            verdict.add(Rule::FalseConflict, operation, "nobody else writes this secret");
+            verdict.add(Rule::FalseConflict, operation, "the secret has no other writer");
         }
     }
 }
 
-/// From when on a client has seen a version, and by which operation.
+/// When a client first saw a version, the version, and the index of the operation.
 type Step = (Duration, u64, usize);
 
-fn reads(verdict: &mut Verdict, history: &[Operation], places: &ValueIndex<'_>) {
-    // For each client and secret: from when on it has seen which version, as rising steps.
+fn reads(verdict: &mut Verdict, history: &[Operation], index: &ValueIndex<'_>) {
+    // For each client and secret, the points at which the highest seen version increased.
     let mut seen: BTreeMap<(usize, &str), Vec<Step>> = BTreeMap::new();
     for (at, operation) in history.iter().enumerate() {
         let Some(version) = operation.outcome.version() else { continue };
@@ -212,11 +212,11 @@ fn reads(verdict: &mut Verdict, history: &[Operation], places: &ValueIndex<'_>) 
         }
     }
     for operation in history {
-        let Kind::Read(told) = operation.kind else { continue };
+        let Kind::Read(min_version) = operation.kind else { continue };
         let version = match &operation.outcome {
             Outcome::Read(version, value) => {
-                if !places.holds(&operation.path, *version, value) {
-                    verdict.add(Rule::Unwritten, operation, "that version does not hold that");
+                if !index.holds(&operation.path, *version, value) {
+                    verdict.add(Rule::Unwritten, operation, "that version holds a different value");
                 }
                 *version
             }
@@ -229,8 +229,8 @@ fn reads(verdict: &mut Verdict, history: &[Operation], places: &ValueIndex<'_>) 
         if let Some((end, highest, at)) = known.filter(|(_, highest, _)| version < *highest) {
             let text = format!("at {:.4} s it had seen version {highest} (operation {at})", end.as_secs_f64());
             verdict.add(Rule::Stale, operation, text);
-        } else if version < told {
-            verdict.add(Rule::Stale, operation, "it was told to expect more");
+        } else if version < min_version {
+            verdict.add(Rule::Stale, operation, "older than its min_version");
         }
     }
 }
@@ -263,7 +263,7 @@ mod tests {
         Outcome::Failed(code, String::new())
     }
 
-    /// The rules that a history breaks, where the cluster holds these values as versions 1, 2, ….
+    /// Returns the rules that `history` violates if the cluster stores `held` as versions 1, 2, ….
     fn broken(history: &[Operation], held: &[&str]) -> Vec<Rule> {
         let held = (1..).zip(held.iter().map(|value| (*value).to_owned())).collect();
         let verdict = check(history, &Stored::from([("p".to_owned(), held)]), DEADLINE);
@@ -271,17 +271,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_right_is_not_called_wrong() {
+    fn valid_history_has_no_violations() {
         let history = [
             cas((0, 10), 0, "a", Outcome::Wrote(1)),
             read(1, (11, 12), found(1, "a")),
             // Another client has seen nothing yet.
             read(2, (11, 13), Outcome::Absent),
-            // Begun before the write was acknowledged.
+            // Started before the write was acknowledged.
             read(1, (15, 30), found(1, "a")),
             cas((14, 20), 1, "b", Outcome::Wrote(2)),
             cas((31, 40), 2, "c", failed(Code::Indeterminate)),
-            // The earlier write was carried out late.
+            // The earlier write was applied late.
             cas((41, 50), 2, "d", failed(Code::CasConflict)),
             cas((51, 60), 3, "e", failed(Code::NoLeader)),
             operation(1, (61, 70), Kind::Rotate("f".to_owned()), Outcome::Wrote(4)),
@@ -294,13 +294,13 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_write_is_found() {
+    fn lost_write_is_detected() {
         assert_eq!(broken(&[cas((0, 9), 0, "a", Outcome::Wrote(1))], &[]), [Rule::Lost]);
         assert_eq!(broken(&[cas((0, 9), 0, "a", Outcome::Wrote(1))], &["x"]), [Rule::Lost]);
     }
 
     #[test]
-    fn a_version_that_was_made_twice_is_found() {
+    fn duplicate_version_is_detected() {
         let one = operation(1, (0, 9), Kind::Write("a".to_owned()), Outcome::Wrote(2));
         assert_eq!(broken(from_ref(&one), &["a", "a"]), [Rule::Duplicate]);
         let other = operation(1, (10, 19), Kind::Write("b".to_owned()), Outcome::Wrote(2));
@@ -308,28 +308,28 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_read_is_found() {
+    fn stale_read_is_detected() {
         let wrote = cas((0, 9), 1, "b", Outcome::Wrote(2));
         assert_eq!(broken(&[wrote.clone(), read(1, (10, 11), found(1, "a"))], &["a", "b"]), [Rule::Stale]);
         assert_eq!(broken(&[wrote.clone(), read(1, (10, 11), Outcome::Absent)], &["a", "b"]), [Rule::Stale]);
         assert_eq!(broken(&[wrote, read(2, (10, 11), found(1, "a"))], &["a", "b"]), []);
         let twice = [read(2, (0, 1), found(2, "b")), read(2, (2, 3), found(1, "a"))];
         assert_eq!(broken(&twice, &["a", "b"]), [Rule::Stale]);
-        let told = operation(2, (0, 1), Kind::Read(2), found(1, "a"));
-        assert_eq!(broken(&[told], &["a", "b"]), [Rule::Stale]);
+        let too_old = operation(2, (0, 1), Kind::Read(2), found(1, "a"));
+        assert_eq!(broken(&[too_old], &["a", "b"]), [Rule::Stale]);
     }
 
     #[test]
-    fn a_read_of_what_nobody_wrote_is_found() {
+    fn read_of_unwritten_value_is_detected() {
         assert_eq!(broken(&[read(1, (0, 1), found(1, "z"))], &["a"]), [Rule::Unwritten]);
     }
 
     #[test]
-    fn a_false_conflict_is_found() {
+    fn false_conflict_is_detected() {
         let alone = cas((0, 9), 0, "a", failed(Code::CasConflict));
         assert_eq!(broken(from_ref(&alone), &[]), [Rule::FalseConflict]);
         assert_eq!(broken(from_ref(&alone), &["a"]), [Rule::FalseConflict]);
-        // An Indeterminate one that was never carried out explains nothing, nor does one of another version.
+        // An `Indeterminate` write doesn't explain a conflict if it wasn't applied, or created another version.
         let unknown = cas((0, 5), 0, "u", failed(Code::Indeterminate));
         let after = cas((6, 9), 0, "a", failed(Code::CasConflict));
         assert_eq!(broken(&[unknown.clone(), after], &["x"]), [Rule::FalseConflict]);
@@ -340,14 +340,14 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_happened_all_the_same_is_found() {
+    fn failed_but_applied_write_is_detected() {
         let history = [cas((0, 9), 0, "a", failed(Code::DeadlineExceeded))];
         assert_eq!(broken(&history, &["a"]), [Rule::FailedButExecuted]);
         assert_eq!(broken(&history, &[]), []);
     }
 
     #[test]
-    fn refusals_and_late_ends_are_found() {
+    fn false_refusals_and_deadline_overruns_are_detected() {
         assert_eq!(broken(&[read(1, (0, 1), failed(Code::PermissionDenied))], &[]), [Rule::FalseRefusal]);
         assert_eq!(broken(&[read(1, (0, 1), failed(Code::Internal))], &[]), [Rule::FalseRefusal]);
         assert_eq!(broken(&[read(1, (0, 34_000), failed(Code::NoLeader))], &[]), [Rule::Late]);

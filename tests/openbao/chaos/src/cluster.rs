@@ -1,5 +1,4 @@
-//! A cluster for one program: made in a folder of its own, gone with everything in it when the program's body ends,
-//! however that ends.
+//! A temporary cluster for one scenario. It has its own directory, which is removed however the scenario ends.
 
 use std::env;
 use std::future::Future;
@@ -14,22 +13,22 @@ use serde_json::json;
 
 use crate::{log, say};
 
-/// The mount that all programs write to: the one that `ha-cluster` makes.
+/// The mount that all scenarios write to, created by `ha-cluster`.
 pub const MOUNT: &str = "secret";
 
-/// How many versions of a secret the cluster keeps, so that the checker can see each that was ever made.
+/// The mount's `max_versions`, high enough for the checker to see every version.
 const VERSIONS: u64 = 1000;
 
-/// How long a cluster may take until every node is healthy and votes.
-const WHOLE: Duration = Duration::from_secs(120);
+/// How long to wait until every node is a healthy voter.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// How long two nodes may say that they lead before one of them is started anew.
-const CLAIMS: Duration = Duration::from_secs(10);
+/// How long two nodes may both claim leadership before one is restarted.
+const STALE_LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs the body on a new cluster of three or five nodes, and removes the cluster.
+/// Runs `body` on a new cluster of three or five nodes, then removes the cluster.
 ///
 /// # Errors
-/// Those of the cluster and of the body; and where the user interrupts.
+/// Fails if the cluster or `body` fails, or if the process is interrupted.
 pub async fn with_cluster<T, F>(version: Version, nodes: u8, body: F) -> Result<T>
 where
     F: AsyncFnOnce(&Cluster) -> Result<T>,
@@ -37,7 +36,7 @@ where
     log::start(None);
     let folder = folder();
     let options = Options { nodes: Some(nodes), version: Some(version.as_str().to_owned()), ..Options::default() };
-    say(format_args!("a cluster of OpenBao {version} in {}", folder.display()));
+    say(format_args!("starting an OpenBao {version} cluster in {}", folder.display()));
     let _guard = Guard(folder.clone());
     let up = Cluster::up(&folder, &options, &|_| ());
     let run = async {
@@ -61,7 +60,7 @@ async fn remove(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Removes the cluster where the body panics: its processes are not ours, and would outlive us.
+/// Removes the cluster on a panic. Its processes are detached and would otherwise outlive this one.
 struct Guard(PathBuf);
 
 impl Drop for Guard {
@@ -70,7 +69,7 @@ impl Drop for Guard {
             return;
         }
         let folder = self.0.clone();
-        // A thread of its own, since this one may be a runtime's.
+        // Use a new thread: `block_on` can't be called from a runtime thread.
         let removal = std::thread::spawn(move || {
             if let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() {
                 let _ = runtime.block_on(remove(&folder));
@@ -83,14 +82,14 @@ impl Drop for Guard {
 fn folder() -> PathBuf {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let name = format!("baokit-chaos-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-    // By its real path, which is how the cluster names itself.
+    // The cluster identifies itself by its canonical path.
     let parent = env::temp_dir();
     parent.canonicalize().unwrap_or(parent).join(name)
 }
 
-/// Ends when the user or the system wants this program to end.
+/// Completes on Ctrl-C or SIGTERM.
 async fn interrupted() -> Error {
-    let stopped = Error::new("interrupted", "start it again");
+    let stopped = Error::new("interrupted", "run it again");
     #[cfg(unix)]
     if let Ok(mut terminate) = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
         tokio::select! {
@@ -106,37 +105,37 @@ async fn interrupted() -> Error {
 async fn keep_versions(cluster: &Cluster) -> Result<()> {
     let body = SecretValue::from(json!({ "max_versions": VERSIONS }));
     let operator = cluster.operator()?;
-    // In its first second a new mount answers that it is being upgraded.
+    // For its first second, a new mount responds that it is being upgraded.
     let set = async || operator.request("POST", &format!("{MOUNT}/config"), Some(body.clone())).await;
-    until(WHOLE, "the mount takes its settings", async || Ok(set().await.is_ok())).await
+    until(HEALTH_TIMEOUT, "the mount accepts its configuration", async || Ok(set().await.is_ok())).await
 }
 
-/// Waits until something is true, for so long at most.
+/// Polls `is_true` until it returns `true`, for at most `limit`.
 ///
 /// # Errors
-/// Where it does not come true in time, or looking fails.
+/// Fails on timeout, or if `is_true` fails.
 pub async fn until(limit: Duration, what: &str, mut is_true: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
     let end = Instant::now() + limit;
     while !is_true().await? {
         if Instant::now() >= end {
-            let what = format!("not within {} s: {what}", limit.as_secs());
-            return Err(Error::new(what, "see the logs of the nodes with a cluster that is kept, or try again"));
+            let what = format!("timed out after {} s waiting until {what}", limit.as_secs());
+            return Err(Error::new(what, "try again, or reproduce it on a persistent cluster and see the node logs"));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     Ok(())
 }
 
-/// Waits until every node is unsealed and votes, and one of them leads; returns that one. Before that, the loss of
-/// another node would be the loss of the quorum.
+/// Waits until every node is an unsealed voter and exactly one leads, then returns the leader. Until then, losing
+/// another node would lose quorum.
 ///
 /// # Errors
-/// Where that does not come true within two minutes.
+/// Times out after two minutes.
 pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
     let mut leader = None;
-    until(WHOLE, "every node is healthy and votes, and one leads", async || {
+    until(HEALTH_TIMEOUT, "every node is a healthy voter and one leads", async || {
         let status = cluster.status().await?;
-        // A leader that was deposed while it slept goes on saying that it leads.
+        // A leader that was deposed while paused still claims leadership.
         let leaders: Vec<_> = status.nodes.iter().filter(|node| node.leader == Some(true)).collect();
         leader = match leaders.as_slice() {
             [only] if status.is_healthy() => Some(only.id),
@@ -145,16 +144,16 @@ pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
         Ok(leader.is_some())
     })
     .await?;
-    leader.ok_or_else(|| Error::new("no node leads", "see `status`"))
+    leader.ok_or_else(|| Error::new("the cluster has no leader", "see `status`"))
 }
 
-/// Brings every node back that is down, stopped or sealed, and waits until the cluster is healthy.
+/// Restores every node that is down, paused or sealed, and waits until the cluster is healthy.
 ///
-/// A leader that slept through an election may go on saying that it leads, for minutes. It is started anew, as an
-/// operator would.
+/// A leader that was paused during an election can claim leadership for minutes. It is restarted, as an operator would
+/// do.
 ///
 /// # Errors
-/// Where a node does not come back.
+/// Fails if a node doesn't recover.
 pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
     for (id, _) in cluster.nodes() {
         cluster.start(id).await?;
@@ -164,12 +163,12 @@ pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
         let leaders = status.nodes.iter().filter(|node| node.leader == Some(true));
         Ok::<_, Error>(leaders.map(|node| node.id).collect::<Vec<_>>())
     };
-    let patience = Instant::now() + CLAIMS;
+    let deadline = Instant::now() + STALE_LEADER_TIMEOUT;
     while claims().await?.len() > 1 {
-        if Instant::now() > patience {
+        if Instant::now() > deadline {
             let leader = cluster.leader().await?;
             for id in claims().await?.into_iter().filter(|id| *id != leader) {
-                say(format_args!("{id} still says that it leads: it is started anew"));
+                say(format_args!("{id} still claims leadership; restarting it"));
                 cluster.kill(id).await?;
                 cluster.start(id).await?;
             }
@@ -182,12 +181,12 @@ pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
     Ok(leader)
 }
 
-/// Runs something for so long at most.
+/// Runs `work` with a timeout.
 ///
 /// # Errors
-/// Where the time is up.
+/// Fails if `limit` elapses first.
 pub async fn within<T>(limit: Duration, what: &str, work: impl Future<Output = T>) -> Result<T> {
     tokio::time::timeout(limit, work).await.map_err(|_| {
-        Error::new(format!("{what} did not end within {} s", limit.as_secs()), "a loop has no end: please report it")
+        Error::new(format!("{what} did not finish within {} s", limit.as_secs()), "this looks like a hang; please report it")
     })
 }

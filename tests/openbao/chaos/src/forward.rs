@@ -1,4 +1,4 @@
-//! A forwarder in front of one node. It counts what comes to it, and can delay, swallow or refuse it.
+//! A TCP proxy in front of one node, which counts traffic and can delay, drop or refuse it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,25 +11,25 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-/// How long a connection is kept at most.
-const LIFE: Duration = Duration::from_secs(600);
+/// The maximum lifetime of a connection.
+const MAX_LIFETIME: Duration = Duration::from_secs(600);
 
-/// What happens to the connections through a forwarder.
+/// How a forwarder treats its connections.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Traffic {
-    /// Everything passes.
+    /// Forwards everything.
     Pass,
-    /// It accepts connections and swallows everything.
-    Swallow,
-    /// It closes the connections and refuses new ones.
+    /// Accepts connections but discards all data.
+    Blackhole,
+    /// Closes existing connections and refuses new ones.
     Refuse,
-    /// Answers come this much later.
+    /// Delays responses.
     Delay(Duration),
-    /// So many bytes pass in a second, each way.
+    /// Limits each direction to this many bytes per second.
     Throttle(u32),
 }
 
-/// Listens on an address of its own. Ends with its value.
+/// A TCP proxy that listens on its own port until dropped.
 pub(crate) struct Forwarder {
     address: SocketAddr,
     arrived: Arc<AtomicU64>,
@@ -38,18 +38,18 @@ pub(crate) struct Forwarder {
 }
 
 impl Forwarder {
-    /// One in front of each node of the cluster, in the order of the nodes.
-    pub(crate) async fn before_all(cluster: &Cluster) -> Result<Vec<Self>> {
+    /// Starts a forwarder for each node, in node order.
+    pub(crate) async fn start_all(cluster: &Cluster) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for url in cluster.urls() {
-            let wrong = |what: String| Error::new(format!("no forwarder before {url}: {what}"), "please report it");
-            let node = url.trim_start_matches("https://").parse().map_err(|_| wrong("no address".to_owned()))?;
-            all.push(Self::before(node).await.map_err(|error| wrong(error.to_string()))?);
+            let wrong = |what: String| Error::new(format!("could not start a forwarder for {url}: {what}"), "please report it");
+            let node = url.trim_start_matches("https://").parse().map_err(|_| wrong("invalid address".to_owned()))?;
+            all.push(Self::start(node).await.map_err(|error| wrong(error.to_string()))?);
         }
         Ok(all)
     }
 
-    async fn before(node: SocketAddr) -> std::io::Result<Self> {
+    async fn start(node: SocketAddr) -> std::io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let (address, arrived, traffic) = (listener.local_addr()?, Arc::default(), watch::Sender::new(Traffic::Pass));
         let connection = Connection { node, arrived: Arc::clone(&arrived), traffic: traffic.subscribe() };
@@ -57,18 +57,18 @@ impl Forwarder {
         Ok(Self { address, arrived, traffic, task })
     }
 
-    /// The address for clients.
+    /// Returns the URL that clients connect to.
     pub(crate) fn url(&self) -> String {
         format!("https://{}", self.address)
     }
 
-    /// How much came: connections, and pieces of data on those that had been answered before. A request is one or two
-    /// of these, so this is never too little.
+    /// Returns the number of connections, plus the chunks received on connections that have had a response. A request
+    /// counts as one or two, so this is an upper bound on the number of requests.
     pub(crate) fn arrived(&self) -> u64 {
         self.arrived.load(Ordering::Relaxed)
     }
 
-    /// Does this to the traffic from now on. Connections that lost something end when it is no longer swallowed.
+    /// Sets the traffic mode. Leaving `Blackhole` closes the connections that may have lost data.
     pub(crate) fn set(&self, traffic: Traffic) {
         self.traffic.send_replace(traffic);
     }
@@ -80,7 +80,7 @@ impl Drop for Forwarder {
     }
 }
 
-/// What each connection of a forwarder needs to know.
+/// State shared by a forwarder's connections.
 #[derive(Clone)]
 struct Connection {
     node: SocketAddr,
@@ -98,7 +98,7 @@ async fn listen(mut listener: TcpListener, address: SocketAddr, connection: Conn
                 tokio::spawn(connection.clone().serve(client));
             }
             () = until(&mut traffic, |traffic| *traffic == Traffic::Refuse) => {
-                // Without a listener the system refuses connections.
+                // Drop the listener so that the OS refuses connections.
                 drop(listener);
                 until(&mut traffic, |traffic| *traffic != Traffic::Refuse).await;
                 listener = match TcpListener::bind(address).await {
@@ -110,16 +110,16 @@ async fn listen(mut listener: TcpListener, address: SocketAddr, connection: Conn
     }
 }
 
-/// Waits until this is true of the traffic, or the forwarder ends.
+/// Waits until the traffic mode satisfies `is_true`, or the forwarder is dropped.
 async fn until(traffic: &mut watch::Receiver<Traffic>, is_true: fn(&Traffic) -> bool) {
     let _ = traffic.wait_for(is_true).await;
 }
 
 impl Connection {
-    /// Serves a client until either side ends the connection, or it is broken. The connection closes then.
+    /// Serves a client until either side closes the connection or a fault breaks it.
     async fn serve(self, client: TcpStream) {
         let broken = self.clone().until_broken();
-        let _ = tokio::time::timeout(LIFE, async {
+        let _ = tokio::time::timeout(MAX_LIFETIME, async {
             tokio::select! {
                 () = self.forward(client) => {}
                 () = broken => {}
@@ -128,39 +128,39 @@ impl Connection {
         .await;
     }
 
-    /// Ends when connections are refused, and when they are no longer swallowed: what was lost by then stays lost.
+    /// Completes on entering `Refuse` or leaving `Blackhole`, since discarded data can't be recovered.
     async fn until_broken(mut self) {
-        until(&mut self.traffic, |traffic| matches!(traffic, Traffic::Refuse | Traffic::Swallow)).await;
-        until(&mut self.traffic, |traffic| *traffic != Traffic::Swallow).await;
+        until(&mut self.traffic, |traffic| matches!(traffic, Traffic::Refuse | Traffic::Blackhole)).await;
+        until(&mut self.traffic, |traffic| *traffic != Traffic::Blackhole).await;
     }
 
     async fn forward(self, mut client: TcpStream) {
-        if *self.traffic.borrow() == Traffic::Swallow {
+        if *self.traffic.borrow() == Traffic::Blackhole {
             return std::future::pending().await;
         }
         let Ok(mut node) = TcpStream::connect(self.node).await else { return };
-        // What is asked and answered in small pieces must not wait for more to come.
+        // Disable Nagle's algorithm, which would delay small requests and responses.
         let _ = (client.set_nodelay(true), node.set_nodelay(true));
-        let (mut asked, mut answered) = (vec![0; 16 * 1024], vec![0; 16 * 1024]);
-        let mut has_answered = false;
+        let (mut request, mut response) = (vec![0; 16 * 1024], vec![0; 16 * 1024]);
+        let mut has_responded = false;
         loop {
-            let (is_answer, read) = tokio::select! {
-                read = client.read(&mut asked) => (false, read),
-                read = node.read(&mut answered) => (true, read),
+            let (is_response, read) = tokio::select! {
+                read = client.read(&mut request) => (false, read),
+                read = node.read(&mut response) => (true, read),
             };
-            let (to, buffer) = if is_answer { (&mut client, &answered) } else { (&mut node, &asked) };
-            // Nothing is read at the end.
+            let (to, buffer) = if is_response { (&mut client, &response) } else { (&mut node, &request) };
+            // An empty read means EOF.
             let Some(piece) = read.ok().filter(|length| *length > 0).and_then(|length| buffer.get(..length)) else {
                 return;
             };
-            if !is_answer && has_answered {
+            if !is_response && has_responded {
                 self.arrived.fetch_add(1, Ordering::Relaxed);
             }
-            has_answered |= is_answer;
+            has_responded |= is_response;
             let traffic = *self.traffic.borrow();
             match traffic {
-                Traffic::Swallow => continue,
-                Traffic::Delay(time) if is_answer => tokio::time::sleep(time).await,
+                Traffic::Blackhole => continue,
+                Traffic::Delay(time) if is_response => tokio::time::sleep(time).await,
                 Traffic::Throttle(rate) => tokio::time::sleep(Duration::from_secs(piece.len() as u64) / rate).await,
                 _ => {}
             }

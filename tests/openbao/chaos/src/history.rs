@@ -1,4 +1,4 @@
-//! What clients did and were told, in the order of their ends, and what the cluster holds when all is over.
+//! The history of client operations, ordered by completion time, and the cluster's final state.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -6,40 +6,40 @@ use std::time::{Duration, Instant};
 
 use baokit::Code;
 
-/// One operation of one client, from its start to its end.
+/// One completed operation of one client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Operation {
-    /// Whose memory it draws on: clones of a client have one.
+    /// The client's number. Clones of a client share their state, and so their number.
     pub client: usize,
-    /// The secret.
+    /// The secret's path.
     pub path: String,
-    /// What was asked.
+    /// The request.
     pub kind: Kind,
-    /// When it began.
+    /// The start time.
     pub start: Duration,
-    /// When it was over.
+    /// The completion time.
     pub end: Duration,
-    /// What the client was told.
+    /// The result that the client returned.
     pub outcome: Outcome,
 }
 
-/// What was asked. Every value is written by one operation only.
+/// The kind of an operation. Each value is written by exactly one operation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Kind {
     /// A write with a check-and-set parameter.
     Cas(u64, String),
-    /// A write by URI, which reads first and starts over where another came first.
+    /// A write by URI, which reads first and retries on a conflict.
     Write(String),
-    /// A rotation, which reads first and gives up where another came first.
+    /// A rotation, which reads first and fails on a conflict.
     Rotate(String),
-    /// A recorded rotation, which is resumed by its operation id where it was cut off.
+    /// A recorded rotation, which is resumed by its operation ID if interrupted.
     Recorded(String),
-    /// A read that must show this version or a later one.
+    /// A read that must return this version or a later one.
     Read(u64),
 }
 
 impl Kind {
-    /// The value that it writes.
+    /// Returns the value written, or `None` for a read.
     #[must_use]
     pub fn value(&self) -> Option<&str> {
         match self {
@@ -49,21 +49,21 @@ impl Kind {
     }
 }
 
-/// What a client was told.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// This version was made.
+    /// The write created this version.
     Wrote(u64),
-    /// This version holds this value.
+    /// The read returned this version and value.
     Read(u64, String),
-    /// There is no such secret.
+    /// The secret doesn't exist.
     Absent,
-    /// An error, and what it says.
+    /// An error code and message.
     Failed(Code, String),
 }
 
 impl Outcome {
-    /// The version that the client has seen to be there.
+    /// Returns the version that the client observed.
     #[must_use]
     pub fn version(&self) -> Option<u64> {
         match self {
@@ -73,10 +73,10 @@ impl Outcome {
     }
 }
 
-/// The versions of every secret, as they are at the end.
+/// The final versions of every secret.
 pub type Stored = BTreeMap<String, BTreeMap<u64, String>>;
 
-/// Takes operations down while they happen.
+/// Records operations as they complete.
 #[derive(Debug)]
 pub struct Recorder {
     start: Instant,
@@ -90,21 +90,21 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// The moment by the clock of the history.
+    /// Returns the time since recording started.
     #[must_use]
     pub fn now(&self) -> Duration {
         self.start.elapsed()
     }
 
-    /// An operation is over.
+    /// Records a completed operation.
     pub fn add(&self, client: usize, path: &str, kind: Kind, start: Duration, outcome: Outcome) {
         let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
-        // Under the lock, so that they stand in the order of their ends.
+        // Read the clock under the lock to keep operations ordered by completion time.
         let end = self.now();
         operations.push(Operation { client, path: path.to_owned(), kind, start, end, outcome });
     }
 
-    /// The moment of the first write of this client, or of any, that was acknowledged after that one.
+    /// Returns the time of the first write acknowledged after `moment`, optionally restricted to `client`.
     #[must_use]
     pub fn first_write_after(&self, moment: Duration, client: Option<usize>) -> Option<Duration> {
         let operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
@@ -116,7 +116,7 @@ impl Recorder {
         found.map(|operation| operation.end)
     }
 
-    /// All that happened.
+    /// Returns all recorded operations.
     #[must_use]
     pub fn operations(&self) -> Vec<Operation> {
         self.operations.lock().unwrap_or_else(PoisonError::into_inner).clone()

@@ -1,5 +1,4 @@
-//! The leader is killed under load, again and again, and the time until writes get through again is compared with the
-//! cluster's own.
+//! Repeatedly kills the leader under load, and compares baokit's write downtime with the cluster's own.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,19 +12,19 @@ use crate::load::{BALANCER, DEADLINE, Load, NODES};
 use crate::plain_client::PlainClient;
 use crate::{Report, quantile, say};
 
-/// How long the cluster may take until a write gets through.
-const ELECTION: Duration = Duration::from_secs(60);
+/// How long to wait for the cluster to accept writes again.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What was acknowledged so shortly after the kill had been answered before it, and lay in a buffer.
-const RESIDUE: Duration = Duration::from_millis(200);
+/// A write acknowledged this soon after the kill is ignored: its response was already buffered.
+const BUFFERED: Duration = Duration::from_millis(200);
 
-/// The goal, for nodes that are killed and for nodes that hang.
-const GOAL: Duration = Duration::from_secs(1);
+/// How much longer than the cluster baokit may take to recover, whether the leader is killed or hangs.
+const MAX_EXTRA_DOWNTIME: Duration = Duration::from_secs(1);
 
-/// With fewer, a median says little, and the goal is only printed.
-const ENOUGH: usize = 10;
+/// With fewer samples the median is unreliable, so it is printed but not checked.
+const MIN_SAMPLES: usize = 10;
 
-/// The times without an acknowledged write, one for each fault.
+/// The write downtime after each fault.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
     nodes: Vec<Duration>,
@@ -33,10 +32,10 @@ pub(crate) struct Gaps {
     cluster: Vec<Duration>,
 }
 
-/// Kills the leader so often, under load.
+/// Kills the leader `kills` times under load.
 ///
 /// # Errors
-/// Where the cluster does not come up, or not back.
+/// Fails if the cluster doesn't start or recover.
 pub async fn kills(cluster: &Cluster, kills: usize) -> Result<Report> {
     until_healthy(cluster).await?;
     let (plain, load) = (PlainClient::new(cluster)?, Load::start(cluster, &cluster.urls())?);
@@ -51,27 +50,27 @@ pub async fn kills(cluster: &Cluster, kills: usize) -> Result<Report> {
 }
 
 impl Gaps {
-    /// Waits until writes of the plain client and of both others get through again, and notes how long that took.
+    /// Waits until the plain client and both baokit clients can write again, and records how long each took.
     pub(crate) async fn watch(&mut self, plain: &PlainClient, recorder: &Recorder, what: &str) -> Result<()> {
         let (fault, start) = (recorder.now(), Instant::now());
         say(what);
-        let own = plain.first_write(start, ELECTION).await;
-        let own = own.ok_or_else(|| Error::new("the cluster took no write for a minute", "see the nodes' logs"))?;
-        tracing::info!("a write of the plain client got through after {own:.1?}");
+        let own = plain.first_write(start, ELECTION_TIMEOUT).await;
+        let own = own.ok_or_else(|| Error::new("the cluster accepted no write for a minute", "see the node logs"))?;
+        tracing::info!("the plain client's first write succeeded after {own:.1?}");
         let first = async |client| {
             loop {
-                if let Some(end) = recorder.first_write_after(fault + RESIDUE, Some(client)) {
+                if let Some(end) = recorder.first_write_after(fault + BUFFERED, Some(client)) {
                     return end.saturating_sub(fault);
                 }
-                if start.elapsed() > ELECTION {
-                    return ELECTION;
+                if start.elapsed() > ELECTION_TIMEOUT {
+                    return ELECTION_TIMEOUT;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
         let (nodes, balancer) = tokio::join!(first(NODES), first(BALANCER));
         say(format_args!(
-            "without a write {nodes:.1?} over the list of nodes, {balancer:.1?} through HAProxy; the cluster itself {own:.1?}"
+            "write downtime: node list {nodes:.1?}, HAProxy {balancer:.1?}, plain client {own:.1?}"
         ));
         self.nodes.push(nodes);
         self.balancer.push(balancer);
@@ -80,7 +79,7 @@ impl Gaps {
     }
 }
 
-/// Repairs the cluster, ends the load, and checks the whole history.
+/// Repairs the cluster, stops the load, and checks the history.
 pub(crate) async fn finish(
     cluster: &Cluster,
     plain: &PlainClient,
@@ -92,29 +91,29 @@ pub(crate) async fn finish(
     tokio::time::sleep(Duration::from_secs(1)).await;
     let recorder = load.stop().await?;
     let mut report = Report::default();
-    let figures = judge(plain, leader, &recorder.operations(), DEADLINE, &mut report).await?;
+    let figures = verify(plain, leader, &recorder.operations(), DEADLINE, &mut report).await?;
     let mut text = format!("{title}; {figures}");
     if !gaps.nodes.is_empty() {
         let (nodes, own) = (quantile(&gaps.nodes, 0.5), quantile(&gaps.cluster, 0.5));
         let line = |times| format!("{:.1?} (longest {:.1?})", quantile(times, 0.5), quantile(times, 1.0));
         text = format!(
-            "{text}; without a write, median: {} over the list of nodes, {} through HAProxy, {} the cluster itself; \
+            "{text}; median write downtime: node list {}, HAProxy {}, plain client {}; \
              difference {:+.2} s",
             line(&gaps.nodes),
             line(&gaps.balancer),
             line(&gaps.cluster),
             nodes.as_secs_f64() - own.as_secs_f64(),
         );
-        if gaps.nodes.len() >= ENOUGH && nodes > own + GOAL {
-            report.violation("in the median, writes come back more than a second after the cluster");
+        if gaps.nodes.len() >= MIN_SAMPLES && nodes > own + MAX_EXTRA_DOWNTIME {
+            report.violation("median write downtime exceeds the cluster's by more than a second");
         }
     }
     report.summary = format!("{text}; {} violations", report.count);
     Ok(report)
 }
 
-/// Compares a history with what the cluster holds; the figures of it as text.
-pub(crate) async fn judge(
+/// Checks a history against the cluster's state, and returns its statistics as a string.
+pub(crate) async fn verify(
     plain: &PlainClient,
     leader: NodeId,
     history: &[Operation],
@@ -122,7 +121,7 @@ pub(crate) async fn judge(
     report: &mut Report,
 ) -> Result<String> {
     let paths: BTreeSet<String> = history.iter().map(|operation| operation.path.clone()).collect();
-    say(format_args!("reading what {leader} holds of {} secrets", paths.len()));
+    say(format_args!("reading {} secrets from {leader}", paths.len()));
     let verdict = check(history, &plain.truth(leader, paths).await?, deadline);
     verdict.violations.iter().for_each(|violation| report.violation(violation));
     Ok(verdict.to_string())

@@ -1,17 +1,17 @@
-//! Programs that read, write and rotate on a real cluster while it fails, and a checker of all that they did.
+//! Chaos scenarios that read, write and rotate on a failing cluster, and a checker for the recorded history.
 //!
-//! | file | what it is about |
+//! | module | purpose |
 //! |---|---|
-//! | `reads` | each write followed at once by a read: another node, the list of nodes, HAProxy |
-//! | `kills` | the leader is killed under load, and how long writes are gone |
-//! | `pauses` | the leader sleeps through an election, and wakes |
-//! | `proxies` | the same reads through Traefik, HAProxy and Envoy, with a node sealed and another one dead |
-//! | `outage` | nobody answers for a minute; the requests that arrive all the same are counted |
-//! | `mixed` | faults of every kind |
-//! | `load` | the clients that write, rotate and read meanwhile |
-//! | `history`, `checker` | what was done and told, and what of it must not be |
-//! | `cluster`, `forward` | a cluster for one program; a forwarder in front of a node, which counts, delays and swallows |
-//! | `plain_client`, `log` | a client without retries, for comparison; every request that baokit sends |
+//! | `reads` | read-after-write through another node, the node list and HAProxy |
+//! | `kills` | kills the leader under load and measures write downtime |
+//! | `pauses` | pauses the leader for an election, then resumes it |
+//! | `proxies` | read-after-write through Traefik, HAProxy and Envoy, with one node sealed and another dead |
+//! | `outage` | takes down all nodes for a minute and counts the requests that clients still send |
+//! | `mixed` | injects faults of every kind |
+//! | `load` | the clients that write, rotate and read in the background |
+//! | `history`, `checker` | record operations and check them against the rules |
+//! | `cluster`, `forward` | a temporary cluster; a TCP proxy that counts, delays and drops traffic |
+//! | `plain_client`, `log` | a baseline client without retries; a log of baokit's requests |
 
 pub mod checker;
 mod cluster;
@@ -39,19 +39,19 @@ pub use pauses::pauses;
 pub use proxies::proxies;
 pub use reads::reads;
 
-/// What a program found out.
+/// The result of a scenario.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// The breaches of rules, in words; the first hundred.
+    /// Descriptions of the first 100 violations.
     pub violations: Vec<String>,
-    /// How many there are.
+    /// The total number of violations.
     pub count: usize,
-    /// The last line: the figures.
+    /// A one-line summary of the statistics.
     pub summary: String,
 }
 
 impl Report {
-    /// Whether nothing was found that must not be.
+    /// Returns `true` if there were no violations.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.count == 0
@@ -66,13 +66,13 @@ impl Report {
     }
 }
 
-/// Shows progress on the standard error, and puts it into the log.
+/// Prints a progress message to stderr and logs it.
 pub(crate) fn say(text: impl fmt::Display) {
     eprintln!("chaos: {text}");
     tracing::info!("{text}");
 }
 
-/// The time that this share of the measured times does not exceed; zero if there are none.
+/// Returns the `share` quantile of `times`, or zero if it is empty.
 pub(crate) fn quantile(times: &[Duration], share: f64) -> Duration {
     let mut sorted = times.to_vec();
     sorted.sort();
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_median_is_in_the_middle() {
+    fn quantile_returns_median_and_maximum() {
         let times = [5, 1, 900, 3, 2].map(Duration::from_millis);
         assert_eq!([0.5, 1.0].map(|share| quantile(&times, share).as_millis()), [3, 900]);
         assert_eq!(quantile(&[], 0.5), Duration::ZERO);

@@ -1,8 +1,8 @@
-//! The load: clients that write, rotate and read without a pause until they are told to stop, all of it taken down.
+//! Background load: clients that write, rotate and read until stopped, recording every operation.
 //!
-//! Three clients: one over the list of nodes, one that knows the load balancer alone, and one over the list that is told
-//! versions by the others. Each secret has one writer. A writer begins another secret from time to time, since a new one
-//! is a case of its own: a standby that is behind calls it absent.
+//! There are three clients: one uses the node list, one only the load balancer, and one uses the node list and passes
+//! the others' versions as `min_version`. Each secret has one writer. Writers regularly switch to a new secret, which
+//! is a special case: a lagging standby reports it as missing.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,24 +19,24 @@ use crate::history::{Kind, Outcome, Recorder};
 /// The deadline of every operation: baokit's default.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
-/// How many versions a secret gets before the next one is begun.
-const ROUNDS: u64 = 150;
+/// The number of versions written to a secret before switching to the next.
+const VERSIONS_PER_SECRET: u64 = 150;
 
-/// A recorded rotation is dropped in one of its first so many milliseconds; most are over before that.
-const CUTS: u64 = 600;
+/// A recorded rotation is cancelled within this many milliseconds. Most finish earlier.
+const CANCEL_WITHIN_MS: u64 = 600;
 
-/// How long a writer and a reader rest between two operations: two processors have to carry three nodes as well.
-const WRITER_REST: Duration = Duration::from_millis(60);
-const READER_REST: Duration = Duration::from_millis(25);
+/// The pause between a writer's or reader's operations, since two cores must also run three nodes.
+const WRITER_PAUSE: Duration = Duration::from_millis(60);
+const READER_PAUSE: Duration = Duration::from_millis(25);
 
-/// The numbers of the clients in the history.
+/// Client numbers in the history.
 pub(crate) const NODES: usize = 0;
 pub(crate) const BALANCER: usize = 1;
-const TOLD: usize = 2;
-/// The first number for clients of others.
+const INFORMED: usize = 2;
+/// The first client number available to scenarios.
 pub(crate) const OTHERS: usize = 10;
 
-/// A client as it stands in the history.
+/// A client that records its operations in the history.
 #[derive(Clone)]
 pub(crate) struct Actor {
     pub(crate) number: usize,
@@ -73,7 +73,7 @@ impl Actor {
             Kind::Recorded(value) => match self.rotate(&uri, value, start).await {
                 Some(result) => result.map(|rotated| rotated.new_version),
                 None => {
-                    let outcome = Outcome::Failed(Code::Indeterminate, "it was dropped by its caller".to_owned());
+                    let outcome = Outcome::Failed(Code::Indeterminate, "cancelled by the caller".to_owned());
                     self.recorder.add(self.number, path, kind, start, outcome.clone());
                     return outcome;
                 }
@@ -88,18 +88,18 @@ impl Actor {
         outcome
     }
 
-    /// Rotates, is cut off by dropping the future at some moment, and goes on by the operation id until half of the time
-    /// is over. None where even the last of it was dropped, so that nobody was told what became of it.
+    /// Starts a rotation, cancels it by dropping the future, and resumes it by operation ID for up to half the
+    /// deadline. Returns `None` if the last attempt was also cancelled, leaving the outcome unknown.
     async fn rotate(&self, uri: &str, value: &str, start: Duration) -> Option<baokit::Result<Rotated>> {
         let new = self.client.rotation().value(value);
-        let moment = value.bytes().fold(0_u64, |sum, byte| sum * 31 + u64::from(byte)) % CUTS;
+        let moment = value.bytes().fold(0_u64, |sum, byte| sum * 31 + u64::from(byte)) % CANCEL_WITHIN_MS;
         let mut result = within_time(Duration::from_millis(moment), self.client.rotate_with(uri, &new)).await;
         let mut resumed = self.client.resume_rotation(new.operation_id()).value(value);
         while !matches!(result, Some(Ok(_))) && self.recorder.now() < start + DEADLINE / 2 {
-            tokio::time::sleep(WRITER_REST).await;
+            tokio::time::sleep(WRITER_PAUSE).await;
             result = within_time(DEADLINE / 2, self.client.rotate_with(uri, &resumed)).await;
             if matches!(&result, Some(Err(error)) if error.code() == Code::RotationUnknown) {
-                // It was cut off before its intent was there, and is begun again under its id.
+                // It was cancelled before its intent was stored, so restart it with the same ID.
                 resumed = new.clone();
             }
         }
@@ -107,19 +107,19 @@ impl Actor {
     }
 }
 
-/// The result, or none where the time was over first: the future is dropped then.
+/// Returns the result of `work`, or drops it and returns `None` after `limit`.
 async fn within_time<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     tokio::time::timeout(limit, work).await.ok()
 }
 
-/// Makes the next write of a writer, of the version that it knows and a new value.
-type Next = fn(u64, String) -> Kind;
+/// Builds a writer's next operation from its last known version and a new value.
+type NextWrite = fn(u64, String) -> Kind;
 
-/// The newest version that each writer was acknowledged, with its secret.
+/// The path and version of each writer's latest acknowledged write.
 #[derive(Debug, Default)]
-struct Board(Mutex<Vec<(String, u64)>>);
+struct LatestWrites(Mutex<Vec<(String, u64)>>);
 
-impl Board {
+impl LatestWrites {
     fn open(&self, slots: usize) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = vec![(String::new(), 0); slots];
     }
@@ -137,11 +137,11 @@ impl Board {
     }
 }
 
-/// How many loads this process has begun. Each writes to secrets of its own: a cluster may carry several, one after the
-/// other, and every value must have one place.
+/// The number of loads started by this process. Each uses its own paths, because several can run in sequence on one
+/// cluster and values must be unique per secret.
 static LOADS: AtomicU64 = AtomicU64::new(0);
 
-/// The load while it runs.
+/// A running load.
 pub(crate) struct Load {
     pub(crate) recorder: Arc<Recorder>,
     stop: Arc<AtomicBool>,
@@ -149,47 +149,47 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Begins. `nodes` are the addresses by which the first and the third client reach the nodes.
+    /// Starts the load. `nodes` is the node list for the first and third clients.
     pub(crate) fn start(cluster: &Cluster, nodes: &[String]) -> Result<Self> {
         let recorder = Arc::new(Recorder::default());
         let actor = |number: usize, urls: Vec<String>| {
             let client = cluster.client_builder()?.urls(urls).deadline(DEADLINE).build()?;
             Ok::<_, Error>(Actor { number, client, recorder: recorder.clone() })
         };
-        let turned = nodes.iter().cycle().skip(1).take(nodes.len()).cloned().collect();
+        let rotated_nodes = nodes.iter().cycle().skip(1).take(nodes.len()).cloned().collect();
         let first = actor(NODES, nodes.to_vec())?;
         let balanced = actor(BALANCER, vec![cluster.balancer_url()])?;
-        let told = actor(TOLD, turned)?;
+        let informed = actor(INFORMED, rotated_nodes)?;
 
-        let writers: [(&Actor, Next); 5] = [
+        let writers: [(&Actor, NextWrite); 5] = [
             (&first, Kind::Cas),
             (&first, |_, value| Kind::Write(value)),
             (&balanced, Kind::Cas),
             (&balanced, |_, value| Kind::Rotate(value)),
-            (&told, |_, value| Kind::Recorded(value)),
+            (&informed, |_, value| Kind::Recorded(value)),
         ];
-        let board = Arc::new(Board::default());
-        board.open(writers.len());
+        let latest = Arc::new(LatestWrites::default());
+        latest.open(writers.len());
         let load = LOADS.fetch_add(1, Ordering::Relaxed);
         let (stop, mut tasks) = (Arc::new(AtomicBool::new(false)), JoinSet::new());
         for (slot, (actor, next)) in writers.into_iter().enumerate() {
-            let place = format!("load/{load}/{slot}");
-            tasks.spawn(write(actor.clone(), next, slot, place, board.clone(), stop.clone()));
+            let prefix = format!("load/{load}/{slot}");
+            tasks.spawn(write(actor.clone(), next, slot, prefix, latest.clone(), stop.clone()));
         }
-        for (actor, slots, is_told) in
-            [(&first, vec![0, 1, 2], false), (&balanced, vec![2, 3, 0], false), (&told, vec![0, 1, 2, 3, 4], true)]
+        for (actor, slots, is_informed) in
+            [(&first, vec![0, 1, 2], false), (&balanced, vec![2, 3, 0], false), (&informed, vec![0, 1, 2, 3, 4], true)]
         {
-            tasks.spawn(read(actor.clone(), slots, is_told, board.clone(), stop.clone()));
+            tasks.spawn(read(actor.clone(), slots, is_informed, latest.clone(), stop.clone()));
         }
         Ok(Self { recorder, stop, tasks })
     }
 
-    /// Lets every operation end, and ends.
+    /// Stops the load and waits for in-flight operations.
     pub(crate) async fn stop(mut self) -> Result<Arc<Recorder>> {
         self.stop.store(true, Ordering::Relaxed);
         let all = async {
             while let Some(done) = self.tasks.join_next().await {
-                done.map_err(|error| Error::new(format!("a writer or reader ended: {error}"), "please report it"))?;
+                done.map_err(|error| Error::new(format!("a writer or reader task failed: {error}"), "please report it"))?;
             }
             Ok::<_, Error>(())
         };
@@ -198,39 +198,39 @@ impl Load {
     }
 }
 
-async fn write(actor: Actor, next: Next, slot: usize, place: String, board: Arc<Board>, stop: Arc<AtomicBool>) {
+async fn write(actor: Actor, next: NextWrite, slot: usize, prefix: String, latest: Arc<LatestWrites>, stop: Arc<AtomicBool>) {
     let (mut round, mut version, mut number) = (0, 0, 0u64);
     while !stop.load(Ordering::Relaxed) {
-        let path = format!("{place}/{round}");
+        let path = format!("{prefix}/{round}");
         let value = format!("{slot}-{round}-{number}");
         number += 1;
         match actor.write(&path, next(version, value)).await {
-            Outcome::Wrote(made) => {
-                version = made;
-                board.post(slot, &path, made);
+            Outcome::Wrote(written) => {
+                version = written;
+                latest.post(slot, &path, written);
             }
-            // Who uses check-and-set has to know where it stands.
+            // Check-and-set needs the current version.
             _ => match actor.read(&path, 0, true).await {
                 Outcome::Read(found, _) => version = found,
                 Outcome::Absent => version = 0,
                 _ => {}
             },
         }
-        if version >= ROUNDS {
+        if version >= VERSIONS_PER_SECRET {
             (round, version) = (round + 1, 0);
         }
-        tokio::time::sleep(WRITER_REST).await;
+        tokio::time::sleep(WRITER_PAUSE).await;
     }
 }
 
-async fn read(actor: Actor, slots: Vec<usize>, is_told: bool, board: Arc<Board>, stop: Arc<AtomicBool>) {
+async fn read(actor: Actor, slots: Vec<usize>, is_informed: bool, latest: Arc<LatestWrites>, stop: Arc<AtomicBool>) {
     for slot in slots.into_iter().cycle() {
         if stop.load(Ordering::Relaxed) {
             break;
         }
-        if let Some((path, version)) = board.get(slot) {
-            actor.read(&path, if is_told { version } else { 0 }, false).await;
+        if let Some((path, version)) = latest.get(slot) {
+            actor.read(&path, if is_informed { version } else { 0 }, false).await;
         }
-        tokio::time::sleep(READER_REST).await;
+        tokio::time::sleep(READER_PAUSE).await;
     }
 }

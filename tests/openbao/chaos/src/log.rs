@@ -1,5 +1,5 @@
-//! baokit's own log at debug level: its requests are counted, and written to a file where one is asked for, with the faults
-//! between them. So it shows which reads took more than one request, and what happened after a fault.
+//! Captures baokit's debug log to count its requests, and optionally writes it to a file along with the injected
+//! faults. The file shows which reads needed more than one request, and what happened after each fault.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -14,25 +14,25 @@ use tracing_subscriber::fmt::time::uptime;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// How many requests baokit has sent in this process.
+/// The number of requests that baokit has sent in this process.
 pub(crate) static REQUESTS: AtomicU64 = AtomicU64::new(0);
 
-/// How many of these unwrapped an answer: one for each leader read.
+/// The number of unwrap requests, one per leader read.
 pub(crate) static LEADER_READS: AtomicU64 = AtomicU64::new(0);
 
 static FILE: Mutex<Option<File>> = Mutex::new(None);
 
-/// Keeps what baokit sends in a file, with the faults between the requests.
+/// Logs baokit's requests and the injected faults to `file`.
 ///
 /// # Errors
-/// Where the file can't be made.
+/// Fails if the file can't be created.
 pub fn log_to(file: &Path) -> Result<()> {
-    let failed = |error| format!("could not make the log {}: {error}", file.display());
-    start(Some(File::create(file).map_err(|error| Error::new(failed(error), "name another file with --log"))?));
+    let failed = |error| format!("could not create the log file {}: {error}", file.display());
+    start(Some(File::create(file).map_err(|error| Error::new(failed(error), "choose another file with --log"))?));
     Ok(())
 }
 
-/// Begins to count, and to write to this file. A process has one log, so later calls change nothing.
+/// Starts counting requests and writing to `file`. The subscriber is global, so later calls have no effect.
 pub(crate) fn start(file: Option<File>) {
     let targets = Targets::new().with_target("baokit", Level::DEBUG).with_target("chaos", Level::INFO);
     let lines = tracing_subscriber::fmt().with_max_level(Level::DEBUG).with_ansi(false).with_timer(uptime());
@@ -41,7 +41,7 @@ pub(crate) fn start(file: Option<File>) {
     }
 }
 
-/// Gets each line of the log as a whole.
+/// A writer that receives one complete log line per call.
 struct Lines;
 
 impl Write for Lines {
@@ -50,7 +50,7 @@ impl Write for Lines {
         REQUESTS.fetch_add(u64::from(text.contains(" target=")), Ordering::Relaxed);
         LEADER_READS.fetch_add(u64::from(text.contains("/v1/sys/wrapping/unwrap")), Ordering::Relaxed);
         if let Some(file) = FILE.lock().unwrap_or_else(PoisonError::into_inner).as_mut() {
-            // A full disk must not end a test that takes hours.
+            // A full disk must not abort a test that takes hours.
             let _ = file.write_all(line);
         }
         Ok(line.len())

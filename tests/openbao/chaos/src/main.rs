@@ -1,5 +1,5 @@
-//! The command line: reads arguments, runs one program, prints its figures. It ends with 0 where nothing was found that
-//! must not be, 1 where something was or where the program could not run, 2 for wrong arguments.
+//! Runs one scenario and prints its statistics. Exits with 0 if there were no violations, 1 on a violation or error,
+//! and 2 for invalid arguments.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -10,69 +10,69 @@ use chaos::{OutageWay, Report};
 use clap::{Parser, Subcommand};
 use ha_cluster::{Error, Result};
 
-/// Uses baokit on a real cluster while it fails, and checks all it did.
+/// Runs baokit against a real cluster while injecting faults, and checks every result.
 #[derive(Parser)]
-#[command(name = "chaos", after_help = AFTER)]
+#[command(name = "chaos", after_help = AFTER_HELP)]
 struct Cli {
-    /// The version of OpenBao
+    /// The OpenBao version
     #[arg(long, global = true, default_value = "2.7.2", value_parser = version)]
     version: Version,
-    /// Keep every request of baokit, with the faults between them, in this file
+    /// Log baokit's requests and the injected faults to this file
     #[arg(long, global = true)]
     log: Option<PathBuf>,
     #[command(subcommand)]
     command: Command,
 }
 
-const AFTER: &str = "\
-Each makes a cluster behind HAProxy in a temporary folder and removes it. Progress is on the standard \
-error, the last line with the figures on the standard output. The exit status is 0 where nothing was found that must \
-not be, 1 where something was or the program could not run, and 2 for wrong arguments.";
+const AFTER_HELP: &str = "\
+Each command creates a temporary cluster behind HAProxy and removes it afterwards. Progress goes to stderr, and a \
+one-line summary to stdout. The exit status is 0 if there were no violations, 1 on a violation or error, and 2 for \
+invalid arguments.";
 
 #[derive(Subcommand)]
 enum Command {
-    /// Each write followed at once by a read, in four ways
+    /// Check read-after-write consistency over four routes
     Reads {
-        /// How many writes in each way
+        /// Number of writes per route
         #[arg(long, default_value_t = 1000)]
         writes: u64,
     },
-    /// Each write followed at once by a read through Traefik, HAProxy and Envoy, while a node is sealed, one is dead, or both
+    /// Check read-after-write consistency through Traefik, HAProxy and Envoy, with a node sealed, dead, or one of each
     Proxies {
-        /// How many writes through each of them, in each state of the cluster
+        /// Number of writes per load balancer and cluster state
         #[arg(long, default_value_t = 1000)]
         writes: u64,
-        /// How many nodes the cluster has: 3 or 5. Three can only lose one at a time
+        /// Number of nodes: 3 or 5. A three-node cluster only loses one at a time
         #[arg(long, default_value_t = 5)]
         nodes: u8,
     },
-    /// The leader is killed (SIGKILL) under load, again and again
+    /// Repeatedly kill the leader (SIGKILL) under load
     Kills {
-        /// How many kills
+        /// Number of kills
         #[arg(long, default_value_t = 100)]
         kills: usize,
     },
-    /// The leader is stopped until another is elected, then goes on
+    /// Pause the leader until another is elected, then resume it
     Pauses {
-        /// How many pauses
+        /// Number of pauses
         #[arg(long, default_value_t = 20)]
         pauses: usize,
     },
-    /// Faults of every kind, one after the other: killed, stopped, stepped down, sealed, cut off, slowed
+    /// Inject a sequence of faults: kills, pauses, step-downs, seals, and cut or slow connections
     Mixed {
-        /// For how many minutes
+        /// Duration in minutes
         #[arg(long, default_value_t = 10.0)]
         minutes: f64,
     },
-    /// Nobody answers for a while, and operations are begun all the same
+    /// Take down all nodes while clients keep starting operations
     Outage {
-        /// How long
+        /// Duration of the outage in seconds
         #[arg(long, default_value_t = 60)]
         seconds: u64,
-        /// How many operations are begun in a second, half of them by each of two clients
+        /// Operations started per second, split between two clients
         #[arg(long, default_value_t = 100)]
         rate: u64,
-        /// What happens to the nodes; one outage for each
+        /// How the nodes fail; runs one outage for each
         #[arg(long, value_enum, value_delimiter = ',', default_values = ["stopped", "killed"])]
         ways: Vec<OutageWay>,
     },
@@ -80,7 +80,7 @@ enum Command {
 
 fn version(text: &str) -> Result<Version, String> {
     let known = Version::ALL.into_iter().find(|version| version.as_str() == text);
-    known.ok_or_else(|| format!("there are {}", Version::ALL.map(Version::as_str).join(" and ")))
+    known.ok_or_else(|| format!("supported versions are {}", Version::ALL.map(Version::as_str).join(" and ")))
 }
 
 #[tokio::main]
@@ -111,7 +111,7 @@ async fn run(cli: Cli) -> Result<Report> {
         Command::Mixed { minutes } => {
             let length = Duration::try_from_secs_f64(minutes * 60.0);
             let length =
-                length.map_err(|_| Error::new("--minutes is no length of time", "give a number, as in 0.5"))?;
+                length.map_err(|_| Error::new("--minutes is not a valid duration", "pass a number such as 0.5"))?;
             chaos::mixed(cluster, length).await
         }
         Command::Outage { seconds, rate, ways } => chaos::outage(cluster, seconds, rate, &ways).await,

@@ -1,5 +1,5 @@
-//! Faults of every kind, one after the other, as they come: nodes killed, stopped, sealed and stepped down, connections
-//! cut off and slowed down.
+//! Injects faults in random order: nodes are killed, paused, sealed and stepped down, and connections are cut or
+//! slowed.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use crate::load::Load;
 use crate::plain_client::PlainClient;
 use crate::{Report, say};
 
-/// One fault. It strikes a node, often the leader; or what lies between the clients and one node, or all.
+/// A fault that affects one node (often the leader), or the network between the clients and one or all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     Kill,
@@ -31,33 +31,33 @@ use Fault::{Cut, CutAll, Down, Kill, Late, Narrow, Seal, StepDown, Stop};
 
 const FAULTS: [Fault; 9] = [Kill, Stop, StepDown, Seal, Cut, CutAll, Down, Late, Narrow];
 
-/// Random numbers of the system: what happens here can't be replayed anyway.
+/// Returns a random number less than `below`. It isn't seeded, since runs can't be replayed anyway.
 fn random(below: u64) -> u64 {
     let mut bytes = [0; 8];
-    // Without randomness every fault is the first of its kind, and the run is still a run.
+    // If this fails, the result is 0, which still gives a valid run.
     let _ = getrandom::fill(&mut bytes);
     u64::from_ne_bytes(bytes) % below.max(1)
 }
 
-/// Faults one after the other, for so long.
+/// Injects one fault after another for `length`.
 ///
 /// # Errors
-/// Where the cluster does not come up, or not back.
+/// Fails if the cluster doesn't start or recover.
 pub async fn mixed(cluster: &Cluster, length: Duration) -> Result<Report> {
     repair(cluster).await?;
-    let gates = Forwarder::before_all(cluster).await?;
-    let urls: Vec<_> = gates.iter().map(Forwarder::url).collect();
+    let forwarders = Forwarder::start_all(cluster).await?;
+    let urls: Vec<_> = forwarders.iter().map(Forwarder::url).collect();
     let (plain, load) = (PlainClient::new(cluster)?, Load::start(cluster, &urls)?);
     let end = Instant::now() + length;
     let mut counts: BTreeMap<Fault, usize> = BTreeMap::new();
-    // Each kind once, in any order, and then all of them again.
+    // Inject every kind once, in random order, before repeating any.
     let mut left = Vec::new();
     while Instant::now() < end {
         if left.is_empty() {
             left = FAULTS.to_vec();
         }
         let fault = left.swap_remove(random(left.len() as u64) as usize);
-        strike(cluster, &gates, &plain, fault).await?;
+        inject(cluster, &forwarders, &plain, fault).await?;
         *counts.entry(fault).or_default() += 1;
         repair(cluster).await?;
         tokio::time::sleep(Duration::from_millis(500 + random(1500))).await;
@@ -67,18 +67,18 @@ pub async fn mixed(cluster: &Cluster, length: Duration) -> Result<Report> {
     finish(cluster, &plain, load, &Gaps::default(), title).await
 }
 
-async fn strike(cluster: &Cluster, gates: &[Forwarder], plain: &PlainClient, fault: Fault) -> Result<()> {
+async fn inject(cluster: &Cluster, forwarders: &[Forwarder], plain: &PlainClient, fault: Fault) -> Result<()> {
     let nodes: Vec<NodeId> = cluster.nodes().map(|(id, _)| id).collect();
     let leader = until_healthy(cluster).await?;
     let any = nodes.get(random(nodes.len() as u64) as usize).copied().unwrap_or(leader);
-    // A standby refuses to be sealed.
+    // A standby can't be sealed.
     let node = if fault == Seal || random(2) == 0 { leader } else { any };
     let time = Duration::from_millis(2000 + random(8000));
     let role = if node == leader { ", the leader," } else { "" };
     say(format_args!("{fault:?} {node}{role} for {time:.1?}"));
     let disturb = |traffic| {
-        let struck = nodes.iter().zip(gates).filter(|(id, _)| fault == CutAll || **id == node);
-        struck.for_each(|(_, gate)| gate.set(traffic));
+        let affected = nodes.iter().zip(forwarders).filter(|(id, _)| fault == CutAll || **id == node);
+        affected.for_each(|(_, forwarder)| forwarder.set(traffic));
     };
     match fault {
         StepDown => return cluster.step_down().await.map(drop),
@@ -86,7 +86,7 @@ async fn strike(cluster: &Cluster, gates: &[Forwarder], plain: &PlainClient, fau
         Stop => cluster.stop(node).await?,
         Seal if plain.seal(node).await => {}
         Seal => return Err(Error::new(format!("{node} could not be sealed"), "see its log")),
-        Cut | CutAll => disturb(Traffic::Swallow),
+        Cut | CutAll => disturb(Traffic::Blackhole),
         Down => disturb(Traffic::Refuse),
         Late => disturb(Traffic::Delay(Duration::from_millis(400))),
         Narrow => disturb(Traffic::Throttle(1024)),

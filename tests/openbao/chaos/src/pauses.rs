@@ -1,5 +1,5 @@
-//! The leader is stopped until another is elected, then continued: for a while it may believe that it still leads. Right
-//! after that, clients read and write by way of it what was written without it.
+//! Pauses the leader until another is elected, then resumes it. While it may still believe that it leads, clients use
+//! it to read and update secrets that were written during the pause.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,19 +14,20 @@ use crate::plain_client::PlainClient;
 use crate::{Report, say};
 
 /// How long an election may take.
-const ELECTION: Duration = Duration::from_secs(60);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How many secrets are written while the old leader sleeps, and looked at when it wakes.
+/// The number of secrets written while the old leader is paused, and checked once it resumes.
 const SECRETS: usize = 6;
 
-/// The deadline of a client that knows the old leader alone, and how long it goes on: what it asks for may not be had.
-const ALONE: Duration = Duration::from_secs(6);
-const PATIENCE: Duration = Duration::from_secs(12);
+/// The deadline of the client that only knows the old leader, and the time limit for all probes, which may never
+/// succeed.
+const SINGLE_NODE_DEADLINE: Duration = Duration::from_secs(6);
+const PROBE_TIME: Duration = Duration::from_secs(12);
 
-/// Stops the leader so often, under load.
+/// Pauses the leader `pauses` times under load.
 ///
 /// # Errors
-/// Where the cluster does not come up, or not back.
+/// Fails if the cluster doesn't start or recover.
 pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
     until_healthy(cluster).await?;
     let (plain, load) = (PlainClient::new(cluster)?, Load::start(cluster, &cluster.urls())?);
@@ -37,23 +38,23 @@ pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
         cluster.stop(old).await?;
         gaps.watch(&plain, &load.recorder, &format!("pause {number} of {pauses} ({old})")).await?;
         let new = elected(cluster, old).await?;
-        let witnesses = Witnesses::new(cluster, &load.recorder, number, old)?;
-        witnesses.write().await;
+        let probes = Probes::new(cluster, &load.recorder, number, old)?;
+        probes.write().await;
         cluster.continue_(old).await?;
-        say(format_args!("{old} goes on, {new} leads"));
+        say(format_args!("{old} resumed, {new} leads"));
         let claimed = plain.claims_to_lead(old).await;
-        witnesses.look().await;
+        probes.run().await;
         claims += usize::from(claimed && plain.claims_to_lead(old).await);
         repair(cluster).await?;
     }
-    let title = format!("pauses on {}: {pauses} pauses, {claims} old leaders went on claiming", cluster.version());
+    let title = format!("pauses on {}: {pauses} pauses, {claims} old leaders still claimed leadership", cluster.version());
     finish(cluster, &plain, load, &gaps, title).await
 }
 
-/// Waits until the others have a leader.
+/// Waits until the other nodes have elected a leader.
 async fn elected(cluster: &Cluster, old: NodeId) -> Result<NodeId> {
     let mut new = old;
-    until(ELECTION, "another leader is elected", async || {
+    until(ELECTION_TIMEOUT, "another leader is elected", async || {
         new = cluster.leader().await.unwrap_or(old);
         Ok(new != old)
     })
@@ -61,22 +62,22 @@ async fn elected(cluster: &Cluster, old: NodeId) -> Result<NodeId> {
     Ok(new)
 }
 
-/// Clients that use what was written while the old leader slept.
-struct Witnesses {
+/// Clients that access the secrets written while the old leader was paused.
+struct Probes {
     number: usize,
     author: Actor,
-    /// Knows all nodes, and asks the old leader first.
+    /// Knows all nodes, and tries the old leader first.
     first: Actor,
-    /// Knows the old leader alone.
+    /// Knows only the old leader.
     only: Actor,
 }
 
-impl Witnesses {
+impl Probes {
     fn new(cluster: &Cluster, recorder: &Arc<Recorder>, number: usize, old: NodeId) -> Result<Self> {
-        let actor = |place: usize, urls: Vec<String>, deadline| {
+        let actor = |offset: usize, urls: Vec<String>, deadline| {
             let client = cluster.client_builder()?.urls(urls).deadline(deadline).build()?;
             Ok::<_, ha_cluster::Error>(Actor {
-                number: OTHERS + 3 * number + place,
+                number: OTHERS + 3 * number + offset,
                 client,
                 recorder: recorder.clone(),
             })
@@ -88,7 +89,7 @@ impl Witnesses {
             number,
             author: actor(0, others, DEADLINE)?,
             first: actor(1, first, DEADLINE)?,
-            only: actor(2, vec![old], ALONE)?,
+            only: actor(2, vec![old], SINGLE_NODE_DEADLINE)?,
         })
     }
 
@@ -106,15 +107,15 @@ impl Witnesses {
         }
     }
 
-    /// Reads each secret and writes what follows, one half by way of each client. Each is told version 1, which it has
-    /// not seen itself.
-    async fn look(&self) {
+    /// Reads and updates each secret, half through each client. The reads set `min_version` to 1, since the clients
+    /// haven't seen that version themselves.
+    async fn run(&self) {
         let (even, odd) = ((0..SECRETS).step_by(2), (1..SECRETS).step_by(2));
-        let end = Instant::now() + PATIENCE;
-        tokio::join!(self.look_at(&self.first, even, end), self.look_at(&self.only, odd, end));
+        let end = Instant::now() + PROBE_TIME;
+        tokio::join!(self.probe(&self.first, even, end), self.probe(&self.only, odd, end));
     }
 
-    async fn look_at(&self, actor: &Actor, secrets: impl Iterator<Item = usize>, end: Instant) {
+    async fn probe(&self, actor: &Actor, secrets: impl Iterator<Item = usize>, end: Instant) {
         for secret in secrets {
             if Instant::now() > end {
                 break;

@@ -1,4 +1,4 @@
-//! A client without retries and rules. It shows when the cluster itself serves again, and what it really holds.
+//! A client without retries or consistency checks, used to measure the cluster's own recovery and read its state.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,13 +11,13 @@ use tokio::task::JoinSet;
 use crate::cluster::{MOUNT, until};
 use crate::history::Stored;
 
-/// How often each node is asked.
+/// How often each node is polled.
 const POLL: Duration = Duration::from_millis(50);
 
-/// How long a poll may take. Another is under way by then, so this hides nothing, and requests don't pile up.
+/// The timeout of a poll, which keeps requests from piling up. Later polls are in flight by then, so nothing is missed.
 const POLL_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long any other request may take.
+/// The timeout of all other requests.
 const LIMIT: Duration = Duration::from_secs(10);
 
 /// A client with the root token.
@@ -30,11 +30,11 @@ pub(crate) struct PlainClient {
 
 impl PlainClient {
     pub(crate) fn new(cluster: &Cluster) -> Result<Self> {
-        // What reqwest needs before it makes a client. The second caller in one process finds it done.
+        // reqwest needs a default crypto provider. This fails harmlessly if one is already installed.
         let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let certificate = reqwest::Certificate::from_pem(cluster.ca_pem()?.as_bytes()).map_err(unusable)?;
+        let certificate = reqwest::Certificate::from_pem(cluster.ca_pem()?.as_bytes()).map_err(setup_error)?;
         let builder = reqwest::Client::builder().tls_certs_only([certificate]).no_proxy();
-        let http = builder.redirect(reqwest::redirect::Policy::none()).build().map_err(unusable)?;
+        let http = builder.redirect(reqwest::redirect::Policy::none()).build().map_err(setup_error)?;
         Ok(Self { http, token: cluster.root_token()?.expose_str()?.to_owned(), nodes: cluster.nodes().collect() })
     }
 
@@ -53,8 +53,7 @@ impl PlainClient {
         Some((status, serde_json::from_slice(&body).unwrap_or(Value::Null)))
     }
 
-    /// The first write that gets through after a moment, of polls at every node every 50 ms; how long after that moment
-    /// it was acknowledged.
+    /// Tries a write on every node every 50 ms. Returns the time from `since` until the first one succeeds.
     pub(crate) async fn first_write(&self, since: Instant, limit: Duration) -> Option<Duration> {
         let mut polls = JoinSet::new();
         let mut ticks = tokio::time::interval(POLL);
@@ -77,13 +76,13 @@ impl PlainClient {
         None
     }
 
-    /// Whether a load balancer hands a new connection to a node that serves.
+    /// Returns `true` if the load balancer routes a new connection to a healthy node.
     pub(crate) async fn is_served(&self, url: &str) -> bool {
         let request = self.http.get(format!("{url}/v1/sys/health?standbyok=true")).header("connection", "close");
         request.timeout(POLL_LIMIT).send().await.is_ok_and(|response| response.status() == 200)
     }
 
-    /// Whether a node says that it leads.
+    /// Returns `true` if the node claims to be the leader.
     pub(crate) async fn claims_to_lead(&self, node: NodeId) -> bool {
         let url = format!("{}/v1/sys/health", self.url(node));
         matches!(self.send(Method::GET, url, None, POLL_LIMIT).await, Some((200, _)))
@@ -105,7 +104,7 @@ impl PlainClient {
         false
     }
 
-    /// The versions of these secrets, as the leader has them. That it leads is shown by a write first.
+    /// Reads all versions of these secrets from the leader, after confirming its leadership with a write.
     pub(crate) async fn truth(&self, leader: NodeId, paths: impl IntoIterator<Item = String>) -> Result<Stored> {
         let at = self.url(leader);
         let body = json!({ "data": { "v": "bare" } });
@@ -113,7 +112,7 @@ impl PlainClient {
             let url = format!("{at}/v1/{MOUNT}/data/bare/{leader}");
             Ok(matches!(self.send(Method::POST, url, Some(body.clone()), LIMIT).await, Some((200, _))))
         };
-        until(LIMIT, "the leader takes a write", probe).await?;
+        until(LIMIT, "the leader accepts a write", probe).await?;
         let mut truth = Stored::new();
         for path in paths {
             let versions = self.versions(at, &path).await?;
@@ -123,27 +122,27 @@ impl PlainClient {
     }
 
     async fn versions(&self, at: &str, path: &str) -> Result<BTreeMap<u64, String>> {
-        let odd = |what: &str| Error::new(format!("{path}: {what}"), "see the leader's log");
+        let failed = |what: &str| Error::new(format!("{path}: {what}"), "see the leader's log");
         let metadata = self.send(Method::GET, format!("{at}/v1/{MOUNT}/metadata/{path}"), None, LIMIT).await;
         let current = match metadata {
-            Some((200, answer)) => answer.pointer("/data/current_version").and_then(Value::as_u64),
+            Some((200, body)) => body.pointer("/data/current_version").and_then(Value::as_u64),
             Some((404, _)) => Some(0),
             _ => None,
         };
-        let current = current.ok_or_else(|| odd("its metadata could not be read"))?;
+        let current = current.ok_or_else(|| failed("its metadata could not be read"))?;
         let mut versions = BTreeMap::new();
         for version in 1..=current {
             let url = format!("{at}/v1/{MOUNT}/data/{path}?version={version}");
-            let Some((200, answer)) = self.send(Method::GET, url, None, LIMIT).await else {
-                return Err(odd(&format!("version {version} could not be read")));
+            let Some((200, body)) = self.send(Method::GET, url, None, LIMIT).await else {
+                return Err(failed(&format!("version {version} could not be read")));
             };
-            let value = answer.pointer("/data/data/v").and_then(Value::as_str).unwrap_or_default();
+            let value = body.pointer("/data/data/v").and_then(Value::as_str).unwrap_or_default();
             versions.insert(version, value.to_owned());
         }
         Ok(versions)
     }
 }
 
-fn unusable(error: reqwest::Error) -> Error {
-    Error::new(format!("the bare client can't be made: {error}"), "please report it")
+fn setup_error(error: reqwest::Error) -> Error {
+    Error::new(format!("could not create the plain client: {error}"), "please report it")
 }

@@ -1,10 +1,10 @@
-//! Each write followed at once by a read, which must show it: by another client that knows one other node and is told
-//! the version, by the same client over the list of nodes, through HAProxy, and through HAProxy by a client that can
-//! reach no node itself.
+//! Checks that a read immediately after a write returns that write, over four routes: a second client that knows one
+//! other node and sets `min_version`, the same client using the node list, HAProxy plus the node list, and HAProxy with
+//! no node reachable.
 //!
-//! "Can reach no node itself" means: the balancer is the only address that the client is configured with, and core
-//! follows a redirect to a configured address only. That nothing was sent elsewhere is seen in the errors and in the
-//! count of requests; no packet filter is involved.
+//! "No node reachable" means that the load balancer is the only configured address, and the core only follows redirects
+//! to configured addresses. There is no packet filter: the errors and the request count show that nothing was sent
+//! elsewhere.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,47 +19,47 @@ use crate::cluster::{MOUNT, until_healthy};
 use crate::log::{LEADER_READS, REQUESTS};
 use crate::{Report, quantile, say};
 
-/// How many write at once. Their requests share the client's connections, which lead to different nodes behind HAProxy:
-/// one alone would always come to the same node.
-pub(crate) const AT_ONCE: usize = 3;
+/// The number of concurrent writers. They share a connection pool whose connections reach different nodes behind
+/// HAProxy. A single writer would always reach the same node.
+pub(crate) const WRITERS: usize = 3;
 
-/// How often a secret is written before the next one is begun: new secrets matter, a standby calls them absent.
-const ROUNDS: u64 = 10;
+/// Writes per secret before switching to the next. New secrets matter: a lagging standby reports them as missing.
+const VERSIONS_PER_SECRET: u64 = 10;
 
-/// How the read is made.
+/// How reads reach the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Way {
+enum Route {
     OtherNode,
     Nodes,
     Balancer,
     BalancerAlone,
 }
 
-impl Way {
+impl Route {
     const ALL: [Self; 4] = [Self::OtherNode, Self::Nodes, Self::Balancer, Self::BalancerAlone];
 
     fn name(self) -> &'static str {
         match self {
-            Self::OtherNode => "another node, told the version",
-            Self::Nodes => "the list of nodes",
+            Self::OtherNode => "another node, with min_version",
+            Self::Nodes => "node list",
             Self::Balancer => "HAProxy",
             Self::BalancerAlone => "HAProxy, no node reachable",
         }
     }
 
-    /// The clients of each of those who write: one that writes, one that reads.
+    /// Returns a (writer, reader) pair of clients for each concurrent writer.
     fn clients(self, cluster: &Cluster) -> Result<Vec<(Client, Client)>> {
         let urls = cluster.urls();
         let build = |urls: Vec<String>| Ok::<_, Error>(cluster.client_builder()?.urls(urls).build()?);
-        let shared = |urls: Vec<String>| build(urls).map(|client| vec![(client.clone(), client); AT_ONCE]);
+        let shared = |urls: Vec<String>| build(urls).map(|client| vec![(client.clone(), client); WRITERS]);
         match self {
             Self::OtherNode => {
                 let writer = build(urls.clone())?;
-                urls.into_iter().cycle().take(AT_ONCE).map(|url| Ok((writer.clone(), build(vec![url])?))).collect()
+                urls.into_iter().cycle().take(WRITERS).map(|url| Ok((writer.clone(), build(vec![url])?))).collect()
             }
-            // One client for each, and each begins with another node of the list.
+            // One client per writer, each starting at a different node.
             Self::Nodes => {
-                (0..AT_ONCE).map(|at| build(turned(&urls, at)).map(|client| (client.clone(), client))).collect()
+                (0..WRITERS).map(|at| build(rotated(&urls, at)).map(|client| (client.clone(), client))).collect()
             }
             Self::Balancer => shared([cluster.balancer_url()].into_iter().chain(urls).collect()),
             Self::BalancerAlone => shared(vec![cluster.balancer_url()]),
@@ -67,11 +67,11 @@ impl Way {
     }
 }
 
-fn turned(urls: &[String], at: usize) -> Vec<String> {
+fn rotated(urls: &[String], at: usize) -> Vec<String> {
     urls.iter().cycle().skip(at).take(urls.len()).cloned().collect()
 }
 
-/// What became of the reads.
+/// Latencies and violations of a read-after-write run.
 #[derive(Debug, Default)]
 pub(crate) struct Tally {
     write_times: Vec<Duration>,
@@ -87,21 +87,21 @@ impl fmt::Display for Tally {
     }
 }
 
-/// Writes and reads so often in each of the four ways.
+/// Writes and reads `writes` times over each of the four routes.
 ///
 /// # Errors
-/// Where the cluster does not come up, or not back.
+/// Fails if the cluster doesn't start or recover.
 pub async fn reads(cluster: &Cluster, writes: u64) -> Result<Report> {
     until_healthy(cluster).await?;
     let mut report = Report::default();
     let mut parts = Vec::new();
-    for way in Way::ALL {
+    for route in Route::ALL {
         let sent = || (REQUESTS.load(Ordering::Relaxed), LEADER_READS.load(Ordering::Relaxed));
         let (requests, leader_reads) = sent();
-        let tally = write_and_read(way.name(), &way.clients(cluster)?, way == Way::OtherNode, writes).await?;
+        let tally = write_and_read(route.name(), &route.clients(cluster)?, route == Route::OtherNode, writes).await?;
         tally.violations.iter().for_each(|text| report.violation(text));
         let (requests, leader_reads) = (sent().0 - requests, sent().1 - leader_reads);
-        let part = format!("{}: {tally}; {requests} requests, {leader_reads} leader reads", way.name());
+        let part = format!("{}: {tally}; {requests} requests, {leader_reads} leader reads", route.name());
         say(&part);
         parts.push(part);
     }
@@ -109,20 +109,20 @@ pub async fn reads(cluster: &Cluster, writes: u64) -> Result<Report> {
     Ok(report)
 }
 
-/// Writes so often, and reads after each write. The clients do so at the same time, each pair for itself: one writes, the
-/// other reads. Where the reader is `told`, it asks for the version that was written.
-pub(crate) async fn write_and_read(name: &str, clients: &[(Client, Client)], told: bool, writes: u64) -> Result<Tally> {
+/// Performs `writes` writes, each followed by a read, split between concurrent (writer, reader) pairs. If `informed` is
+/// set, the reader passes the written version as `min_version`.
+pub(crate) async fn write_and_read(name: &str, clients: &[(Client, Client)], informed: bool, writes: u64) -> Result<Tally> {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     let run = RUNS.fetch_add(1, Ordering::Relaxed);
     let mut tasks = JoinSet::new();
     let share = writes.div_ceil(clients.len() as u64);
     for (at, (writer, reader)) in clients.iter().cloned().enumerate() {
         let count = share.min(writes.saturating_sub(share * at as u64));
-        tasks.spawn(one_pair(name.to_owned(), format!("reads/{run}/{at}"), writer, reader, told, count));
+        tasks.spawn(one_pair(name.to_owned(), format!("reads/{run}/{at}"), writer, reader, informed, count));
     }
     let mut all = Tally::default();
     while let Some(done) = tasks.join_next().await {
-        let one = done.map_err(|error| Error::new(format!("a task ended: {error}"), "please report it"))?;
+        let one = done.map_err(|error| Error::new(format!("a task failed: {error}"), "please report it"))?;
         all.write_times.extend(one.write_times);
         all.read_times.extend(one.read_times);
         all.violations.extend(one.violations);
@@ -130,14 +130,14 @@ pub(crate) async fn write_and_read(name: &str, clients: &[(Client, Client)], tol
     Ok(all)
 }
 
-async fn one_pair(name: String, folder: String, writer: Client, reader: Client, told: bool, count: u64) -> Tally {
+async fn one_pair(name: String, folder: String, writer: Client, reader: Client, informed: bool, count: u64) -> Tally {
     let mut tally = Tally::default();
     let (writer, reader) = (writer.kv2(MOUNT), reader.kv2(MOUNT));
     for number in 0..count {
-        let path = format!("{folder}/{}", number / ROUNDS);
+        let path = format!("{folder}/{}", number / VERSIONS_PER_SECRET);
         let value = format!("{folder}-{number}");
         let start = Instant::now();
-        let written = match writer.write(&path, json!({ "v": value })).cas(number % ROUNDS).await {
+        let written = match writer.write(&path, json!({ "v": value })).cas(number % VERSIONS_PER_SECRET).await {
             Ok(written) => written.version(),
             Err(error) => {
                 tally.violations.push(format!("{name}: the write of {path} failed: {error}"));
@@ -146,14 +146,14 @@ async fn one_pair(name: String, folder: String, writer: Client, reader: Client, 
         };
         let wrote = Instant::now();
         let read = reader.read(&path);
-        let result = if told { read.min_version(written).await } else { read.await };
+        let result = if informed { read.min_version(written).await } else { read.await };
         tally.read_times.push(wrote.elapsed());
         tally.write_times.push(wrote - start);
         let found = match result {
             Ok(secret) if secret.version() == written && secret.expose().get("v").is_some_and(|v| v == &value) => {
                 continue;
             }
-            Ok(secret) => format!("version {} was read, with another value or an older one", secret.version()),
+            Ok(secret) => format!("read version {}, which is stale or has the wrong value", secret.version()),
             Err(error) => error.to_string(),
         };
         tally.violations.push(format!("{name}: after version {written} of {path}: {found}"));

@@ -1,4 +1,4 @@
-//! Every way to a token against a real server of each version, and against the dev server as far as its model goes.
+//! Tests every auth method against each real server version, and against the dev server if it supports the method.
 
 mod keys;
 
@@ -11,7 +11,7 @@ use baokit_openbao::{Server, Version};
 use keys::{Certificates, Signer, reviewer};
 use serde_json::{Value, json};
 
-use crate::support::{AnyServer, code, on_each, tells};
+use crate::support::{AnyServer, code, on_each, assert_error};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const URI: &str = "openbao+kv2://secret/app/api#token";
@@ -27,12 +27,12 @@ fn with(url: &str, credential: baokit::Result<Credential>) -> Client {
     builder(url).credential(credential.unwrap()).build().unwrap()
 }
 
-/// Writes as an administrator what is not modelled.
+/// Sends a raw POST as `admin`, for endpoints without a typed API.
 async fn put(admin: &Client, path: &str, body: Value) {
     admin.request("POST", path, Some(SecretValue::from(body))).await.unwrap_or_else(|e| panic!("{path}: {e}"));
 }
 
-/// An administrator of a server where the secret and the policy `app` are.
+/// Creates the test secret and the `app` policy, and returns a root client.
 async fn admin(url: &str) -> Client {
     let admin = builder(url).token("root").build().unwrap();
     admin.write(URI, "t").await.unwrap();
@@ -40,14 +40,14 @@ async fn admin(url: &str) -> Client {
     admin
 }
 
-async fn reads(client: &Client) {
+async fn assert_can_read(client: &Client) {
     assert_eq!(client.read(URI).await.unwrap().expose_str().unwrap(), "t");
 }
 
-/// A file that goes with its value.
-struct Scratch(PathBuf);
+/// A temporary file that is removed on drop.
+struct TempFile(PathBuf);
 
-impl Scratch {
+impl TempFile {
     fn new(name: &str) -> Self {
         Self(std::env::temp_dir().join(format!("baokit-auth-{}-{name}", std::process::id())))
     }
@@ -61,14 +61,14 @@ impl Scratch {
     }
 }
 
-impl Drop for Scratch {
+impl Drop for TempFile {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.0);
     }
 }
 
-/// Ends the client's own token, as an administrator would.
-async fn end_token(admin: &Client, client: &Client) {
+/// Revokes the client's token, as an administrator would.
+async fn revoke_token(admin: &Client, client: &Client) {
     let accessor = client.lookup_self().await.unwrap().accessor().to_owned();
     put(admin, "auth/token/revoke-accessor", json!({"accessor": accessor})).await;
 }
@@ -83,7 +83,7 @@ async fn app_role_plain_and_wrapped(server: AnyServer) {
     }
     let role_id = roles.role_id("app").await.unwrap().expose_str().unwrap().to_owned();
     let plain = roles.secret_id("app").await.unwrap();
-    reads(&builder(url).app_role(&role_id, plain.secret_id.expose_str().unwrap()).build().unwrap()).await;
+    assert_can_read(&builder(url).app_role(&role_id, plain.secret_id.expose_str().unwrap()).build().unwrap()).await;
 
     let wrapped = roles.wrapped_secret_id("app", MINUTE).await.unwrap();
     let token = wrapped.token.expose_str().unwrap();
@@ -91,11 +91,11 @@ async fn app_role_plain_and_wrapped(server: AnyServer) {
     let error = wrong.read(URI).await.unwrap_err();
     assert!(error.code() == Code::AuthenticationFailed && error.to_string().contains("something else"), "{error}");
     let client = with(url, Credential::wrapped_app_role(role_id.as_str(), token, Some("app")));
-    reads(&client).await;
-    end_token(&admin, &client).await;
-    reads(&client).await;
+    assert_can_read(&client).await;
+    revoke_token(&admin, &client).await;
+    assert_can_read(&client).await;
 
-    // Somebody else comes too late, with a look before or without.
+    // A second client finds the token spent, whether or not it looks the token up first.
     let late = with(url, Credential::wrapped_app_role(role_id.as_str(), token, Some("app")));
     assert_eq!(code(late.read(URI).await), Code::WrappingTokenSpent);
     let error = builder(url).wrapped_secret_id(&role_id, token).build().unwrap().read(URI).await.unwrap_err();
@@ -111,22 +111,22 @@ async fn token_and_its_file(server: AnyServer) {
             admin.request("POST", "auth/token/create", Some(json!({"policies": ["app"]}).into())).await.unwrap();
         reply.expose()["auth"]["client_token"].as_str().unwrap().to_owned()
     };
-    let file = Scratch::new(url.rsplit(':').next().unwrap());
+    let file = TempFile::new(url.rsplit(':').next().unwrap());
     let client = builder(url).token_file(file.path()).build().unwrap();
     let error = client.read(URI).await.unwrap_err();
     assert_eq!((error.code(), error.subject()), (Code::InvalidSetting, Some(file.path())));
     let first = make().await;
     file.put(&format!("{first}\n"));
-    reads(&client).await;
-    reads(&builder(url).token(first).build().unwrap()).await;
+    assert_can_read(&client).await;
+    assert_can_read(&builder(url).token(first).build().unwrap()).await;
 
-    end_token(&admin, &client).await;
+    revoke_token(&admin, &client).await;
     let error = client.read(URI).await.unwrap_err();
     assert!(error.code() == Code::AuthenticationFailed && error.to_string().contains("still holds"), "{error}");
     file.put(&make().await);
-    reads(&client).await;
+    assert_can_read(&client).await;
     file.put(&"x".repeat(8195));
-    end_token(&admin, &client).await;
+    revoke_token(&admin, &client).await;
     let error = client.read(URI).await.unwrap_err();
     assert!(error.code() == Code::InvalidSetting && error.to_string().contains("longer than 8192 bytes"), "{error}");
 }
@@ -140,11 +140,11 @@ async fn user_and_password(server: AnyServer) {
     let inline = settings.option("inline", "true").build().unwrap();
     let written = inline.kv2("secret").write("by-ann", json!({"token": "t"})).await.unwrap();
     assert_eq!(written.version(), 1);
-    reads(&inline).await;
+    assert_can_read(&inline).await;
     let client = builder(url).userpass("ann", "pass word").build().unwrap();
-    reads(&client).await;
-    end_token(&admin, &client).await;
-    reads(&client).await;
+    assert_can_read(&client).await;
+    revoke_token(&admin, &client).await;
+    assert_can_read(&client).await;
     for (name, password) in [("ann", "wrong"), ("nobody", "pass word")] {
         let client = builder(url).userpass(name, password).build().unwrap();
         assert_eq!(code(client.read(URI).await), Code::AuthenticationFailed, "{name}");
@@ -165,7 +165,7 @@ async fn jwt(server: AnyServer) {
     let (admin, signer) = (admin(url).await, Signer::new());
     set_up_jwt(&admin, &signer).await;
     let good = signer.jwt(json!({"sub": "job", "aud": "openbao"}));
-    reads(&builder(url).jwt("ci", &good).build().unwrap()).await;
+    assert_can_read(&builder(url).jwt("ci", &good).build().unwrap()).await;
     let wrong = [
         signer.jwt(json!({"sub": "job", "aud": "else"})),
         Signer::new().jwt(json!({"sub": "job", "aud": "openbao"})),
@@ -176,12 +176,12 @@ async fn jwt(server: AnyServer) {
     }
     assert_eq!(code(builder(url).jwt("none", &good).build().unwrap().read(URI).await), Code::AuthenticationFailed);
 
-    let file = Scratch::new(&format!("jwt-{}", url.rsplit(':').next().unwrap()));
+    let file = TempFile::new(&format!("jwt-{}", url.rsplit(':').next().unwrap()));
     file.put(&wrong[0]);
     let client = builder(url).jwt_file("ci", file.path()).build().unwrap();
     assert_eq!(code(client.read(URI).await), Code::AuthenticationFailed);
     file.put(&format!("{good}\n"));
-    reads(&client).await;
+    assert_can_read(&client).await;
 }
 
 async fn set_up_kubernetes(admin: &Client, signer: &Signer) {
@@ -189,8 +189,8 @@ async fn set_up_kubernetes(admin: &Client, signer: &Signer) {
     let config = json!({
         "kubernetes_host": reviewer(),
         "disable_local_ca_jwt": true,
-        // It must be there, and is not used over plain HTTP.
-        "kubernetes_ca_cert": Certificates::new().authority,
+        // Required, but unused over plain HTTP.
+        "kubernetes_ca_cert": Certificates::new().ca,
         "pem_keys": [signer.public_pem()],
     });
     put(admin, "auth/kubernetes/config", config).await;
@@ -202,8 +202,8 @@ async fn set_up_kubernetes(admin: &Client, signer: &Signer) {
     put(admin, "auth/kubernetes/role/app", role).await;
 }
 
-/// A pod's credential, with its token in this file.
-fn pod(file: &Scratch) -> baokit::Result<Credential> {
+/// Returns a Kubernetes credential that reads its token from `file`.
+fn pod(file: &TempFile) -> baokit::Result<Credential> {
     Credential::jwt_file("app", file.path()).and_then(|credential| credential.at("kubernetes"))
 }
 
@@ -211,17 +211,17 @@ async fn kubernetes(server: AnyServer) {
     let url = server.url();
     let (admin, signer) = (admin(url).await, Signer::new());
     set_up_kubernetes(&admin, &signer).await;
-    let file = Scratch::new(&format!("pod-{}", url.rsplit(':').next().unwrap()));
+    let file = TempFile::new(&format!("pod-{}", url.rsplit(':').next().unwrap()));
     let client = with(url, pod(&file));
     file.put(&signer.service_account("stranger"));
     assert_eq!(code(client.read(URI).await), Code::AuthenticationFailed);
     file.put(&signer.service_account("app"));
-    reads(&client).await;
-    // The next log-in reads the file again, as it is by then.
-    end_token(&admin, &client).await;
+    assert_can_read(&client).await;
+    // The next login re-reads the file.
+    revoke_token(&admin, &client).await;
     file.put(&Signer::new().service_account("app"));
     assert_eq!(code(client.read(URI).await), Code::AuthenticationFailed);
-    // Without the file of a pod the default says which one is missing.
+    // Outside a pod, the error names the missing default token file.
     let error = builder(url).kubernetes("app").build().unwrap().read(URI).await.unwrap_err();
     assert_eq!(error.subject(), Some("/var/run/secrets/kubernetes.io/serviceaccount/token"));
 }
@@ -231,17 +231,17 @@ async fn certificate(version: Version) {
     let server = Server::start_with_tls(version, &pki.server.certificate, &pki.server.key).unwrap();
     let admin = admin(server.url()).await;
     admin.sys().enable_auth("cert", &MountConfig::new("cert")).await.unwrap();
-    put(&admin, "auth/cert/certs/web", json!({"certificate": pki.authority, "token_policies": "app"})).await;
-    let secured = || builder(server.tls_url().unwrap()).ca_pem(&pki.authority);
-    let showing = |pair: &keys::Pair| secured().client_certificate_pem(&pair.certificate, &pair.key);
-    let client = showing(&pki.client).certificate("web").build().unwrap();
-    reads(&client).await;
-    end_token(&admin, &client).await;
-    reads(&client).await;
-    reads(&showing(&pki.client).credential(Credential::certificate(None).unwrap()).build().unwrap()).await;
+    put(&admin, "auth/cert/certs/web", json!({"certificate": pki.ca, "token_policies": "app"})).await;
+    let secured = || builder(server.tls_url().unwrap()).ca_pem(&pki.ca);
+    let presenting = |pair: &keys::Pair| secured().client_certificate_pem(&pair.certificate, &pair.key);
+    let client = presenting(&pki.client).certificate("web").build().unwrap();
+    assert_can_read(&client).await;
+    revoke_token(&admin, &client).await;
+    assert_can_read(&client).await;
+    assert_can_read(&presenting(&pki.client).credential(Credential::certificate(None).unwrap()).build().unwrap()).await;
     let refused = [
-        showing(&pki.stranger).certificate("web"),
-        showing(&pki.client).certificate("none"),
+        presenting(&pki.stranger).certificate("web"),
+        presenting(&pki.client).certificate("none"),
         secured().certificate("web"),
     ];
     for refused in refused {
@@ -249,7 +249,7 @@ async fn certificate(version: Version) {
     }
 }
 
-/// How many tokens the server has stored.
+/// Returns the number of tokens stored on the server.
 async fn tokens(admin: &Client) -> usize {
     let list = admin.request("LIST", "auth/token/accessors", None).await.unwrap();
     list.expose()["data"]["keys"].as_array().unwrap().len()
@@ -268,7 +268,7 @@ async fn inline(server: AnyServer) {
     put(&admin, "auth/userpass/users/ann", json!({"password": "right", "token_policies": "app"})).await;
     set_up_jwt(&admin, &signer).await;
     set_up_kubernetes(&admin, &signer).await;
-    let file = Scratch::new(&format!("inline-{}", url.rsplit(':').next().unwrap()));
+    let file = TempFile::new(&format!("inline-{}", url.rsplit(':').next().unwrap()));
     file.put(&signer.service_account("app"));
     let good = [
         Credential::app_role(role_id.as_str(), secret_id.as_str()),
@@ -280,7 +280,7 @@ async fn inline(server: AnyServer) {
     for credential in good {
         let kind = format!("{credential:?}");
         let client = with(url, credential.map(Credential::inline));
-        reads(&client).await;
+        assert_can_read(&client).await;
         client.write(URI, "t").await.unwrap_or_else(|e| panic!("{kind}: {e}"));
         let strong = client.read_with(URI, ReadOptions::new().strong()).await;
         assert_eq!(strong.unwrap_or_else(|e| panic!("{kind}: {e}")).expose_str().unwrap(), "t");
@@ -288,7 +288,7 @@ async fn inline(server: AnyServer) {
         assert_eq!(code(client.lookup_self().await), Code::PermissionDenied, "{kind}: no token is stored");
         client.revoke_self().await.unwrap();
     }
-    assert_eq!(tokens(&admin).await, before, "nothing is left on the server");
+    assert_eq!(tokens(&admin).await, before, "inline auth must not store tokens");
 
     file.put(&signer.service_account("stranger"));
     let wrong = [
@@ -305,7 +305,7 @@ async fn inline(server: AnyServer) {
     }
 }
 
-/// Returns a client of a new AppRole that has the policy `app` and these settings.
+/// Returns a client for a new AppRole with the `app` policy and the settings in `role`.
 async fn client_of_role(admin: &Client, url: &str, mut role: Value) -> Client {
     role["token_policies"] = json!(["app"]);
     admin.sys().enable_auth("approle", &MountConfig::new("approle")).await.unwrap();
@@ -322,7 +322,7 @@ async fn limited_uses(server: AnyServer) {
         let client = client.clone();
         readers.spawn(async move {
             for _ in 0..7 {
-                reads(&client).await;
+                assert_can_read(&client).await;
             }
         });
     }
@@ -336,7 +336,7 @@ async fn limited_uses(server: AnyServer) {
 
 async fn batch_token(server: AnyServer) {
     let client = client_of_role(&admin(server.url()).await, server.url(), json!({"token_type": "batch"})).await;
-    reads(&client).await;
+    assert_can_read(&client).await;
     client.log_out().await.unwrap();
 }
 
@@ -344,23 +344,23 @@ async fn wrapping_token(server: AnyServer) {
     let wrapped = admin(server.url()).await.sys().wrap(json!({"token": "t"}), MINUTE).await.unwrap();
     let client = builder(server.url()).token(wrapped.token.expose_str().unwrap()).build().unwrap();
     for code in [Code::PermissionDenied, Code::AuthenticationFailed] {
-        tells(client.read(URI).await, code, &["wrapping token"]);
+        assert_error(client.read(URI).await, code, &["wrapping token"]);
     }
 }
 
 on_each! { AnyServer::all() =>
-    app_role_plain_and_wrapped: an_app_role_logs_in_with_a_plain_and_with_a_wrapped_secret_id
-    token_and_its_file: a_token_is_read_again_from_its_file
+    app_role_plain_and_wrapped: app_role_logs_in_with_plain_or_wrapped_secret_id
+    token_and_its_file: token_file_is_reread_after_revocation
 }
 
 on_each! { AnyServer::real() =>
-    user_and_password: a_user_logs_in_with_a_password
+    user_and_password: userpass_login_requires_correct_password
     limited_uses: concurrent_reads_succeed_with_token_num_uses
     batch_token: log_out_succeeds_with_a_batch_token
-    wrapping_token: wrapping_token_used_as_a_token_is_named
-    jwt: a_role_logs_in_with_a_jwt
-    kubernetes: a_pod_logs_in_with_its_token
-    inline: a_log_in_that_goes_along_leaves_nothing_on_the_server
+    wrapping_token: error_identifies_wrapping_token_used_as_token
+    jwt: jwt_login_requires_valid_jwt
+    kubernetes: kubernetes_login_uses_service_account_token
+    inline: inline_auth_stores_no_token
 }
 
-on_each! { Version::ALL => certificate: a_program_logs_in_with_its_certificate }
+on_each! { Version::ALL => certificate: certificate_login_requires_trusted_certificate }

@@ -1,5 +1,5 @@
-//! Bad input against a real server of each version, and mounts that are not what a caller takes them for: what the server
-//! does there, and what a caller is told. The same on virtual time is in core/tests/core/bad_input.rs.
+//! Tests bad input and unexpected mount types against each real server version: what the server does, and which error
+//! the caller gets. The virtual-time equivalents are in core/tests/core/bad_input.rs.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
@@ -12,7 +12,7 @@ use baokit_openbao::{Server, Version, wire};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::support::{AnyServer, CANARY, on_each, tells};
+use crate::support::{AnyServer, CANARY, on_each, assert_error};
 
 const URI: &str = "openbao+kv2://secret/app";
 const KEY: &str = "openbao+kv2://secret/app#token";
@@ -21,7 +21,7 @@ fn data(value: &str) -> Value {
     json!({ "token": value })
 }
 
-/// What the server answers, without a client between.
+/// Sends a request directly, bypassing the client.
 fn raw(to: SocketAddr, method: &str, target: &str, body: &Value) -> (u16, Value) {
     let token = [("X-Vault-Token".to_owned(), "root".to_owned())];
     let body = if body.is_null() { String::new() } else { body.to_string() };
@@ -36,40 +36,40 @@ async fn moved_cas(server: AnyServer) {
         kv2.write("app", data("x")).cas(cas).await.unwrap();
     }
     let names = ["secret/data/app", "the newest version is 3, not 1"];
-    tells(kv2.write("app", data(CANARY)).cas(1).await, Code::CasConflict, &names);
+    assert_error(kv2.write("app", data(CANARY)).cas(1).await, Code::CasConflict, &names);
     assert_eq!(client.versions(URI).await.unwrap().current_version(), 3);
 }
 
 async fn too_large(version: Version) {
-    // Storage in memory takes what Raft does not.
+    // Use Raft: in-memory storage accepts values that Raft rejects.
     let server = Server::start_uninitialized(version).unwrap_or_else(|e| panic!("{e}"));
     let unsealing = server.initialize().unwrap();
     server.unseal(&unsealing).unwrap();
     let builder = Client::builder().url(server.url()).token(&unsealing.root_token);
     let client = builder.allowed_mounts(["secret"]).build().unwrap();
     client.sys().enable_mount("secret", &MountConfig::kv2()).await.unwrap();
-    // It is being upgraded for a moment, which the first write waits for.
+    // A new mount is briefly being upgraded. The first write waits for that.
     let kv2 = client.kv2("secret");
     let names = ["secret/data/app", "1 MiB", "1000"];
     let large = data(&CANARY.repeat(100_000));
     let many = json!({ "token": vec![CANARY; 1000] });
     for value in [&large, &many] {
-        tells(kv2.write("app", value.clone()).cas(0).await, Code::ValueTooLarge, &names);
-        tells(kv2.write("app", value.clone()).await, Code::ValueTooLarge, &names);
+        assert_error(kv2.write("app", value.clone()).cas(0).await, Code::ValueTooLarge, &names);
+        assert_error(kv2.write("app", value.clone()).await, Code::ValueTooLarge, &names);
     }
-    tells(client.write(URI, large).await, Code::ValueTooLarge, &names);
-    tells(client.read(URI).await, Code::SecretNotFound, &[URI]);
+    assert_error(client.write(URI, large).await, Code::ValueTooLarge, &names);
+    assert_error(client.read(URI).await, Code::SecretNotFound, &[URI]);
 }
 
 async fn versions_that_do_not_exist(server: AnyServer) {
     let client = server.root();
     let pinned = "openbao+kv2://secret/app?version=9";
-    tells(client.read(pinned).await, Code::VersionNotFound, &[pinned, "no version 9"]);
+    assert_error(client.read(pinned).await, Code::VersionNotFound, &[pinned, "no version 9"]);
     client.write(URI, data(CANARY)).await.unwrap();
-    tells(client.read(pinned).await, Code::VersionNotFound, &[pinned, "no version 9"]);
-    tells(client.kv2("secret").read("app").version(9).await, Code::VersionNotFound, &["secret/app", "no version 9"]);
-    tells(client.read("openbao+kv2://secret/none").await, Code::SecretNotFound, &["secret/none"]);
-    // OpenBao makes nothing of it, and neither do we.
+    assert_error(client.read(pinned).await, Code::VersionNotFound, &[pinned, "no version 9"]);
+    assert_error(client.kv2("secret").read("app").version(9).await, Code::VersionNotFound, &["secret/app", "no version 9"]);
+    assert_error(client.read("openbao+kv2://secret/none").await, Code::SecretNotFound, &["secret/none"]);
+    // Deleting a missing version is a no-op, as in OpenBao.
     client.delete(pinned).await.unwrap();
     assert_eq!(client.read(URI).await.unwrap().version(), 1);
 }
@@ -79,14 +79,14 @@ async fn kv1(server: AnyServer) {
     client.sys().enable_mount("kv1", &MountConfig::new("kv")).await.unwrap();
     let (whole, key) = ("openbao+kv2://kv1/app", "openbao+kv2://kv1/app#token");
 
-    // What is not there is not there in the same words as in KVv2.
+    // KVv1 and KVv2 respond identically for a missing secret.
     let absent = raw(server.address(), "GET", "/v1/kv1/data/app", &Value::Null);
     assert_eq!(absent, (404, json!({"errors": []})));
     assert_eq!(absent, raw(server.address(), "GET", "/v1/secret/data/app", &Value::Null));
-    tells(client.read(whole).await, Code::SecretNotFound, &[whole, "the mount is KVv2"]);
-    tells(client.versions(whole).await, Code::SecretNotFound, &["kv1/metadata/app", "the mount is KVv2"]);
+    assert_error(client.read(whole).await, Code::SecretNotFound, &[whole, "the mount is KVv2"]);
+    assert_error(client.versions(whole).await, Code::SecretNotFound, &["kv1/metadata/app", "the mount is KVv2"]);
 
-    // No change goes there. Whoever may do anything below a mount may ask what it is.
+    // All changes are rejected. Any capability under a mount allows looking up its type.
     let limited = server.limited(r#"path "kv1/*" { capabilities = ["create", "update", "delete"] }"#).await;
     for client in [&client, &limited] {
         let (kv2, names) = (client.kv2("kv1"), ["kv1/data/app", "KVv1", "nothing was changed"]);
@@ -102,29 +102,29 @@ async fn kv1(server: AnyServer) {
             kv2.write_metadata("app", change).await.map(drop),
             client.delete(whole).await,
         ];
-        changes.into_iter().for_each(|change| tells(change, Code::UnsupportedEngine, &names));
+        changes.into_iter().for_each(|change| assert_error(change, Code::UnsupportedEngine, &names));
     }
     let names = ["kv1/data/app", "KVv1", "a KVv2 mount"];
-    tells(client.write(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
-    tells(client.rotate(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
-    tells(client.rotate_with(key, &client.rotation()).await, Code::UnsupportedEngine, &names);
+    assert_error(client.write(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
+    assert_error(client.rotate(whole, data(CANARY)).await, Code::UnsupportedEngine, &names);
+    assert_error(client.rotate_with(key, &client.rotation()).await, Code::UnsupportedEngine, &names);
     assert_eq!(absent, raw(server.address(), "GET", "/v1/kv1/data/app", &Value::Null));
-    tells(client.request("LIST", "kv1", None).await, Code::NotFound, &["kv1"]);
+    assert_error(client.request("LIST", "kv1", None).await, Code::NotFound, &["kv1"]);
 
-    // What another client wrote there is told from then on.
+    // Once another client has written there, reads detect the engine too.
     raw(server.address(), "POST", "/v1/kv1/data/app", &json!({"data": {"token": CANARY}, "options": {"cas": 0}}));
-    tells(client.read(whole).await, Code::UnsupportedEngine, &names);
-    tells(client.read(key).await, Code::UnsupportedEngine, &names);
-    tells(client.write(key, CANARY).await, Code::UnsupportedEngine, &names);
-    tells(client.kv2("kv1").read("app").strong().await, Code::UnsupportedEngine, &names);
-    // A secret of KVv1's own, which happens to lie there.
+    assert_error(client.read(whole).await, Code::UnsupportedEngine, &names);
+    assert_error(client.read(key).await, Code::UnsupportedEngine, &names);
+    assert_error(client.write(key, CANARY).await, Code::UnsupportedEngine, &names);
+    assert_error(client.kv2("kv1").read("app").strong().await, Code::UnsupportedEngine, &names);
+    // A native KVv1 secret that happens to be under `data/`.
     raw(server.address(), "POST", "/v1/kv1/data/own", &data(CANARY));
-    tells(client.read("openbao+kv2://kv1/own").await, Code::UnsupportedEngine, &["kv1/data/own", "KVv1"]);
+    assert_error(client.read("openbao+kv2://kv1/own").await, Code::UnsupportedEngine, &["kv1/data/own", "KVv1"]);
     raw(server.address(), "POST", "/v1/kv1/metadata/own", &data(CANARY));
-    tells(client.versions("openbao+kv2://kv1/own").await, Code::UnsupportedEngine, &["kv1/metadata/own", "KVv1"]);
+    assert_error(client.versions("openbao+kv2://kv1/own").await, Code::UnsupportedEngine, &["kv1/metadata/own", "KVv1"]);
 }
 
-async fn no_right_on_metadata(server: AnyServer) {
+async fn no_metadata_capability(server: AnyServer) {
     let client = server.root();
     client.write(URI, data(CANARY)).await.unwrap();
     let policy = r#"path "secret/data/app" { capabilities = ["create", "update", "read"] }"#;
@@ -134,20 +134,20 @@ async fn no_right_on_metadata(server: AnyServer) {
     assert_eq!((done.old_version, done.new_version, done.is_recorded), (1, 2, false));
     let names = ["secret/metadata/app", "mount/metadata/"];
     let resumed = limited.resume_rotation(done.operation_id);
-    tells(limited.rotate_with(KEY, &resumed).await, Code::PermissionDenied, &names);
-    tells(limited.versions(URI).await, Code::PermissionDenied, &names);
+    assert_error(limited.rotate_with(KEY, &resumed).await, Code::PermissionDenied, &names);
+    assert_error(limited.versions(URI).await, Code::PermissionDenied, &names);
     assert_eq!(client.versions(URI).await.unwrap().current_version(), 2);
 }
 
-/// A host that loses the answer to the first write of data; before that is noticed, another writer writes.
-struct Losing {
+/// A host that drops the response to the first data write, and lets another writer write before the client notices.
+struct LossyHost {
     server: SocketAddr,
     start: Instant,
     random: AtomicU8,
     has_lost: AtomicBool,
 }
 
-impl Host for Losing {
+impl Host for LossyHost {
     fn now(&self) -> Now {
         let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap();
         Now { monotonic: self.start.elapsed(), wall }
@@ -166,7 +166,7 @@ impl Host for Losing {
         if is_write && !self.has_lost.swap(true, Ordering::Relaxed) {
             assert_eq!(reply.status, 200);
             raw(self.server, "POST", "/v1/secret/data/app", &json!({ "data": data("another writer's") }));
-            return Err(Failure::new(FailureKind::AfterSend, "the answer is lost"));
+            return Err(Failure::new(FailureKind::AfterSend, "response lost"));
         }
         let response = Response::new(reply.status, Zeroizing::new(reply.body));
         Ok(reply.headers.iter().fold(response, |response, (name, value)| response.header(name, value.as_bytes())))
@@ -187,28 +187,28 @@ async fn max_versions_1(server: AnyServer) {
         .credential(baokit::Credential::token("root"))
         .build()
         .unwrap();
-    let losing = Losing {
+    let lossy = LossyHost {
         server: server.address(),
         start: Instant::now(),
         random: AtomicU8::new(0),
         has_lost: AtomicBool::new(false),
     };
-    let losing = baokit_core::Client::new(losing, settings);
-    let written = losing.kv2_write("secret", "app", &SecretValue::from(data(CANARY)), Some(1)).await;
-    tells(written, Code::Indeterminate, &["secret/data/app", "pruned"]);
-    // Exactly those two wrote, and what ours made is gone.
+    let lossy = baokit_core::Client::new(lossy, settings);
+    let written = lossy.kv2_write("secret", "app", &SecretValue::from(data(CANARY)), Some(1)).await;
+    assert_error(written, Code::Indeterminate, &["secret/data/app", "pruned"]);
+    // There were exactly two more writes, and ours was pruned.
     let versions = client.versions(URI).await.unwrap();
     let left: Vec<_> = versions.versions().iter().map(baokit::Version::version).collect();
     assert_eq!((versions.current_version(), left), (3, vec![3]));
     let pruned = "openbao+kv2://secret/app?version=2";
-    tells(client.read(pruned).await, Code::VersionNotFound, &[pruned, "list the secret's versions"]);
+    assert_error(client.read(pruned).await, Code::VersionNotFound, &[pruned, "list the secret's versions"]);
     let late = client.kv2("secret").write("app", data(CANARY)).cas(2).await;
-    tells(late, Code::CasConflict, &["the newest version is 3, not 2"]);
+    assert_error(late, Code::CasConflict, &["the newest version is 3, not 2"]);
 }
 
 async fn numbers(server: AnyServer) {
     let client = server.root();
-    // Why: the first is rounded, the second is not, and comes back with other digits; the third is kept.
+    // OpenBao rounds `a`, prints `b` with different digits although it is exact, and preserves `c`.
     let numbers = json!({"data": {"a": 9_007_199_254_740_993_u64, "b": 1_u64 << 60, "c": (1_u64 << 53) + 2}});
     assert_eq!(raw(server.address(), "POST", "/v1/secret/data/raw", &numbers).0, 200);
     let (_, back) = raw(server.address(), "GET", "/v1/secret/data/raw", &Value::Null);
@@ -223,18 +223,18 @@ async fn numbers(server: AnyServer) {
             assert_eq!(client.read(URI).await.unwrap().expose(), &whole);
             continue;
         }
-        let place = format!("'/{name}'");
-        tells(written, Code::InvalidValue, &[URI, &place, "as a string"]);
-        tells(client.write(KEY, whole.clone()).await, Code::InvalidValue, &[KEY, &place, "as a string"]);
-        tells(client.rotate(URI, whole.clone()).await, Code::InvalidValue, &[URI, &place, "as a string"]);
+        let pointer = format!("'/{name}'");
+        assert_error(written, Code::InvalidValue, &[URI, &pointer, "as a string"]);
+        assert_error(client.write(KEY, whole.clone()).await, Code::InvalidValue, &[KEY, &pointer, "as a string"]);
+        assert_error(client.rotate(URI, whole.clone()).await, Code::InvalidValue, &[URI, &pointer, "as a string"]);
         let written = client.kv2("secret").write("app", whole.clone()).await;
-        tells(written, Code::InvalidValue, &["secret/app", &place, "as a string"]);
+        assert_error(written, Code::InvalidValue, &["secret/app", &pointer, "as a string"]);
         let given = client.rotation().value(whole);
-        tells(client.rotate_with(URI, &given).await, Code::InvalidValue, &[URI, &place, "as a string"]);
+        assert_error(client.rotate_with(URI, &given).await, Code::InvalidValue, &[URI, &pointer, "as a string"]);
     }
-    assert_eq!(client.versions(URI).await.unwrap().current_version(), 1, "none of them was written");
+    assert_eq!(client.versions(URI).await.unwrap().current_version(), 1, "rejected values must not be written");
 
-    // What comes back can be written again, and comes back the same.
+    // A value that was read back round-trips unchanged.
     let read = client.read("openbao+kv2://secret/raw").await.unwrap();
     client.write("openbao+kv2://secret/copy", read.expose().clone()).await.unwrap();
     assert_eq!(client.read("openbao+kv2://secret/copy").await.unwrap().expose(), &kept);
@@ -244,12 +244,12 @@ async fn another_mount(server: AnyServer) {
     let root = server.root();
     root.sys().enable_mount("team/data", &MountConfig::new("kv")).await.unwrap();
     root.sys().enable_mount("deep/kv", &MountConfig::kv2()).await.unwrap();
-    tells(root.kv2("team").write("app", data(CANARY)).await, Code::MountNotFound, &["team"]);
-    tells(root.request("LIST", "team/data", None).await, Code::NotFound, &["team/data"]);
-    tells(root.kv2("deep").read("kv/app").await, Code::MountNotFound, &["deep/kv is a mount"]);
-    // Without any right there, nobody learns whether there is a mount.
+    assert_error(root.kv2("team").write("app", data(CANARY)).await, Code::MountNotFound, &["team"]);
+    assert_error(root.request("LIST", "team/data", None).await, Code::NotFound, &["team/data"]);
+    assert_error(root.kv2("deep").read("kv/app").await, Code::MountNotFound, &["deep/kv is a mount"]);
+    // A token without any capability on the mount can't learn whether it exists.
     let limited = server.limited(r#"path "other/*" { capabilities = ["read"] }"#).await;
-    tells(limited.kv2("secret").write("app", data(CANARY)).await, Code::PermissionDenied, &["secret/data/app"]);
+    assert_error(limited.kv2("secret").write("app", data(CANARY)).await, Code::PermissionDenied, &["secret/data/app"]);
 }
 
 async fn two_dots(server: AnyServer) {
@@ -259,12 +259,12 @@ async fn two_dots(server: AnyServer) {
     client.write(uri, data(CANARY)).await.unwrap();
     client.delete(&format!("{uri}?version=1")).await.unwrap();
     client.delete(uri).await.unwrap();
-    tells(client.kv2("secret").read("x..y").strong().await, Code::SecretDeleted, &["version 2"]);
+    assert_error(client.kv2("secret").read("x..y").strong().await, Code::SecretDeleted, &["version 2"]);
     client.undelete(uri, &[2]).await.unwrap();
     client.rotate_with(&format!("{uri}#token"), &client.rotation()).await.unwrap();
     client.copy(uri, "openbao+kv2://secret/copy", false).await.unwrap();
     client.kv2("secret").delete_key("x..y").await.unwrap();
-    tells(client.read(uri).await, Code::SecretNotFound, &["x..y"]);
+    assert_error(client.read(uri).await, Code::SecretNotFound, &["x..y"]);
 }
 
 async fn many_keys(server: AnyServer) {
@@ -284,7 +284,7 @@ async fn many_keys(server: AnyServer) {
 
     let policy = r#"path "secret/*" { capabilities = ["create", "update", "read"] }"#;
     let limited = server.limited(policy).await;
-    tells(limited.write(uri("k7"), CANARY).await, Code::ValueTooLarge, &["the capability patch"]);
+    assert_error(limited.write(uri("k7"), CANARY).await, Code::ValueTooLarge, &["the capability patch"]);
 }
 
 async fn advice(server: AnyServer) {
@@ -292,36 +292,36 @@ async fn advice(server: AnyServer) {
     let (from, to) = ("openbao+kv2://secret/from", "openbao+kv2://secret/to");
     root.write(from, data(CANARY)).await.unwrap();
     root.write(to, data(CANARY)).await.unwrap();
-    tells(root.copy(from, to, false).await, Code::CasConflict, &["overwrite"]);
+    assert_error(root.copy(from, to, false).await, Code::CasConflict, &["overwrite"]);
     let limited = server.limited(r#"path "secret/*" { capabilities = ["create", "update"] }"#).await;
-    tells(limited.write(to, data(CANARY)).await, Code::PermissionDenied, &["secret/data/to", "capability read"]);
+    assert_error(limited.write(to, data(CANARY)).await, Code::PermissionDenied, &["secret/data/to", "capability read"]);
 }
 
 async fn invalid_custom_metadata(server: AnyServer) {
     // Without the capability `patch`, the client merges the keys and OpenBao counts all of them.
     let client = server.limited(r#"path "secret/*" { capabilities = ["create", "update", "read"] }"#).await;
     client.write(URI, data("x")).await.unwrap();
-    tells(client.set_owner(URI, "canary\n").await, Code::RequestRejected, &["custom_metadata", "newline"]);
+    assert_error(client.set_owner(URI, "canary\n").await, Code::RequestRejected, &["custom_metadata", "newline"]);
     let keys =
         |count| (0..count).fold(MetadataChange::new(), |change, key: u32| change.custom(key.to_string(), CANARY));
     let kv2 = client.kv2("secret");
-    tells(kv2.write_metadata("app", keys(65)).await, Code::RequestRejected, &["more than 64 keys"]);
+    assert_error(kv2.write_metadata("app", keys(65)).await, Code::RequestRejected, &["more than 64 keys"]);
     kv2.write_metadata("app", keys(64)).await.unwrap();
-    tells(client.set_owner(URI, CANARY).await, Code::RequestRejected, &["more than 64 keys"]);
+    assert_error(client.set_owner(URI, CANARY).await, Code::RequestRejected, &["more than 64 keys"]);
 }
 
 on_each! { AnyServer::real() =>
     invalid_custom_metadata: invalid_custom_metadata_names_the_cause
-    moved_cas: cas_on_a_version_that_has_moved_is_a_conflict_that_names_both_versions
-    versions_that_do_not_exist: a_version_that_does_not_exist_is_named
-    kv1: a_mount_that_is_kv1_is_told_on_reads_and_writes_and_left_as_it_is
-    no_right_on_metadata: without_rights_on_metadata_a_rotation_has_no_record_and_can_not_be_resumed
-    max_versions_1: where_max_versions_is_1_a_lost_answer_and_a_second_writer_leave_the_outcome_open
-    numbers: a_number_beyond_2_53_is_refused_before_it_is_sent
-    another_mount: a_path_that_lies_in_another_mount_is_not_changed_there
-    two_dots: names_with_two_dots_are_settled_without_wrapping
-    many_keys: keys_of_a_secret_that_is_too_large_for_a_write_are_changed
-    advice: errors_name_what_is_missing
+    moved_cas: stale_cas_conflict_names_both_versions
+    versions_that_do_not_exist: error_names_missing_version
+    kv1: kv1_mount_is_detected_and_left_unchanged
+    no_metadata_capability: rotation_without_metadata_access_is_not_resumable
+    max_versions_1: lost_response_for_pruned_version_is_indeterminate
+    numbers: lossy_integer_is_rejected_before_sending
+    another_mount: path_inside_another_mount_is_rejected
+    two_dots: names_with_two_dots_work_without_wrapping
+    many_keys: keys_of_oversized_secret_can_be_updated
+    advice: errors_name_missing_option_or_capability
 }
 
-on_each! { Version::ALL => too_large: a_value_over_the_limits_is_told_with_the_limits }
+on_each! { Version::ALL => too_large: oversized_value_error_states_limits }

@@ -1,8 +1,8 @@
-//! Servers other than the newest OpenBao: what works there, and what is lost. Each line of the tables of
-//! servers in docs/compatibility.md names one of these tests.
+//! Tests which features work on servers other than the latest OpenBao. Each entry in the server tables of
+//! docs/compatibility.md refers to one of these tests.
 //!
-//! 2.6.1 is the oldest server that can be had. For older ones, and for Vault, a proxy in front of 2.6.2 takes away what
-//! they lack: by the source of OpenBao's versions, of which the commit that it began with is Vault 1.14.9.
+//! 2.6.1 is the oldest server available. Older versions and Vault are emulated by a proxy in front of 2.6.2 that hides
+//! the features they lack, according to OpenBao's source history, which starts at Vault 1.14.9.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,28 +16,28 @@ use baokit_openbao::{Server, Settings, Version};
 use serde_json::{Value, json};
 
 use crate::proxy::{self, Request};
-use crate::support::tells;
+use crate::support::assert_error;
 
 const URI: &str = "openbao+kv2://secret/app";
 const KEY: &str = "openbao+kv2://secret/app#token";
 
-/// What came with a version of OpenBao, as it stands in requests and answers.
+/// Strings in requests and responses that identify the features added in each OpenBao version.
 const SINCE_2_4: &[&str] = &["metadata_cas", "current_metadata_version", "x-vault-inline-auth"];
 const SINCE_2_3: &[&str] = &["x-vault-namespace"];
 const SINCE_2_2: &[&str] = &["detailed-metadata", "scan="];
 const SINCE_2_0: &[&str] = &["limit=", "after="];
 
-/// Answers as the server does, to which these words mean nothing: a parameter or header is ignored, an end point is
-/// not there.
+/// Emulates a server that doesn't know `words`: such parameters and headers are ignored, and such endpoints are
+/// missing.
 fn without(words: &[&[&'static str]], server: &Server) -> impl Fn(Request) -> Reply + Send + Sync + use<> {
     let (words, address) = (words.concat(), server.address());
-    let forget = move |text: &str| words.iter().fold(text.to_owned(), |text, word| text.replace(word, "unknown"));
+    let hide = move |text: &str| words.iter().fold(text.to_owned(), |text, word| text.replace(word, "unknown"));
     move |mut request| {
-        request.target = forget(&request.target);
-        request.body = forget(&request.body);
-        request.headers.iter_mut().for_each(|(name, _)| *name = forget(name));
+        request.target = hide(&request.target);
+        request.body = hide(&request.body);
+        request.headers.iter_mut().for_each(|(name, _)| *name = hide(name));
         let mut reply = request.send(address);
-        reply.body = forget(std::str::from_utf8(&reply.body).unwrap()).into_bytes();
+        reply.body = hide(std::str::from_utf8(&reply.body).unwrap()).into_bytes();
         reply
     }
 }
@@ -51,32 +51,32 @@ fn client(urls: &[&str], token: &str) -> Client {
     builder.deadline(Duration::from_secs(20)).build().unwrap()
 }
 
-/// What everybody does with secrets, and no server lacks.
-async fn everyday(client: &Client) {
+/// Exercises the basic operations that every server supports.
+async fn basic_operations(client: &Client) {
     let kv2 = client.kv2("secret");
     client.write(URI, json!({"token": "one", "user": "api"})).await.unwrap();
     assert_eq!(client.write(KEY, "two").await.unwrap().new_version, 2);
     assert_eq!(client.read(URI).await.unwrap().expose(), &json!({"token": "two", "user": "api"}));
-    tells(kv2.write("app", json!({})).cas(1).await, Code::CasConflict, &["the newest version is 2, not 1"]);
+    assert_error(kv2.write("app", json!({})).cas(1).await, Code::CasConflict, &["the newest version is 2, not 1"]);
     assert_eq!(client.patch(URI, json!({"user": null})).await.unwrap().new_version, 3);
     assert_eq!(client.rotate(KEY, "three").await.unwrap().new_version, 4);
     assert_eq!(client.rotate_with(KEY, &client.rotation()).await.unwrap().new_version, 5);
 
     client.delete(URI).await.unwrap();
-    tells(client.read(URI).await, Code::SecretDeleted, &[URI]);
+    assert_error(client.read(URI).await, Code::SecretDeleted, &[URI]);
     client.undelete(URI, &[5]).await.unwrap();
     client.destroy(URI, &[1]).await.unwrap();
     assert_eq!(client.versions(URI).await.unwrap().current_version(), 5);
     assert_eq!(client.read_with(URI, ReadOptions::new().strong()).await.unwrap().version(), 5);
-    tells(client.read("openbao+kv2://secret/none").await, Code::SecretNotFound, &["secret/none"]);
+    assert_error(client.read("openbao+kv2://secret/none").await, Code::SecretNotFound, &["secret/none"]);
 
-    // A folder and a secret of one name.
+    // `many` is both a secret and a folder.
     for name in ["many", "many/a", "many/b", "many/c", "many/below/d"] {
         client.copy(URI, format!("openbao+kv2://secret/{name}"), false).await.unwrap();
     }
 }
 
-/// Lists and scans, which are made of several requests where a server does less at once.
+/// Exercises lists and scans, which take several requests on servers that lack native support.
 async fn lists(client: &Client) {
     let kv2 = client.kv2("secret");
     let mut pages = kv2.list("many").unwrap().limit(2);
@@ -88,26 +88,26 @@ async fn lists(client: &Client) {
     assert_eq!((all.keys, all.is_complete), (["a", "b", "below/d", "c"].map(str::to_owned).to_vec(), true));
 }
 
-/// Without a version of the metadata no change of it can be guarded, and no rotation recorded; without log-ins that go
-/// along, a client needs a token.
+/// Without metadata versions, metadata changes can't use check-and-set and rotations can't be recorded. Without inline
+/// auth, a client needs a token.
 async fn before_2_4(url: &str) {
     let root = client(&[url], "root");
-    everyday(&root).await;
+    basic_operations(&root).await;
     lists(&root).await;
     let (kv2, owner) = (root.kv2("secret"), MetadataChange::new().custom("owner", "payments"));
     let names = ["secret/metadata/app", "allow_unguarded"];
-    tells(kv2.write_metadata("app", owner.clone()).await, Code::NotSupported, &names);
-    tells(kv2.write_metadata("app", owner.clone()).cas(1).await, Code::NotSupported, &names);
+    assert_error(kv2.write_metadata("app", owner.clone()).await, Code::NotSupported, &names);
+    assert_error(kv2.write_metadata("app", owner.clone()).cas(1).await, Code::NotSupported, &names);
     kv2.patch_metadata("app", owner.allow_unguarded()).await.unwrap();
     assert_eq!(kv2.metadata("app").await.unwrap().custom_metadata()["owner"], "payments");
     assert!(!root.rotate_with(KEY, &root.rotation()).await.unwrap().is_recorded);
 
     let inline = Credential::user_pass("ann", "canary").unwrap().inline();
     let inline = Client::builder().url(url).credential(inline).allowed_mounts(["secret"]).build().unwrap();
-    tells(inline.read(URI).await, Code::AuthenticationFailed, &[]);
+    assert_error(inline.read(URI).await, Code::AuthenticationFailed, &[]);
 }
 
-/// Without namespaces, one that is named is ignored, and nothing tells.
+/// A server without namespaces silently ignores the configured namespace.
 async fn without_namespaces(url: &str) {
     let team = Client::builder().url(url).token("root").namespace("team").allowed_mounts(["secret"]).build().unwrap();
     let written = team.write("openbao+kv2://secret/of-team", json!({"token": "one"})).await.unwrap();
@@ -116,7 +116,7 @@ async fn without_namespaces(url: &str) {
 }
 
 #[tokio::test]
-async fn openbao_2_3_has_no_version_of_metadata() {
+async fn openbao_2_3_lacks_metadata_versions() {
     let server = started();
     let url = proxy::start(without(&[SINCE_2_4], &server)).await;
     before_2_4(&url).await;
@@ -125,29 +125,29 @@ async fn openbao_2_3_has_no_version_of_metadata() {
 }
 
 #[tokio::test]
-async fn openbao_2_1_has_neither_scans_nor_namespaces() {
+async fn openbao_2_1_lacks_scans_and_namespaces() {
     let server = started();
     let url = proxy::start(without(&[SINCE_2_4, SINCE_2_3, SINCE_2_2], &server)).await;
     before_2_4(&url).await;
     without_namespaces(&url).await;
     let detailed = client(&[&url], "root").kv2("secret").list_detailed("many").unwrap().next().await;
-    tells(detailed, Code::NotSupported, &["the engine has no such path"]);
-    // The server behind the proxy has no Raft storage, and so no such end point either.
-    tells(client(&[&url], "root").sys().raft().promote("n2").await, Code::NotSupported, &["raft/promote"]);
+    assert_error(detailed, Code::NotSupported, &["the engine has no such path"]);
+    // The backing server has no Raft storage, so it lacks this endpoint too.
+    assert_error(client(&[&url], "root").sys().raft().promote("n2").await, Code::NotSupported, &["raft/promote"]);
 }
 
 #[tokio::test]
-async fn vault_has_no_pages_of_lists() {
+async fn vault_lacks_list_pagination() {
     let server = started();
     let url = proxy::start(without(&[SINCE_2_4, SINCE_2_3, SINCE_2_2, SINCE_2_0], &server)).await;
     before_2_4(&url).await;
     without_namespaces(&url).await;
 }
 
-/// By Vault's documentation of eventual consistency: a write returns an index, and a standby that has not reached the
-/// one in a request answers 412. Whoever asks to be passed on to the leader is refused, unless that is allowed.
+/// Follows Vault's documentation on eventual consistency: a write returns an index, and a standby that is behind the
+/// request's index responds with 412. Requests to forward to the leader are rejected unless forwarding is enabled.
 #[tokio::test]
-async fn vault_enterprise_s_standbys_ask_to_come_back() {
+async fn vault_enterprise_standby_412_is_retried() {
     const INDEX: &str = "djE6MmMzZTFiNWEtMDAwMC0wMDAwLTAwMDAtMDAwMDAwMDAwMDAxOjQyOjA6MDBmZg==";
     let server = started();
     let vault = without(&[SINCE_2_4, SINCE_2_2, SINCE_2_0], &server);
@@ -176,7 +176,7 @@ async fn vault_enterprise_s_standbys_ask_to_come_back() {
     assert!(refused.load(Ordering::Relaxed) > 10);
 }
 
-/// A leader, a standby and the root token of a cluster that has the mount `secret`.
+/// Starts a cluster with a `secret` mount. Returns the leader, a standby and the root token.
 async fn cluster(version: Version, settings: &Settings) -> (Server, Server, String) {
     let leader = Server::start_uninitialized_with(version, settings).unwrap_or_else(|e| panic!("{e}"));
     let unsealing = leader.initialize().unwrap();
@@ -186,15 +186,15 @@ async fn cluster(version: Version, settings: &Settings) -> (Server, Server, Stri
     (leader, standby, unsealing.root_token)
 }
 
-/// For a client that knows both nodes, and for one that a load balancer takes to the standby first.
+/// Tests a client that knows both nodes, and one behind a load balancer that picks the standby first.
 async fn with_a_standby(version: Version, settings: &Settings, has_index: bool) {
     let (leader, standby, token) = cluster(version, settings).await;
     let balancer = proxy::balance([standby.address(), leader.address()]).await;
     for urls in [&[standby.url(), leader.url()][..], &[&balancer]] {
         let client = client(urls, &token);
-        everyday(&client).await;
-        let answer = client.send("GET", "secret/data/app").await.unwrap();
-        assert_eq!(answer.header_value("x-vault-index").is_some(), has_index);
+        basic_operations(&client).await;
+        let response = client.send("GET", "secret/data/app").await.unwrap();
+        assert_eq!(response.header_value("x-vault-index").is_some(), has_index);
         for name in ["app", "many", "many/a", "many/b", "many/c", "many/below/d"] {
             client.kv2("secret").delete_key(name).await.unwrap();
         }
@@ -202,25 +202,25 @@ async fn with_a_standby(version: Version, settings: &Settings, has_index: bool) 
 }
 
 #[tokio::test]
-async fn openbao_2_7_s_standbys_say_how_far_they_are() {
+async fn openbao_2_7_standbys_report_index() {
     with_a_standby(Version::V2_7_2, &Settings::new(), true).await;
 }
 
-/// Nor do those of 2.5.0 to 2.6.1 pass on a read whose answer is to be wrapped: they answer 500.
+/// Standbys of 2.5.0 to 2.6.1 also fail to forward a response-wrapped read, and return 500.
 #[tokio::test]
-async fn openbao_2_6_s_standbys_do_not_say_how_far_they_are() {
+async fn openbao_2_6_standbys_report_no_index() {
     with_a_standby(Version::V2_6_1, &Settings::new(), false).await;
 }
 
-/// Today's servers can be told to be like that.
+/// Current servers emulate this with `disable_standby_reads`.
 #[tokio::test]
-async fn openbao_2_4_s_standbys_pass_on_every_request() {
+async fn openbao_2_4_standbys_forward_every_request() {
     let settings = json!({"disable_standby_reads": true});
     with_a_standby(Version::V2_6_1, settings.as_object().unwrap(), false).await;
 }
 
 #[tokio::test]
-async fn a_sealed_or_locked_namespace_is_told_at_once() {
+async fn sealed_or_locked_namespace_fails_fast() {
     let server = started();
     let root = client(&[server.url()], "root");
     let post = async |path: &str, body: Value| root.request("POST", path, Some(body.into())).await.unwrap();
@@ -231,15 +231,15 @@ async fn a_sealed_or_locked_namespace_is_told_at_once() {
     for namespace in ["sealed", "locked"] {
         let builder = Client::builder().url(server.url()).token("root").namespace(namespace);
         let (client, began) = (builder.allowed_mounts(["secret"]).build().unwrap(), Instant::now());
-        tells(client.read(URI).await, Code::NamespaceSealed, &["nothing was changed"]);
-        tells(client.write(URI, json!({"token": "canary"})).await, Code::NamespaceSealed, &["nothing was changed"]);
+        assert_error(client.read(URI).await, Code::NamespaceSealed, &["nothing was changed"]);
+        assert_error(client.write(URI, json!({"token": "canary"})).await, Code::NamespaceSealed, &["nothing was changed"]);
         assert!(began.elapsed() < Duration::from_secs(2));
     }
 }
 
-/// A server rounds down how long to wait, so that who comes back then is refused again.
+/// The server rounds the retry delay down, so a client that waits exactly that long is rejected again.
 #[tokio::test]
-async fn whoever_asks_too_often_comes_back_late_enough() {
+async fn rate_limited_client_waits_long_enough() {
     let (server, refused) = (started(), Arc::new(AtomicU32::new(0)));
     let (address, count) = (server.address(), refused.clone());
     let url = proxy::start(move |request| {
@@ -259,9 +259,9 @@ async fn whoever_asks_too_often_comes_back_late_enough() {
     assert!((1..=2).contains(&refused), "{refused}");
 }
 
-/// The page's source names the test that shows what is said of each server, and of each answer.
+/// A comment in the page names the test for each server version and status code.
 #[test]
-fn each_server_and_answer_of_the_documentation_has_a_test() {
+fn every_documented_server_and_status_has_test() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let text = std::fs::read_to_string(root.join("docs/compatibility.md")).unwrap();
     let (page, rest) = text.split_once("<!-- shown by\n").unwrap();
@@ -270,9 +270,9 @@ fn each_server_and_answer_of_the_documentation_has_a_test() {
 
     let mut tables = page.split("\n\n").filter(|part| part.starts_with('|'));
     let servers = tables.next().unwrap().lines().next().unwrap().split('|').map(str::trim).filter(|it| !it.is_empty());
-    let answers = tables.next().unwrap().lines().skip(2).map(|line| line.split([' ', ',']).nth(1).unwrap());
-    let said: Vec<_> = servers.chain(answers).collect();
-    assert_eq!(said, tests.iter().map(|(subject, _)| *subject).collect::<Vec<_>>());
+    let statuses = tables.next().unwrap().lines().skip(2).map(|line| line.split([' ', ',']).nth(1).unwrap());
+    let documented: Vec<_> = servers.chain(statuses).collect();
+    assert_eq!(documented, tests.iter().map(|(subject, _)| *subject).collect::<Vec<_>>());
     for (_, test) in tests {
         assert!(include_str!("compatibility.rs").contains(&format!("async fn {test}(")), "{test}");
     }

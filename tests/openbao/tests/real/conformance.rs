@@ -1,20 +1,20 @@
-//! The same requests to the dev server and to the real one: every difference in status, headers or body
-//! fails, or stands in the table below with its reason.
+//! Sends the same requests to the dev server and a real server. Any difference in status, headers or body fails the
+//! test unless it is listed in `KNOWN`.
 
 mod script;
 
 use baokit_devserver::DevServer;
 use baokit_openbao::{Server, Version};
-use script::{Side, read};
+use script::{Runner, read};
 use std::collections::BTreeSet;
 
 use crate::normal::normal;
 
-/// A known difference: its name in the scripts, the versions it concerns, and why it is left.
-struct Known {
+/// A known difference: its name in the scripts, the affected versions, and why it is accepted.
+struct KnownDifference {
     name: &'static str,
     versions: &'static [Version],
-    /// Whether it shows at every run; one that hangs on the server's own timer does not.
+    /// `false` if the difference depends on the server's timers and may not appear in every run.
     always: bool,
     reason: &'static str,
 }
@@ -22,48 +22,48 @@ struct Known {
 const OLD: &[Version] = &[Version::V2_6_2];
 const BOTH: &[Version] = &Version::ALL;
 
-const KNOWN: &[Known] = &[
-    Known {
+const KNOWN: &[KnownDifference] = &[
+    KnownDifference {
         name: "json-error",
         versions: OLD,
         always: true,
-        reason: "2.6.2 words JSON syntax errors as an older Go does; the dev server speaks as 2.7.2",
+        reason: "2.6.2 has the JSON syntax errors of an older Go; the dev server follows 2.7.2",
     },
-    Known {
+    KnownDifference {
         name: "reworded",
         versions: OLD,
         always: true,
-        reason: "errors of policies and parameters that 2.7.2 words anew; the dev server speaks as 2.7.2",
+        reason: "2.7.2 reworded some policy and parameter errors; the dev server follows 2.7.2",
     },
-    Known {
+    KnownDifference {
         name: "policy-lower-case",
         versions: OLD,
         always: true,
-        reason: "2.6.2 answers a policy name in upper case with a warning, 2.7.2 with nothing",
+        reason: "2.6.2 warns about an uppercase policy name, and 2.7.2 doesn't",
     },
-    Known {
+    KnownDifference {
         name: "expired-secret-id",
         versions: OLD,
         always: false,
-        reason: "2.6.2 goes on accepting an expired secret_id until it next cleans up, 2.7.2 and the dev server do not",
+        reason: "2.6.2 accepts an expired secret_id until its next cleanup; 2.7.2 and the dev server do not",
     },
-    Known {
+    KnownDifference {
         name: "default-policy-text",
         versions: BOTH,
         always: true,
-        reason: "the dev server's default policy has the same rules and none of the comments",
+        reason: "the dev server's default policy has the same rules but no comments",
     },
-    Known {
+    KnownDifference {
         name: "depth",
         versions: BOTH,
         always: true,
-        reason: "JSON may be nested 10,000 levels deep there and 512 here, where values are walked recursively",
+        reason: "OpenBao allows 10,000 levels of JSON nesting; the dev server recurses, so it allows 512",
     },
-    Known {
+    KnownDifference {
         name: "not-modelled",
         versions: BOTH,
         always: true,
-        reason: "engines and features that the dev server refuses, and says so, where the real one has them",
+        reason: "engines and features that the dev server explicitly rejects as unsupported",
     },
 ];
 
@@ -74,7 +74,7 @@ fn conformance(version: Version) {
     let mut files: Vec<_> = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     files.sort();
     let (mut agreed, mut known, mut failures) = (0, BTreeSet::new(), Vec::new());
-    let (mut real, mut dev) = ((Side::new(real.address()), real), (Side::new(dev.address()), dev));
+    let (mut real, mut dev) = ((Runner::new(real.address()), real), (Runner::new(dev.address()), dev));
     for file in files {
         let name = file.file_name().unwrap().to_string_lossy().into_owned();
         for step in read(&std::fs::read_to_string(&file).unwrap()) {
@@ -90,14 +90,14 @@ fn conformance(version: Version) {
                         "{name}:{} {} {} {}\n--- OpenBao {version}\n{}\n--- dev server\n{}\n",
                         step.line,
                         step.method,
-                        cut(&step.target),
-                        cut(&step.body),
-                        cut(&theirs),
-                        cut(&ours)
+                        truncate(&step.target),
+                        truncate(&step.body),
+                        truncate(&theirs),
+                        truncate(&ours)
                     )),
                 }
             } else if excused.is_some_and(|k| k.always) {
-                failures.push(format!("{name}:{} is said to differ and does not\n", step.line));
+                failures.push(format!("{name}:{} is marked @differs, but the responses match\n", step.line));
             } else {
                 agreed += 1;
             }
@@ -111,7 +111,7 @@ fn conformance(version: Version) {
     assert!(agreed > 400, "the scripts were not all run: {agreed}");
 }
 
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     let mut shown: String = text.chars().take(1500).collect();
     if shown.len() < text.len() {
         shown.push('…');
@@ -120,11 +120,11 @@ fn cut(text: &str) -> String {
 }
 
 #[test]
-fn the_dev_server_answers_as_openbao_2_7_2() {
+fn dev_server_matches_openbao_2_7_2() {
     conformance(Version::V2_7_2);
 }
 
 #[test]
-fn the_dev_server_answers_as_openbao_2_6_2() {
+fn dev_server_matches_openbao_2_6_2() {
     conformance(Version::V2_6_2);
 }

@@ -1,5 +1,5 @@
-//! The ways to a real server: a listener that requires post-quantum key exchange, the Unix socket of `bao proxy`, a path
-//! behind HAProxy, and a self-signed certificate given as the CA.
+//! Tests ways of connecting to a real server: a listener that requires post-quantum key exchange, the Unix socket of
+//! `bao proxy`, a path prefix behind HAProxy, and a self-signed certificate used as the CA.
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
@@ -13,25 +13,25 @@ use baokit_openbao::{Server, Settings, Version};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use serde_json::json;
 
-/// How long a program may take until it serves.
-const READY: Duration = Duration::from_secs(30);
+/// How long to wait for a proxy to become ready.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A program before or beside a server, with a configuration of its own. It ends with this value.
-struct Program {
+/// A proxy process with its own configuration, killed on drop.
+struct ProxyProcess {
     child: Child,
-    folder: Folder,
+    folder: TempDir,
 }
 
-impl Drop for Program {
+impl Drop for ProxyProcess {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-struct Folder(PathBuf);
+struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("baokit-connections-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
@@ -40,7 +40,7 @@ impl Folder {
         Self(folder)
     }
 
-    /// Writes a file and says where it is.
+    /// Writes a file and returns its path.
     fn file(&self, name: &str, text: &str) -> String {
         fs::write(self.0.join(name), text).unwrap();
         self.path(name)
@@ -51,31 +51,31 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-impl Program {
-    fn start(mut command: Command, folder: Folder) -> Self {
+impl ProxyProcess {
+    fn start(mut command: Command, folder: TempDir) -> Self {
         let log = fs::File::create(folder.0.join("log")).unwrap();
-        // Settings of the caller's are not for this program, and it shall write nothing at home.
+        // Isolate the process from the caller's environment and home directory.
         let command = command.env_clear().env("HOME", &folder.0).env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
         let command = command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         Self { child: command.spawn().unwrap(), folder }
     }
 
-    fn bao(version: Version, arguments: &[&str], folder: Folder) -> Self {
+    fn bao(version: Version, arguments: &[&str], folder: TempDir) -> Self {
         let mut command = Command::new(version.binary().unwrap());
         command.args(arguments);
         Self::start(command, folder)
     }
 
-    /// Writes and reads a secret through it, as soon as it serves.
-    async fn serves(&mut self, builder: Builder) {
+    /// Waits until a write through the proxy succeeds, then reads it back.
+    async fn assert_serves(&mut self, builder: Builder) {
         let client = builder.token("root").allowed_mounts(["secret"]).build().unwrap();
-        let end = Instant::now() + READY;
+        let end = Instant::now() + READY_TIMEOUT;
         let uri = "openbao+kv2://secret/a%20b#token";
         while let Err(error) = client.write(uri, "value").await {
             let log = fs::read_to_string(self.folder.path("log")).unwrap();
@@ -90,7 +90,7 @@ fn free_port() -> u16 {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
-/// A certificate as `openssl req -x509` makes it, and its key.
+/// Returns a certificate like the one `openssl req -x509` generates, and its key.
 fn self_signed() -> (String, String) {
     let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -99,7 +99,7 @@ fn self_signed() -> (String, String) {
 }
 
 #[tokio::test]
-async fn a_listener_may_require_post_quantum_key_exchange() {
+async fn client_supports_post_quantum_key_exchange() {
     let (certificate, key) = self_signed();
     let settings = Settings::from_iter([("tls_key_exchange_preferences".to_owned(), json!(["X25519MLKEM768"]))]);
     let server = Server::start_with_listener(Version::V2_7_2, &certificate, &key, &settings).unwrap();
@@ -108,7 +108,7 @@ async fn a_listener_may_require_post_quantum_key_exchange() {
 }
 
 #[tokio::test]
-async fn a_self_signed_certificate_is_its_own_authority() {
+async fn self_signed_certificate_works_as_ca() {
     let (certificate, key) = self_signed();
     let server = Server::start_with_tls(Version::V2_7_2, &certificate, &key).unwrap();
     let client = |ca| Client::builder().url(server.tls_url().unwrap()).token("root").ca_pem(ca).build().unwrap();
@@ -117,15 +117,15 @@ async fn a_self_signed_certificate_is_its_own_authority() {
 }
 
 #[tokio::test]
-async fn the_socket_of_a_proxy_is_an_address() {
-    let (server, folder) = (Server::start(Version::V2_7_2).unwrap(), Folder::new());
+async fn client_connects_to_unix_socket_of_bao_proxy() {
+    let (server, folder) = (Server::start(Version::V2_7_2).unwrap(), TempDir::new());
     let socket = folder.path("proxy.sock");
     let listener = json!({ "address": socket, "tls_disable": true });
     let config = json!({ "vault": { "address": server.url() }, "listener": [{ "unix": listener }] });
     let config = format!("-config={}", folder.file("proxy.json", &config.to_string()));
-    let mut proxy = Program::bao(Version::V2_7_2, &["proxy", &config], folder);
+    let mut proxy = ProxyProcess::bao(Version::V2_7_2, &["proxy", &config], folder);
     let url = format!("unix://{socket}");
-    proxy.serves(Client::builder().url(&url)).await;
+    proxy.assert_serves(Client::builder().url(&url)).await;
 
     drop(proxy);
     let client = Client::builder().url(&url).token("root").deadline(Duration::from_millis(300)).build().unwrap();
@@ -134,8 +134,8 @@ async fn the_socket_of_a_proxy_is_an_address() {
 }
 
 #[tokio::test]
-async fn a_reverse_proxy_may_serve_openbao_below_a_path() {
-    let (server, folder, port) = (Server::start(Version::V2_7_2).unwrap(), Folder::new(), free_port());
+async fn client_supports_reverse_proxy_path_prefix() {
+    let (server, folder, port) = (Server::start(Version::V2_7_2).unwrap(), TempDir::new(), free_port());
     let config = format!(
         "defaults\n  mode http\n  timeout connect 5s\n  timeout client 30s\n  timeout server 30s\n\
          frontend apps\n  bind 127.0.0.1:{port}\n  http-request deny unless {{ path_beg /apps/openbao/v1/ }}\n  \
@@ -146,6 +146,6 @@ async fn a_reverse_proxy_may_serve_openbao_below_a_path() {
     let config = folder.file("haproxy.cfg", &config);
     let mut command = Command::new("/usr/sbin/haproxy");
     command.args(["-db", "-f", &config]);
-    let mut proxy = Program::start(command, folder);
-    proxy.serves(Client::builder().url(format!("http://127.0.0.1:{port}/apps/openbao"))).await;
+    let mut proxy = ProxyProcess::start(command, folder);
+    proxy.assert_serves(Client::builder().url(format!("http://127.0.0.1:{port}/apps/openbao"))).await;
 }

@@ -1,4 +1,4 @@
-//! The whole of KVv2 through the Rust face: the same expectations on the dev server and on a real server of each
+//! Tests all of KVv2 through the Rust binding, with the same expectations for the dev server and each real server
 //! version.
 
 use std::time::Duration;
@@ -7,10 +7,10 @@ use baokit::{Client, Code, CopyOptions, Kv2, MetadataChange, sys::MountConfig};
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
 
-use crate::support::{AnyServer, CANARY, on_each, tells};
+use crate::support::{AnyServer, CANARY, on_each, assert_error};
 
-/// What the production guide grants.
-const GUIDE: &str = r#"path "secret/*" { capabilities = ["create", "update", "read", "list", "delete"] }"#;
+/// The policy from the production guide.
+const GUIDE_POLICY: &str = r#"path "secret/*" { capabilities = ["create", "update", "read", "list", "delete"] }"#;
 
 async fn write(kv2: &Kv2, path: &str, data: Value, cas: u64) {
     assert_eq!(kv2.write(path, data).cas(cas).await.unwrap().version(), cas + 1);
@@ -26,30 +26,30 @@ async fn versions(server: AnyServer) {
 
     kv2.delete_versions("app", &[1, 2]).await.unwrap();
     kv2.delete_newest("app").await.unwrap();
-    tells(n(2).await, Code::VersionDeleted, &["secret/app", "version 2 was deleted at 20"]);
-    tells(kv2.read("app").await, Code::SecretDeleted, &["secret/app", "version 4 was deleted at 20"]);
+    assert_error(n(2).await, Code::VersionDeleted, &["secret/app", "version 2 was deleted at 20"]);
+    assert_error(kv2.read("app").await, Code::SecretDeleted, &["secret/app", "version 4 was deleted at 20"]);
     kv2.undelete("app", &[2, 4, 9]).await.unwrap();
     assert_eq!((n(2).await.unwrap(), n(4).await.unwrap()), (json!(2), json!(4)));
-    tells(n(1).await, Code::VersionDeleted, &["version 1"]);
+    assert_error(n(1).await, Code::VersionDeleted, &["version 1"]);
 
     kv2.destroy("app", &[1, 4]).await.unwrap();
-    tells(n(1).await, Code::VersionDestroyed, &["version 1 was destroyed"]);
-    tells(kv2.read("app").await, Code::SecretDestroyed, &["version 4 was destroyed"]);
+    assert_error(n(1).await, Code::VersionDestroyed, &["version 1 was destroyed"]);
+    assert_error(kv2.read("app").await, Code::SecretDestroyed, &["version 4 was destroyed"]);
     kv2.undelete("app", &[1]).await.unwrap();
-    tells(n(1).await, Code::VersionDestroyed, &["version 1"]);
-    tells(n(9).await, Code::VersionNotFound, &["no version 9"]);
-    tells(kv2.read("none").await, Code::SecretNotFound, &["secret/none"]);
-    // What is not there is no error, as in OpenBao.
+    assert_error(n(1).await, Code::VersionDestroyed, &["version 1"]);
+    assert_error(n(9).await, Code::VersionNotFound, &["no version 9"]);
+    assert_error(kv2.read("none").await, Code::SecretNotFound, &["secret/none"]);
+    // A missing secret is not an error here, as in OpenBao.
     kv2.delete_versions("none", &[1]).await.unwrap();
     kv2.undelete("none", &[1]).await.unwrap();
     kv2.destroy("none", &[1]).await.unwrap();
     kv2.delete_key("none").await.unwrap();
 
     kv2.delete_key("app").await.unwrap();
-    tells(kv2.read("app").await, Code::SecretNotFound, &["secret/app"]);
-    tells(kv2.metadata("app").await, Code::SecretNotFound, &["secret/metadata/app"]);
-    write(&kv2, "app", json!({"n": "anew"}), 0).await;
-    assert_eq!(n(1).await.unwrap(), "anew");
+    assert_error(kv2.read("app").await, Code::SecretNotFound, &["secret/app"]);
+    assert_error(kv2.metadata("app").await, Code::SecretNotFound, &["secret/metadata/app"]);
+    write(&kv2, "app", json!({"n": "recreated"}), 0).await;
+    assert_eq!(n(1).await.unwrap(), "recreated");
 }
 
 async fn patches(server: AnyServer) {
@@ -57,8 +57,8 @@ async fn patches(server: AnyServer) {
     let changes =
         json!({"a": {"b": 2, "new": {"d": null}}, "gone": null, "l": [null, {"e": null, "f": [{"g": null}]}]});
     let merged = json!({"a": {"b": 2, "c": [1], "new": {}}, "l": [null, {"f": [{}]}], "n": null});
-    // With the capability `patch` the server merges, without it the client, and nobody can tell.
-    for client in [server.root(), server.limited(GUIDE).await] {
+    // The server merges if the token has the `patch` capability, and the client otherwise, with the same result.
+    for client in [server.root(), server.limited(GUIDE_POLICY).await] {
         let kv2 = client.kv2("secret");
         write(&kv2, "app", held.clone(), 0).await;
         let change = kv2.patch("app", changes.clone()).await.unwrap();
@@ -66,13 +66,13 @@ async fn patches(server: AnyServer) {
         assert_eq!(kv2.read("app").await.unwrap().expose(), &merged);
         assert_eq!(kv2.patch("app", json!({"x": CANARY})).cas(2).await.unwrap().new_version, 3);
         let names = ["secret/app", "the newest version is 3, not 1"];
-        tells(kv2.patch("app", json!({"x": CANARY})).cas(1).await, Code::CasConflict, &names);
-        tells(kv2.patch("app", json!([CANARY])).await, Code::InvalidValue, &["secret/app", "an array"]);
+        assert_error(kv2.patch("app", json!({"x": CANARY})).cas(1).await, Code::CasConflict, &names);
+        assert_error(kv2.patch("app", json!([CANARY])).await, Code::InvalidValue, &["secret/app", "an array"]);
         kv2.delete_newest("app").await.unwrap();
-        tells(kv2.patch("app", json!({"x": CANARY})).await, Code::SecretDeleted, &["secret/app", "version 3"]);
+        assert_error(kv2.patch("app", json!({"x": CANARY})).await, Code::SecretDeleted, &["secret/app", "version 3"]);
         kv2.destroy("app", &[3]).await.unwrap();
-        tells(kv2.patch("app", json!({"x": CANARY})).await, Code::SecretDestroyed, &["secret/app"]);
-        tells(kv2.patch("none", json!({"x": CANARY})).await, Code::SecretNotFound, &["secret/none"]);
+        assert_error(kv2.patch("app", json!({"x": CANARY})).await, Code::SecretDestroyed, &["secret/app"]);
+        assert_error(kv2.patch("none", json!({"x": CANARY})).await, Code::SecretNotFound, &["secret/none"]);
         write(&kv2, "null", json!({}), 0).await;
         client.request("POST", "secret/data/null", Some(json!({"data": null}).into())).await.unwrap();
         assert_eq!(kv2.patch("null", json!({"x": 1})).await.unwrap().new_version, 3);
@@ -81,19 +81,19 @@ async fn patches(server: AnyServer) {
         kv2.delete_key("null").await.unwrap();
     }
 
-    // Who may patch and not read.
+    // A token that can patch but not read.
     let root = server.root().kv2("secret");
     write(&root, "app", held, 0).await;
     let blind = server.limited(r#"path "secret/data/*" { capabilities = ["patch"] }"#).await.kv2("secret");
     assert_eq!(blind.patch("app", changes).await.unwrap().new_version, 2);
     assert_eq!(blind.patch("app", json!({"x": 1})).cas(2).await.unwrap().new_version, 3);
-    tells(blind.patch("app", json!({"x": 1})).cas(2).await, Code::CasConflict, &["secret/data/app"]);
-    tells(blind.patch("none", json!({"x": 1})).await, Code::NotFound, &["secret/data/none"]);
-    tells(blind.read("app").await, Code::PermissionDenied, &["secret/data/app"]);
+    assert_error(blind.patch("app", json!({"x": 1})).cas(2).await, Code::CasConflict, &["secret/data/app"]);
+    assert_error(blind.patch("none", json!({"x": 1})).await, Code::NotFound, &["secret/data/none"]);
+    assert_error(blind.read("app").await, Code::PermissionDenied, &["secret/data/app"]);
 }
 
 async fn metadata(server: AnyServer) {
-    for (round, client) in [server.root(), server.limited(GUIDE).await].into_iter().enumerate() {
+    for (round, client) in [server.root(), server.limited(GUIDE_POLICY).await].into_iter().enumerate() {
         let (kv2, path) = (client.kv2("secret"), format!("app{round}"));
         let path = path.as_str();
         let change = MetadataChange::new()
@@ -109,9 +109,9 @@ async fn metadata(server: AnyServer) {
         assert_eq!(held.delete_version_after(), Duration::from_secs(3600));
         assert!(held.created_time().starts_with("20") && held.updated_time().starts_with("20"));
         assert!(!format!("{held:?} {change:?}").contains("canary"));
-        tells(kv2.write(path, json!({})).await, Code::CasRequired, &[path]);
+        assert_error(kv2.write(path, json!({})).await, Code::CasRequired, &[path]);
 
-        // A write replaces custom_metadata as a whole and leaves the rest, a patch leaves both.
+        // A write replaces all of custom_metadata and keeps the other fields. A patch merges both.
         let owner = MetadataChange::new().custom("owner", "y");
         kv2.patch_metadata(path, owner.clone().remove_custom("none")).await.unwrap();
         let held = kv2.metadata(path).await.unwrap();
@@ -122,14 +122,14 @@ async fn metadata(server: AnyServer) {
         assert_eq!((json!(held.custom_metadata()), held.max_versions()), (json!({"only": "z"}), 3));
         assert!(!held.is_cas_required());
         let names = [path, "the metadata has version 4, not 3"];
-        tells(kv2.write_metadata(path, owner.clone()).cas(3).await, Code::CasConflict, &names);
-        tells(kv2.patch_metadata(path, owner.clone()).cas(3).await, Code::CasConflict, &names);
+        assert_error(kv2.write_metadata(path, owner.clone()).cas(3).await, Code::CasConflict, &names);
+        assert_error(kv2.patch_metadata(path, owner.clone()).cas(3).await, Code::CasConflict, &names);
         kv2.write_metadata(path, MetadataChange::new().empty_custom()).await.unwrap();
         assert!(kv2.metadata(path).await.unwrap().custom_metadata().is_empty());
-        tells(kv2.patch_metadata("none", owner.clone()).await, Code::SecretNotFound, &["secret/metadata/none"]);
-        tells(kv2.patch_metadata("none", owner).cas(1).await, Code::CasConflict, &["secret/metadata/none"]);
+        assert_error(kv2.patch_metadata("none", owner.clone()).await, Code::SecretNotFound, &["secret/metadata/none"]);
+        assert_error(kv2.patch_metadata("none", owner).cas(1).await, Code::CasConflict, &["secret/metadata/none"]);
 
-        // On a secret that was written without any.
+        // A secret whose metadata was never written.
         let plain = format!("plain{round}");
         write(&kv2, &plain, json!({}), 0).await;
         kv2.patch_metadata(&plain, MetadataChange::new().custom("owner", "x")).cas(0).await.unwrap();
@@ -137,7 +137,7 @@ async fn metadata(server: AnyServer) {
     }
 }
 
-/// What baokit refuses is what the server would refuse, and no more.
+/// baokit rejects exactly what the server would reject.
 async fn metadata_limits(server: AnyServer) {
     let client = server.root();
     let kv2 = client.kv2("secret");
@@ -153,19 +153,19 @@ async fn metadata_limits(server: AnyServer) {
         (one(1, 513), "513 bytes"),
         (one(1, 0), "0 bytes"),
     ] {
-        tells(kv2.write_metadata("app", change).await, Code::RequestRejected, &["secret/metadata/app", name]);
+        assert_error(kv2.write_metadata("app", change).await, Code::RequestRejected, &["secret/metadata/app", name]);
     }
     for (key, value) in
         [("k".repeat(129), "v".to_owned()), ("k".to_owned(), "v".repeat(513)), (String::new(), "v".into())]
     {
         let body = json!({"custom_metadata": { key: value }});
         let sent = client.request("POST", "secret/metadata/app", Some(body.into())).await;
-        tells(sent, Code::RequestRejected, &["secret/metadata/app"]);
+        assert_error(sent, Code::RequestRejected, &["secret/metadata/app"]);
     }
-    tells(kv2.write("app/", json!({})).await, Code::TrailingSlash, &[]);
-    tells(kv2.undelete("app", &[]).await, Code::InvalidVersion, &["versions"]);
-    tells(kv2.destroy("app", &[]).await, Code::InvalidVersion, &["versions"]);
-    tells(kv2.destroy("app", &[0]).await, Code::InvalidVersion, &["version 0"]);
+    assert_error(kv2.write("app/", json!({})).await, Code::TrailingSlash, &[]);
+    assert_error(kv2.undelete("app", &[]).await, Code::InvalidVersion, &["versions"]);
+    assert_error(kv2.destroy("app", &[]).await, Code::InvalidVersion, &["versions"]);
+    assert_error(kv2.destroy("app", &[0]).await, Code::InvalidVersion, &["version 0"]);
 }
 
 async fn collect(kv2: &Kv2, folder: &str, limit: usize) -> Vec<String> {
@@ -181,7 +181,7 @@ async fn collect(kv2: &Kv2, folder: &str, limit: usize) -> Vec<String> {
 
 async fn lists(server: AnyServer) {
     let client = server.root();
-    lists_of(&client, &server.limited(GUIDE).await).await;
+    lists_of(&client, &server.limited(GUIDE_POLICY).await).await;
 }
 
 async fn lists_of(client: &Client, limited: &Client) {
@@ -197,8 +197,8 @@ async fn lists_of(client: &Client, limited: &Client) {
     assert_eq!(collect(&kv2, "t", 3).await, below);
     assert_eq!(kv2.list("t").unwrap().limit(3).all().await.unwrap(), below);
     assert_eq!(collect(&kv2, "", 3).await, ["t/"]);
-    assert!(collect(&kv2, "none/", 3).await.is_empty(), "an empty list is no error");
-    assert!(collect(&kv2, "t/zz", 3).await.is_empty(), "nor is a key that is no folder");
+    assert!(collect(&kv2, "none/", 3).await.is_empty(), "a missing folder lists as empty");
+    assert!(collect(&kv2, "t/zz", 3).await.is_empty(), "a secret lists as empty");
     for (after, first) in [("e", "e-x"), ("e-x", "e/"), ("e/", "e0"), ("sub", "sub/"), ("sub/", "zz"), ("b", "e")] {
         let page = kv2.list("t/").unwrap().after(after).limit(1).next().await.unwrap();
         assert_eq!(page.unwrap(), [first], "after {after}");
@@ -206,7 +206,7 @@ async fn lists_of(client: &Client, limited: &Client) {
     assert_eq!(kv2.list("t/").unwrap().after("zz").next().await.unwrap(), None);
 
     let below = ["a%b", "e", "e-x", "e/f", "e/g/h", "e0", "sub", "sub/x", "sub/y z", "zz"];
-    // The guide's policy has no scan: then it goes from folder to folder.
+    // The guide's policy lacks `scan`, so the client lists each folder instead.
     for client in [client, limited] {
         let scan = client.kv2("secret").scan("t/").await.unwrap();
         assert_eq!((scan.keys, scan.is_complete), (below.map(str::to_owned).to_vec(), true));
@@ -226,16 +226,16 @@ async fn lists_of(client: &Client, limited: &Client) {
     assert!(kv2.list_detailed("none").unwrap().next().await.unwrap().is_none());
 }
 
-async fn nobody_lists(server: AnyServer) {
+async fn list_denied(server: AnyServer) {
     let limited = server.limited(r#"path "secret/data/*" { capabilities = ["read"] }"#).await.kv2("secret");
-    tells(limited.list("app").unwrap().next().await, Code::PermissionDenied, &["secret/metadata/app"]);
-    tells(
+    assert_error(limited.list("app").unwrap().next().await, Code::PermissionDenied, &["secret/metadata/app"]);
+    assert_error(
         limited.list_detailed("app").unwrap().next().await,
         Code::PermissionDenied,
         &["secret/detailed-metadata/app"],
     );
-    tells(limited.scan("app").await, Code::PermissionDenied, &["secret/metadata/app"]);
-    tells(limited.list("../app"), Code::IllegalSegment, &[]);
+    assert_error(limited.scan("app").await, Code::PermissionDenied, &["secret/metadata/app"]);
+    assert_error(limited.list("../app"), Code::IllegalSegment, &[]);
 }
 
 async fn subkeys_and_config(server: AnyServer) {
@@ -246,27 +246,27 @@ async fn subkeys_and_config(server: AnyServer) {
     assert_eq!((all.version(), all.expose()), (1, &json!({"a": {"b": {"c": null}}, "d": null, "e": null})));
     assert_eq!(kv2.subkeys("app").depth(1).await.unwrap().expose(), &json!({"a": null, "d": null, "e": null}));
     assert_eq!(kv2.subkeys("app").version(1).depth(2).await.unwrap().expose()["a"], json!({"b": null}));
-    tells(kv2.subkeys("app").version(2).await, Code::VersionNotFound, &["secret/app", "no version 2"]);
+    assert_error(kv2.subkeys("app").version(2).await, Code::VersionNotFound, &["secret/app", "no version 2"]);
     kv2.delete_newest("app").await.unwrap();
-    tells(kv2.subkeys("app").await, Code::SecretDeleted, &["secret/app", "version 1"]);
-    tells(kv2.subkeys("none").await, Code::SecretNotFound, &["secret/none"]);
+    assert_error(kv2.subkeys("app").await, Code::SecretDeleted, &["secret/app", "version 1"]);
+    assert_error(kv2.subkeys("none").await, Code::SecretNotFound, &["secret/none"]);
 
     let mut config = kv2.config().await.unwrap();
     assert_eq!((config.max_versions, config.cas_required, config.delete_version_after), (0, false, 0));
     (config.max_versions, config.cas_required, config.delete_version_after) = (2, true, 5400);
     kv2.write_config(&config).await.unwrap();
     assert_eq!(kv2.config().await.unwrap(), config);
-    tells(kv2.write("new", json!({})).await, Code::CasRequired, &["secret/data/new"]);
+    assert_error(kv2.write("new", json!({})).await, Code::CasRequired, &["secret/data/new"]);
     for cas in 0..3 {
         write(&kv2, "new", json!({}), cas).await;
     }
     let metadata = kv2.metadata("new").await.unwrap();
     assert_eq!((metadata.oldest_version(), metadata.versions().versions().len()), (2, 2));
-    assert!(metadata.versions().versions()[1].deletion_time().is_some(), "it lies ahead");
+    assert!(metadata.versions().versions()[1].deletion_time().is_some(), "deletion is scheduled");
     config.delete_version_after = -1;
     kv2.write_config(&config).await.unwrap();
     assert_eq!(kv2.config().await.unwrap(), config);
-    tells(client.kv2("nomount").config().await, Code::MountNotFound, &["nomount/config"]);
+    assert_error(client.kv2("nomount").config().await, Code::MountNotFound, &["nomount/config"]);
 }
 
 async fn odd_values(server: AnyServer) {
@@ -278,23 +278,23 @@ async fn odd_values(server: AnyServer) {
     });
     write(&kv2, "odd", value.clone(), 0).await;
     assert_eq!(kv2.read("odd").await.unwrap().expose(), &value);
-    // OpenBao would give another number back.
+    // OpenBao would return a different number.
     let lost = json!({"numbers": [0, two_53 + 1]});
-    tells(kv2.write("odd", lost.clone()).await, Code::InvalidValue, &["'/numbers/1'", "as a string"]);
-    tells(kv2.patch("odd", lost).await, Code::InvalidValue, &["'/numbers/1'", "as a string"]);
+    assert_error(kv2.write("odd", lost.clone()).await, Code::InvalidValue, &["'/numbers/1'", "as a string"]);
+    assert_error(kv2.patch("odd", lost).await, Code::InvalidValue, &["'/numbers/1'", "as a string"]);
 }
 
 async fn uris(server: AnyServer) {
     let (app, key) = ("openbao+kv2://secret/app/api", "openbao+kv2://secret/app/api#token");
-    for client in [server.root(), server.limited(GUIDE).await] {
-        tells(client.patch(app, json!({"a": 1})).await, Code::SecretNotFound, &[app]);
+    for client in [server.root(), server.limited(GUIDE_POLICY).await] {
+        assert_error(client.patch(app, json!({"a": 1})).await, Code::SecretNotFound, &[app]);
         client.write(app, json!({"token": {"a": 1}, "user": "x"})).await.unwrap();
         client.patch(key, json!({"b": [2]})).await.unwrap();
         let change = client.patch(app, json!({"user": null})).await.unwrap();
         assert_eq!((change.old_version, change.new_version), (2, 3));
         assert_eq!(client.read(app).await.unwrap().expose(), &json!({"token": {"a": 1, "b": [2]}}));
         client.patch(key, Value::Null).await.unwrap();
-        tells(client.read(key).await, Code::FragmentNotFound, &["version 4"]);
+        assert_error(client.read(key).await, Code::FragmentNotFound, &["version 4"]);
 
         client.delete(app).await.unwrap();
         client.undelete(app, &[4]).await.unwrap();
@@ -305,17 +305,17 @@ async fn uris(server: AnyServer) {
         let destroyed: Vec<_> = metadata.versions().versions().iter().map(baokit::Version::is_destroyed).collect();
         assert_eq!(destroyed, [true, true, false, false]);
 
-        tells(client.undelete(app, &[]).await, Code::InvalidVersion, &["versions"]);
-        tells(client.undelete(key, &[1]).await, Code::FragmentNotAllowed, &[]);
-        tells(client.destroy("openbao+kv2://secret/app?version=1", &[1]).await, Code::VersionNotAllowed, &[]);
-        tells(client.set_owner(app, "").await, Code::RequestRejected, &["secret/metadata/app/api"]);
-        tells(
+        assert_error(client.undelete(app, &[]).await, Code::InvalidVersion, &["versions"]);
+        assert_error(client.undelete(key, &[1]).await, Code::FragmentNotAllowed, &[]);
+        assert_error(client.destroy("openbao+kv2://secret/app?version=1", &[1]).await, Code::VersionNotAllowed, &[]);
+        assert_error(client.set_owner(app, "").await, Code::RequestRejected, &["secret/metadata/app/api"]);
+        assert_error(
             client.set_owner("openbao+kv2://secret/none", "x").await,
             Code::SecretNotFound,
             &["secret/metadata/none"],
         );
-        tells(client.list("openbao+kv2://other/"), Code::TenantMountMismatch, &["other"]);
-        tells(client.search("openbao+kv2://other/", "x").await, Code::TenantMountMismatch, &["other"]);
+        assert_error(client.list("openbao+kv2://other/"), Code::TenantMountMismatch, &["other"]);
+        assert_error(client.search("openbao+kv2://other/", "x").await, Code::TenantMountMismatch, &["other"]);
         client.kv2("secret").delete_key("app/api").await.unwrap();
     }
 }
@@ -329,7 +329,7 @@ async fn searches(server: AnyServer) {
         }
     }
     // The guide's policy allows neither scans nor detailed lists.
-    for client in [root, server.limited(GUIDE).await] {
+    for client in [root, server.limited(GUIDE_POLICY).await] {
         let search = async |prefix: &str, text: &str| {
             let found = client.search(prefix, text).await.unwrap();
             assert!(found.is_complete);
@@ -344,7 +344,7 @@ async fn searches(server: AnyServer) {
         assert_eq!(search(all, "a").await, ["a/Db", "a/x%25y", "b/api", "c"]);
         assert_eq!(search("openbao+kv2://secret/s/a", "s").await, ["a/Db", "a/x%25y"]);
         assert_eq!(search(all, "").await.len(), 4);
-        assert!(search(all, "canary").await.is_empty(), "values are not looked at");
+        assert!(search(all, "canary").await.is_empty(), "values are not searched");
         assert!(search("openbao+kv2://secret/none/", "").await.is_empty());
         let mut pages = client.list(all).unwrap().limit(2);
         assert_eq!(pages.next().await.unwrap().unwrap(), ["a/", "b/"]);
@@ -353,7 +353,7 @@ async fn searches(server: AnyServer) {
 }
 
 async fn copies(server: AnyServer) {
-    let client = server.limited(GUIDE).await;
+    let client = server.limited(GUIDE_POLICY).await;
     let uri = |path: &str| format!("openbao+kv2://secret/{path}");
     let numbers = json!({"a": {"b": [1.5, null]}, "n": 1e300});
     client.write(uri("from"), numbers.clone()).await.unwrap();
@@ -363,29 +363,29 @@ async fn copies(server: AnyServer) {
     assert_eq!((copied.source_version, copied.old_version, copied.new_version), (1, 0, 1));
     assert_eq!(client.read(uri("to")).await.unwrap().expose(), &numbers);
     let names = ["secret/data/to", "overwrite"];
-    tells(client.copy(uri("from"), uri("to"), false).await, Code::CasConflict, &names);
-    tells(client.move_to(uri("from"), uri("to"), false).await, Code::CasConflict, &names);
-    assert_eq!(client.read(uri("from")).await.unwrap().version(), 2, "the source is left");
+    assert_error(client.copy(uri("from"), uri("to"), false).await, Code::CasConflict, &names);
+    assert_error(client.move_to(uri("from"), uri("to"), false).await, Code::CasConflict, &names);
+    assert_eq!(client.read(uri("from")).await.unwrap().version(), 2, "the source is unchanged");
 
     let moved = client.move_to(uri("from"), uri("to"), true).await.unwrap();
     assert_eq!((moved.source_version, moved.old_version, moved.new_version), (2, 1, 2));
     assert_eq!(client.read(uri("to")).await.unwrap().expose(), &json!({"second": 2}));
-    tells(client.read(uri("from")).await, Code::SecretDeleted, &["version 2 was deleted"]);
-    tells(client.move_to(uri("from"), uri("to"), true).await, Code::SecretDeleted, &["secret/from"]);
+    assert_error(client.read(uri("from")).await, Code::SecretDeleted, &["version 2 was deleted"]);
+    assert_error(client.move_to(uri("from"), uri("to"), true).await, Code::SecretDeleted, &["secret/from"]);
     client.undelete(uri("from"), &[2]).await.unwrap();
     assert_eq!(client.read(uri("from")).await.unwrap().version(), 2);
-    // A destination that is deleted is no free one, and is overwritten.
+    // A soft-deleted destination still exists, so copying to it requires `overwrite`.
     client.delete(uri("to")).await.unwrap();
-    tells(client.copy(uri("from"), uri("to"), false).await, Code::CasConflict, &["secret/data/to"]);
+    assert_error(client.copy(uri("from"), uri("to"), false).await, Code::CasConflict, &["secret/data/to"]);
     assert_eq!(client.copy(uri("from"), uri("to"), true).await.unwrap().new_version, 3);
-    tells(client.copy(uri("none"), uri("to"), true).await, Code::SecretNotFound, &["secret/none"]);
-    tells(client.copy(uri("from"), uri("from"), true).await, Code::RequestRejected, &["the same secret"]);
-    tells(client.copy(uri("from#second"), uri("to"), true).await, Code::FragmentNotAllowed, &[]);
-    tells(client.copy(uri("from"), uri("to?version=1"), true).await, Code::VersionNotAllowed, &[]);
-    tells(client.move_to(uri("from?version=1"), uri("to"), true).await, Code::VersionNotAllowed, &[]);
-    tells(client.copy(uri("from"), "openbao+kv2://other/to", true).await, Code::TenantMountMismatch, &["other"]);
+    assert_error(client.copy(uri("none"), uri("to"), true).await, Code::SecretNotFound, &["secret/none"]);
+    assert_error(client.copy(uri("from"), uri("from"), true).await, Code::RequestRejected, &["the same secret"]);
+    assert_error(client.copy(uri("from#second"), uri("to"), true).await, Code::FragmentNotAllowed, &[]);
+    assert_error(client.copy(uri("from"), uri("to?version=1"), true).await, Code::VersionNotAllowed, &[]);
+    assert_error(client.move_to(uri("from?version=1"), uri("to"), true).await, Code::VersionNotAllowed, &[]);
+    assert_error(client.copy(uri("from"), "openbao+kv2://other/to", true).await, Code::TenantMountMismatch, &["other"]);
 
-    // Who may not delete is left with both, and is told so.
+    // Without the delete capability, both secrets remain and the error says so.
     let policy = r#"path "secret/data/*" { capabilities = ["create", "update", "read"] }"#;
     let limited = server.limited(policy).await;
     let names = [
@@ -393,7 +393,7 @@ async fn copies(server: AnyServer) {
         "it was copied to version 1 of openbao+kv2://secret/half",
         "deleting version 2 of the source failed",
     ];
-    tells(limited.move_to(uri("from"), uri("half"), false).await, Code::PermissionDenied, &names);
+    assert_error(limited.move_to(uri("from"), uri("half"), false).await, Code::PermissionDenied, &names);
     assert_eq!(client.read(uri("from")).await.unwrap().version(), 2);
     assert_eq!(client.read(uri("half")).await.unwrap().expose(), &json!({"second": 2}));
 }
@@ -407,7 +407,7 @@ async fn all_versions(server: AnyServer) {
     }
     kv2.delete_versions("old", &[4]).await.unwrap();
     kv2.destroy("old", &[5]).await.unwrap();
-    // The first two were pruned.
+    // Versions 1 and 2 were pruned.
     let all = CopyOptions::new().all_versions(true);
     let held = async |path: &str, version| {
         let read = client.read(uri(&format!("{path}?version={version}#n"))).await;
@@ -416,7 +416,7 @@ async fn all_versions(server: AnyServer) {
     let copied = client.copy_with(uri("old"), uri("copy"), all).await.unwrap();
     assert_eq!((copied.source_version, copied.old_version, copied.new_version), (7, 0, 3));
     assert_eq!([held("copy", 1).await, held("copy", 2).await, held("copy", 3).await], [Ok(3), Ok(6), Ok(7)]);
-    // A destination may have settings, and keeps as many as those say.
+    // The destination's own `max_versions` applies.
     kv2.write_metadata("new", MetadataChange::new().max_versions(2)).await.unwrap();
     client.move_with(uri("old"), uri("new"), all).await.unwrap();
     let kept = [held("new", 1).await, held("new", 2).await, held("new", 3).await];
@@ -426,9 +426,9 @@ async fn all_versions(server: AnyServer) {
     assert_eq!([held("old", 3).await, held("old", 6).await, held("old", 7).await], [Ok(3), Ok(6), Ok(7)]);
 }
 
-/// Raft storage has a list of its own.
+/// Raft storage has its own implementation of listing.
 #[tokio::test]
-async fn lists_on_raft_storage_come_in_the_same_pages() {
+async fn raft_storage_paginates_lists_identically() {
     for version in Version::ALL {
         let server = Server::start_uninitialized(version).unwrap_or_else(|e| panic!("{e}"));
         let unsealing = server.initialize().unwrap();
@@ -440,16 +440,16 @@ async fn lists_on_raft_storage_come_in_the_same_pages() {
 }
 
 on_each! { AnyServer::all() =>
-    versions: versions_are_deleted_undeleted_and_destroyed_and_reads_tell_which
-    patches: a_patch_is_the_same_with_and_without_the_right_to_patch
-    metadata: metadata_is_read_written_and_patched_under_its_own_version
-    metadata_limits: bad_input_is_refused_where_the_server_would_refuse_it
-    lists: lists_come_in_pages_and_scans_as_a_whole
-    nobody_lists: who_may_not_list_is_told_so
-    subkeys_and_config: subkeys_and_the_settings_of_a_mount
-    odd_values: any_json_comes_back_as_it_was_written
-    uris: the_same_on_the_level_of_uris
-    searches: a_search_finds_paths_and_owners_with_and_without_the_right_to_scan
-    copies: a_copy_and_a_move_leave_what_they_should
+    versions: reads_distinguish_deleted_and_destroyed_versions
+    patches: patch_works_with_or_without_patch_capability
+    metadata: metadata_changes_use_metadata_cas
+    metadata_limits: metadata_validation_matches_server
+    lists: lists_are_paginated_and_scans_are_complete
+    list_denied: list_without_capability_is_denied
+    subkeys_and_config: subkeys_omit_values_and_mount_config_applies
+    odd_values: arbitrary_json_round_trips
+    uris: kv2_operations_work_by_uri
+    searches: search_works_with_or_without_scan_capability
+    copies: copy_keeps_source_and_move_deletes_it
     all_versions: all_readable_versions_are_copied_and_moved
 }

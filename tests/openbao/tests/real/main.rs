@@ -1,12 +1,12 @@
-//! Tests that need real OpenBao servers; most are the same on the dev server. One program, so that they are linked once
-//! and wait for their servers together.
+//! Tests that need real OpenBao servers. Most also run against the dev server. They share one binary, so they are
+//! linked once and wait for their servers concurrently.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers may panic"
 )]
 
 mod auth;

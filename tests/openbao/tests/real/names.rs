@@ -1,5 +1,5 @@
-//! Names, mounts and lists on real servers: every name that OpenBao stores can be used, and a list is complete or says
-//! that it may not be.
+//! Tests names, mounts and lists on real servers: every name that OpenBao can store is usable, and a list is either
+//! complete or flagged as possibly incomplete.
 
 use baokit::{Client, Code, Error, sys::MountConfig};
 use baokit_core::uri::escape;
@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::support::{AnyServer, on_each};
 
-/// Names that mean something to a URI, a shell, a proxy, Go, or a person.
+/// Names that are special to URIs, shells, proxies or Go, or that could confuse a reader.
 const NAMES: [&str; 30] = [
     "*",
     "a*b",
@@ -58,7 +58,7 @@ async fn every_name(server: AnyServer) {
         let path = format!("keys/{name}");
         let secret = kv2.read(&path).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         found.push(secret.expose()["is"].as_str().unwrap().to_owned());
-        // Deleting takes a strong read where the server does not say how far it is.
+        // Deleting requires a strong read if the server doesn't report its index.
         kv2.delete_newest(&path).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         assert_eq!(kv2.read(&path).await.unwrap_err().code(), Code::SecretDeleted, "{path}");
         kv2.undelete(&path, &[1]).await.unwrap_or_else(|e| panic!("{path}: {e}"));
@@ -75,7 +75,7 @@ async fn every_name(server: AnyServer) {
     assert_eq!(found, all);
     assert_eq!(kv2.list("keys/").unwrap().next().await.unwrap(), None);
 
-    // By a URI, which a search returns.
+    // Repeat with the URIs that a search returns.
     let uris = client.search("openbao+kv2://secret/folders/", "").await.unwrap().uris;
     assert_eq!(uris.len(), NAMES.len());
     for uri in uris {
@@ -85,7 +85,7 @@ async fn every_name(server: AnyServer) {
     }
 }
 
-/// The names that a list of this client finds, page by page, and whether it says that these are all.
+/// Lists all pages. Returns the names and whether the list is known to be complete.
 async fn listed(client: &Client, limit: Option<usize>) -> Result<(Vec<String>, bool), Error> {
     let mut pages = client.kv2("secret").list("big/")?;
     if let Some(limit) = limit {
@@ -145,21 +145,21 @@ async fn mounts(server: AnyServer) {
     }
 }
 
-/// Who may use `team` and `squad` reaches neither a mount `team/data` nor a mount `data` in a namespace `squad`.
-async fn others(server: AnyServer) {
+/// Allowing `team` and `squad` must not give access to the mount `team/data`, or to `data` in the namespace `squad`.
+async fn overlapping_mounts(server: AnyServer) {
     let root = server.root();
     root.sys().enable_mount("team/data", &MountConfig::kv2()).await.unwrap();
     root.request("POST", "sys/namespaces/squad", None).await.unwrap();
     let kv2 = json!({"type": "kv", "options": {"version": "2"}});
     root.request("POST", "squad/sys/mounts/data", Some(kv2.into())).await.unwrap();
-    for place in ["team/data", "squad/data"] {
+    for mount in ["team/data", "squad/data"] {
         let body = json!({"data": {"is": "another's"}});
-        root.request("POST", &format!("{place}/data/x"), Some(body.into())).await.unwrap();
+        root.request("POST", &format!("{mount}/data/x"), Some(body.into())).await.unwrap();
     }
 
     let guarded = server.builder("root").allowed_mounts(["team", "squad"]).build().unwrap();
     for mount in ["team", "squad"] {
-        // `team/data/data/x` would be the secret `x` of the other mount, `team/metadata/…` and `team/delete/…` others.
+        // `team/data/data/x` is `x` in the other mount, unlike `team/metadata/…` and `team/delete/…`.
         for path in ["data/x", "x"] {
             let uri = format!("openbao+kv2://{mount}/{path}");
             let uri = uri.as_str();
@@ -179,7 +179,7 @@ async fn others(server: AnyServer) {
             ];
             for (i, result) in results.into_iter().enumerate() {
                 let error = result.expect_err(uri);
-                // The other one is no path that the other mount knows.
+                // `x` doesn't map to a valid path in the other mount, so any error will do.
                 assert!(path == "x" || error.code() == Code::MountNotFound, "{uri}, {i}: {error}");
             }
         }
@@ -192,8 +192,8 @@ async fn others(server: AnyServer) {
 }
 
 on_each! { AnyServer::real() =>
-    every_name: every_name_that_openbao_stores_can_be_used
-    policies: a_list_is_complete_or_says_that_it_may_not_be
-    mounts: mounts_of_several_names_are_used_like_others
-    others: a_guard_never_lets_through_to_another_mount_or_namespace
+    every_name: every_storable_name_is_usable
+    policies: list_is_complete_or_flagged_incomplete
+    mounts: multi_segment_mounts_work
+    overlapping_mounts: mount_guard_blocks_other_mounts_and_namespaces
 }

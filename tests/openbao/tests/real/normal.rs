@@ -1,6 +1,6 @@
-//! What of two answers is compared: status, some headers, and the body with ids and times replaced by
-//! their shape. Numbers and strings are compared as written, escapes included; only the order of an
-//! object's keys is free, as Go shuffles some of them.
+//! Normalises a response for comparison: the status, selected headers, and the body with IDs and times replaced by
+//! placeholders. Numbers and strings are compared as written, including escapes. Object keys are sorted, because Go
+//! randomises the order of some.
 
 use baokit_openbao::wire::Reply;
 use std::collections::BTreeMap;
@@ -28,8 +28,8 @@ pub fn normal(reply: &Reply) -> String {
     out
 }
 
-/// Reads JSON and writes it anew in its normal form. The servers' JSON is well formed, so nothing is
-/// diagnosed here; what doesn't parse is compared as text.
+/// Rewrites JSON in normal form. The servers send well-formed JSON, so there are no diagnostics: anything that doesn't
+/// parse is compared verbatim.
 struct Reader<'a> {
     text: &'a str,
     at: usize,
@@ -54,7 +54,7 @@ impl Reader<'_> {
                     self.eat(b':')?;
                     let value = self.value(&name)?;
                     if pairs.insert(name.clone(), value).is_some() {
-                        return None; // A key twice would be lost here.
+                        return None; // A duplicate key would be lost.
                     }
                     if self.peek()? != b'}' {
                         self.eat(b',')?;
@@ -86,7 +86,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A string as it is written, without its quotes.
+    /// Returns a string literal without its quotes, leaving escapes intact.
     fn string(&mut self) -> Option<String> {
         self.eat(b'"')?;
         let start = self.at;
@@ -103,7 +103,7 @@ fn number(key: &str, text: &str) -> String {
     let value: i64 = text.parse().unwrap_or(0);
     match key {
         "server_time_utc" | "creation_time" | "last_renewal_time" if value > 1_500_000_000 => "<seconds>".into(),
-        // A second or two pass between the servers; every ttl in the scripts is a multiple of five.
+        // The servers are a second or two apart. Every TTL in the scripts is a multiple of five, so round up.
         "ttl" | "lease_duration" => ((value + 4) / 5 * 5).to_string(),
         _ => text.to_owned(),
     }
@@ -133,7 +133,7 @@ fn shape(key: &str, text: &str) -> String {
     if let Some((kind, _)) = named.filter(|_| matches!(key, "accessor" | "cluster_name")) {
         return format!("<{kind}>");
     }
-    // What is left of it, in whole seconds.
+    // This warning contains the remaining TTL in seconds, which varies.
     if let Some((head, tail)) = text.split_once("effective max_ttl of ") {
         return format!("\"{head}effective max_ttl of <rest>;{}\"", tail.split_once(';').unwrap_or_default().1);
     }

@@ -1,5 +1,5 @@
-//! The operator's calls against a real server of each version: opened, closed, set up, saved and put
-//! back. What takes several nodes is in cli/ha-cluster/tests.
+//! Tests the operator API against each real server version: unsealing, sealing, configuration, backup and restore.
+//! Tests that need a full cluster are in cli/ha-cluster/tests.
 
 use std::fs::File;
 use std::io::{Cursor, Read, Seek};
@@ -32,14 +32,14 @@ async fn until_active(client: &Client) {
     panic!("the server did not become active");
 }
 
-/// A share like this one with one bit turned.
+/// Returns `share` with its first character changed.
 fn wrong(share: &SecretValue) -> SecretValue {
     let text = share.expose_str().unwrap();
     let (first, rest) = text.split_at(1);
     SecretValue::from(format!("{}{rest}", if first == "A" { "B" } else { "A" }))
 }
 
-/// A new server with five shares and threshold three, initialised and sealed.
+/// Starts an initialised, sealed server with five shares and a threshold of three.
 async fn initialised(version: Version) -> (Server, Client, Initialization) {
     let server = Server::start_uninitialized(version).unwrap();
     let client = without_token(&server);
@@ -52,11 +52,11 @@ async fn initialised(version: Version) -> (Server, Client, Initialization) {
     }
     let init = sys.init(5, 3).await.unwrap();
     assert_eq!(init.shares.len(), 5);
-    assert_eq!(code(sys.init(5, 3).await), Code::RequestRejected, "there are keys already");
+    assert_eq!(code(sys.init(5, 3).await), Code::RequestRejected, "already initialised");
     (server, client, init)
 }
 
-async fn opened(version: Version) -> (Server, Client, Initialization) {
+async fn unsealed(version: Version) -> (Server, Client, Initialization) {
     let (server, client, init) = initialised(version).await;
     for share in &init.shares[..3] {
         client.sys().unseal(share.clone()).await.unwrap();
@@ -76,31 +76,31 @@ async fn shares(version: Version) {
     for nonsense in ["", "not a share", "AAAA"] {
         assert_eq!(code(sys.unseal(nonsense).await), Code::RequestRejected, "{nonsense:?}");
     }
-    // Too few, and the same one twice.
+    // Too few shares, one of them submitted twice.
     assert_eq!(sys.unseal(init.shares[0].clone()).await.unwrap().progress, 1);
-    assert_eq!(sys.unseal(init.shares[0].clone()).await.unwrap().progress, 1, "it counts once");
+    assert_eq!(sys.unseal(init.shares[0].clone()).await.unwrap().progress, 1, "a duplicate share is ignored");
     assert_eq!(sys.unseal(init.shares[1].clone()).await.unwrap().progress, 2);
     assert!(sys.seal_status().await.unwrap().sealed);
     assert_eq!(code(with_short_deadline(&server, &init).sys().mounts().await), Code::ServerSealed);
-    // A share of somebody else's.
+    // A wrong share.
     let error = sys.unseal(wrong(&init.shares[2])).await.unwrap_err();
     assert_eq!(error.code(), Code::RequestRejected);
     assert!(error.to_string().contains("failed to decrypt keys"), "{error}");
-    assert_eq!(sys.seal_status().await.unwrap().progress, 0, "all were forgotten");
-    // Forgotten when asked to.
+    assert_eq!(sys.seal_status().await.unwrap().progress, 0, "a wrong share resets progress");
+    // An explicit reset discards progress.
     assert_eq!(sys.unseal(init.shares[4].clone()).await.unwrap().progress, 1);
     assert_eq!(sys.reset_unseal().await.unwrap().progress, 0);
-    // Any three, in any order.
+    // Any three shares work, in any order.
     for share in [4, 0] {
         assert!(sys.unseal(init.shares[share].clone()).await.unwrap().sealed);
     }
     let status = sys.unseal(init.shares[2].clone()).await.unwrap();
     assert!(!status.sealed && status.cluster_id.is_some());
-    assert!(!sys.unseal(init.shares[2].clone()).await.unwrap().sealed, "once more does no harm");
+    assert!(!sys.unseal(init.shares[2].clone()).await.unwrap().sealed, "unsealing is idempotent");
 
     until_active(&client).await;
     let root = with_token(&server, &init.root_token);
-    assert_eq!(code(sys.seal().await), Code::AuthenticationFailed, "not without a token");
+    assert_eq!(code(sys.seal().await), Code::AuthenticationFailed, "sealing requires a token");
     root.sys().seal().await.unwrap();
     assert!(root.sys().health().await.unwrap().sealed);
     for share in &init.shares[..3] {
@@ -108,7 +108,7 @@ async fn shares(version: Version) {
     }
     until_active(&client).await;
     for secret in init.shares.iter().chain([&init.root_token]) {
-        assert!(!server.log().contains(secret.expose_str().unwrap()), "the server's log holds a key");
+        assert!(!server.log().contains(secret.expose_str().unwrap()), "the server's log contains a key");
     }
 }
 
@@ -117,19 +117,19 @@ fn with_short_deadline(server: &Server, init: &Initialization) -> Client {
     Client::builder().url(server.url()).token(token).deadline(Duration::from_secs(1)).build().unwrap()
 }
 
-/// A new encryption key, then new unseal keys. The node ends unsealed by them.
-async fn other_keys(client: &Client, init: &Initialization) {
+/// Rotates the encryption key, rekeys, and unseals the node with the new shares.
+async fn rotate_keys(client: &Client, init: &Initialization) {
     let sys = client.sys();
     let before = sys.encryption_key().await.unwrap();
     sys.rotate_encryption_key().await.unwrap();
     assert_eq!(sys.encryption_key().await.unwrap().term, before.term + 1);
 
     assert!(!sys.rekey_status().await.unwrap().started);
-    assert_eq!(code(sys.rekey(init.shares[0].clone(), "").await), Code::RequestRejected, "none is under way");
+    assert_eq!(code(sys.rekey(init.shares[0].clone(), "").await), Code::RequestRejected, "no rekey is in progress");
     assert_eq!(code(sys.start_rekey(2, 5).await), Code::RequestRejected);
     let mut state = sys.start_rekey(4, 2).await.unwrap();
     assert_eq!((state.started, state.shares, state.threshold, state.progress, state.required), (true, 4, 2, 0, 3));
-    assert_eq!(code(sys.start_rekey(4, 2).await), Code::RequestRejected, "one at a time");
+    assert_eq!(code(sys.start_rekey(4, 2).await), Code::RequestRejected, "a rekey is already in progress");
     assert_eq!(code(sys.rekey(init.shares[0].clone(), "another").await), Code::RequestRejected);
     sys.cancel_rekey().await.unwrap();
     assert!(!sys.rekey_status().await.unwrap().started);
@@ -156,7 +156,7 @@ async fn other_keys(client: &Client, init: &Initialization) {
     until_active(client).await;
 }
 
-/// Without the client's limits, Raft storage would stop for good within a second.
+/// Without the client's concurrency limits, Raft storage would hang permanently within a second.
 async fn hundreds_read_and_write_one_secret(server: &Server, init: &Initialization) {
     let token = init.root_token.expose_str().unwrap();
     let client = Client::builder().url(server.url()).token(token).allowed_mounts(["secret"]).max_concurrent(400);
@@ -186,8 +186,8 @@ async fn hundreds_read_and_write_one_secret(server: &Server, init: &Initializati
 }
 
 async fn cluster_of_one(version: Version) {
-    let (server, client, init) = opened(version).await;
-    other_keys(&client, &init).await;
+    let (server, client, init) = unsealed(version).await;
+    rotate_keys(&client, &init).await;
     hundreds_read_and_write_one_secret(&server, &init).await;
     assert!(client.sys().audit_devices().await.unwrap().is_empty());
     let accessors = client.sys().token_accessors().await.unwrap();
@@ -219,13 +219,13 @@ async fn cluster_of_one(version: Version) {
     assert_eq!(raft.autopilot_configuration().await.unwrap(), autopilot);
     autopilot.server_stabilization_time = "soon".to_owned();
     assert_eq!(code(raft.set_autopilot_configuration(&autopilot).await), Code::RequestRejected);
-    assert_eq!(code(raft.promote("one").await), Code::RequestRejected, "it has a vote");
+    assert_eq!(code(raft.promote("one").await), Code::RequestRejected, "already a voter");
     assert_eq!(code(raft.promote("none").await), Code::RequestRejected);
     raft.remove_peer("none").await.unwrap();
 }
 
-async fn what_is_mounted(version: Version) {
-    let (_server, client, _init) = opened(version).await;
+async fn mounts_and_auth_methods(version: Version) {
+    let (_server, client, _init) = unsealed(version).await;
     let sys = client.sys();
     sys.enable_mount("team/kv", &MountConfig::kv2().description("of the team")).await.unwrap();
     let mounts = sys.mounts().await.unwrap();
@@ -249,8 +249,8 @@ async fn what_is_mounted(version: Version) {
     assert!(!sys.auths().await.unwrap().contains_key("people/"));
 }
 
-async fn who_may_do_what(version: Version) {
-    let (server, client, _init) = opened(version).await;
+async fn access_control(version: Version) {
+    let (server, client, _init) = unsealed(version).await;
     let sys = client.sys();
     let text = r#"path "secret/data/app/*" { capabilities = ["create", "update", "read"] }"#;
     sys.put_policy("app", text).await.unwrap();
@@ -292,19 +292,19 @@ async fn who_may_do_what(version: Version) {
     assert_eq!(code(app.sys().mounts().await), Code::PermissionDenied);
     assert_eq!(code(app.sys().seal().await), Code::PermissionDenied);
 
-    // The same by way of somebody who must not see it.
+    // Deliver a secret ID through an intermediary that must not see it.
     let wrapped = app_role.wrapped_secret_id("app", MINUTE).await.unwrap();
     assert_eq!((wrapped.ttl, wrapped.creation_path.as_str()), (60, "auth/approle/role/app/secret-id"));
     let stranger = without_token(&server);
     let info = stranger.sys().wrapping_lookup(wrapped.token.clone()).await.unwrap();
     assert_eq!((info.creation_path.as_str(), info.creation_ttl), ("auth/approle/role/app/secret-id", 60));
-    let answer = stranger.sys().unwrap(wrapped.token.clone()).await.unwrap();
-    let unwrapped = SecretValue::from(&answer.expose()["data"]["secret_id"]);
+    let response = stranger.sys().unwrap(wrapped.token.clone()).await.unwrap();
+    let unwrapped = SecretValue::from(&response.expose()["data"]["secret_id"]);
     log_in(&unwrapped).read("openbao+kv2://secret/app/api").await.unwrap();
     assert_eq!(
         code(stranger.sys().unwrap(wrapped.token.clone()).await),
         Code::WrappingTokenSpent,
-        "it can be had once"
+        "a wrapping token is single-use"
     );
     assert_eq!(code(stranger.sys().wrapping_lookup(wrapped.token.clone()).await), Code::WrappingTokenSpent);
 
@@ -316,12 +316,12 @@ async fn who_may_do_what(version: Version) {
 
     let first = sys.wrap(json!({"a": [1, null]}), MINUTE).await.unwrap();
     let second = sys.rewrap(first.token.clone()).await.unwrap();
-    assert_eq!(code(sys.unwrap(first.token).await), Code::WrappingTokenSpent, "the second took its place");
+    assert_eq!(code(sys.unwrap(first.token).await), Code::WrappingTokenSpent, "rewrapping spends the old token");
     assert_eq!(sys.unwrap(second.token).await.unwrap().expose()["data"], json!({"a": [1, null]}));
 }
 
-async fn saved_and_put_back(version: Version) {
-    let (_server, client, _init) = opened(version).await;
+async fn snapshot_and_restore(version: Version) {
+    let (_server, client, _init) = unsealed(version).await;
     client.sys().enable_mount("secret", &MountConfig::kv2()).await.unwrap();
     let uri = "openbao+kv2://secret/app/api";
     client.write(uri, json!({"v": 1})).await.unwrap();
@@ -341,10 +341,10 @@ async fn saved_and_put_back(version: Version) {
     for broken in [b"".as_slice(), b"no snapshot"] {
         assert_eq!(code(client.sys().raft().restore(Cursor::new(broken)).await), Code::RequestRejected);
     }
-    assert_eq!(client.read(uri).await.unwrap().version(), 1, "nothing was harmed");
+    assert_eq!(client.read(uri).await.unwrap().version(), 1, "the data is unchanged");
 
-    // Another cluster's: refused, unless that is what is wanted; then its unseal key holds.
-    let (_other_server, other, other_init) = opened(version).await;
+    // Another cluster's snapshot is rejected unless forced. After that, its unseal keys apply.
+    let (_other_server, other, other_init) = unsealed(version).await;
     let foreign = other.sys().raft().snapshot(Vec::new()).await.unwrap();
     let error = client.sys().raft().restore(Cursor::new(foreign.clone())).await.unwrap_err();
     assert!(!error.is_retryable() || error.code() == Code::ServerError, "{error}");
@@ -362,7 +362,7 @@ async fn saved_and_put_back(version: Version) {
     assert!(!sys.seal_status().await.unwrap().sealed);
 }
 
-async fn opens_itself(version: Version) {
+async fn auto_unseal(version: Version) {
     let key = "00112233445566778899aabbccddeeff".repeat(2);
     let seal = json!({"seal": {"static": {"current_key_id": "test", "current_key": key}}});
     let server = Server::start_uninitialized_with(version, seal.as_object().unwrap()).unwrap();
@@ -391,7 +391,7 @@ async fn opens_itself(version: Version) {
     assert_eq!(sys.seal_status().await.unwrap().shares, 2, "the recovery key has two shares");
 }
 
-/// Two nodes, which the cluster knows by an address where nobody is: as pods are known by addresses that no client reaches.
+/// Both nodes advertise an unreachable address, like pods whose addresses clients can't reach.
 async fn restored_in_pods(version: Version) {
     let folder = std::env::temp_dir().join(format!("baokit-pods-{}-{version}", std::process::id()));
     let start = |node: &str| {
@@ -441,11 +441,11 @@ fn tempfile() -> File {
 }
 
 on_each! { Version::ALL =>
-    shares: any_three_shares_open_a_server_and_wrong_too_few_or_repeated_ones_do_not
-    cluster_of_one: the_state_of_a_cluster_is_told
-    what_is_mounted: engines_and_methods_are_mounted_and_unmounted
-    who_may_do_what: policies_roles_and_wrapped_secret_ids_work
-    saved_and_put_back: a_snapshot_is_saved_and_restored
-    opens_itself: a_server_with_auto_unseal_is_initialised
-    restored_in_pods: a_snapshot_is_restored_at_a_leader_known_by_another_address
+    shares: unseal_requires_three_distinct_valid_shares
+    cluster_of_one: single_node_cluster_rekeys_and_reports_status
+    mounts_and_auth_methods: engines_and_methods_are_mounted_and_unmounted
+    access_control: policies_roles_and_wrapped_secret_ids_work
+    snapshot_and_restore: snapshot_is_saved_and_restored
+    auto_unseal: auto_unseal_init_returns_recovery_shares
+    restored_in_pods: restore_finds_leader_with_unreachable_api_addr
 }

@@ -1,4 +1,4 @@
-//! The examples of docs/consistency.md and docs/rotation.md, line by line.
+//! Runs the examples that docs/consistency.md and docs/rotation.md quote verbatim.
 
 use baokit::{Client, Generator, ReadOptions, Result};
 
@@ -34,5 +34,5 @@ async fn examples(server: AnyServer) {
 }
 
 on_each! { AnyServer::all() =>
-    examples: the_examples_of_the_pages_work
+    examples: documented_examples_work
 }

@@ -1,4 +1,4 @@
-//! The policies that docs/operations.md shows allow what the page says, and no more.
+//! Checks that the policies in docs/operations.md allow exactly what the page claims.
 
 use baokit::Code;
 use serde_json::json;
@@ -9,7 +9,7 @@ const PAGE: &str = include_str!("../../../../docs/operations.md");
 const URI: &str = "openbao+kv2://secret/app/api";
 const OTHER: &str = "openbao+kv2://secret/app/other";
 
-/// The policy on the page that follows this text.
+/// Returns the first policy on the page after `text`.
 fn policy(text: &str) -> &'static str {
     let (_, rest) = PAGE.split_once(text).unwrap();
     rest.split_once("```hcl\n").unwrap().1.split_once("```").unwrap().0
@@ -21,14 +21,14 @@ async fn policies(server: AnyServer) {
         root.write(uri, json!({"token": "one"})).await.unwrap();
     }
 
-    let reader = server.limited(policy("To read it:")).await;
+    let reader = server.limited(policy("To read the secret:")).await;
     assert_eq!(reader.read(URI).await.unwrap().version(), 1);
     assert_eq!(reader.versions(URI).await.unwrap().current_version(), 1);
     assert_eq!(code(reader.write(URI, json!({})).await), Code::PermissionDenied);
     assert_eq!(code(reader.read(OTHER).await), Code::PermissionDenied);
 
     root.kv2("secret").delete_key("app/api").await.unwrap();
-    let writer = server.limited(policy("To write, rotate, delete and undelete it")).await;
+    let writer = server.limited(policy("To also write, rotate, delete and undelete it")).await;
     writer.write(URI, json!({"token": "one"})).await.unwrap();
     writer.patch(URI, json!({"pin": 7})).await.unwrap();
     writer.rotate(format!("{URI}#token"), "two").await.unwrap();
@@ -48,5 +48,5 @@ async fn policies(server: AnyServer) {
 }
 
 on_each! { AnyServer::all() =>
-    policies: the_policies_of_the_manual_allow_what_it_says
+    policies: documented_policies_grant_stated_access
 }

@@ -1,5 +1,5 @@
-//! What stands between a client and real servers: a proxy that changes requests and answers, so that the servers at hand
-//! stand for others that can't be had as packages, and a load balancer.
+//! A proxy that rewrites requests and responses to emulate servers that aren't available as packages, and a load
+//! balancer.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,12 +12,12 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::spawn_blocking;
 
-/// A request on its way to the server.
+/// An intercepted request.
 pub struct Request {
     pub method: String,
     /// Path and query.
     pub target: String,
-    /// Names in lower case, and values.
+    /// The headers, with lowercase names.
     pub headers: Vec<(String, String)>,
     pub body: String,
 }
@@ -32,19 +32,19 @@ impl Request {
     }
 }
 
-/// Starts a proxy that answers as this function does, and returns its URL. It ends with the test.
-pub async fn start(answer: impl Fn(Request) -> Reply + Send + Sync + 'static) -> String {
-    let answer = Arc::new(answer);
+/// Starts a proxy that responds with `respond`, and returns its URL. It stops with the test's runtime.
+pub async fn start(respond: impl Fn(Request) -> Reply + Send + Sync + 'static) -> String {
+    let respond = Arc::new(respond);
     let handler = async move |method: Method, uri: Uri, headers: HeaderMap, body: Bytes| {
         let headers = headers.iter().map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned()));
         let request = Request {
             method: method.to_string(),
             target: uri.to_string(),
-            headers: headers.filter(|(name, _)| !is_of_connection(name)).collect(),
+            headers: headers.filter(|(name, _)| !is_hop_by_hop(name)).collect(),
             body: String::from_utf8(body.to_vec()).unwrap(),
         };
-        let reply = spawn_blocking(move || answer(request)).await.unwrap();
-        let headers = reply.headers.iter().filter(|(name, _)| !is_of_connection(name));
+        let reply = spawn_blocking(move || respond(request)).await.unwrap();
+        let headers = reply.headers.iter().filter(|(name, _)| !is_hop_by_hop(name));
         let response = Response::builder().status(reply.status);
         let response = headers.fold(response, |response, (name, value)| response.header(name, value));
         response.body(Body::from(reply.body)).unwrap()
@@ -55,12 +55,12 @@ pub async fn start(answer: impl Fn(Request) -> Reply + Send + Sync + 'static) ->
     url
 }
 
-/// Whether a header is about one connection, and not passed on to the next.
-fn is_of_connection(name: &str) -> bool {
+/// Returns `true` for connection-specific headers, which must not be forwarded.
+fn is_hop_by_hop(name: &str) -> bool {
     ["connection", "content-length", "host", "transfer-encoding"].contains(&name)
 }
 
-/// Starts a load balancer that gives each new connection to the next of these nodes, and returns its URL.
+/// Starts a round-robin TCP load balancer for `nodes`, and returns its URL.
 pub async fn balance(nodes: [SocketAddr; 2]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());

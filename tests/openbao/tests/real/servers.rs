@@ -1,5 +1,5 @@
-//! What `bao server -dev` can't show: a server that nobody has initialised, a sealed one, and the limit
-//! of Raft storage; and that the dev server's model answers the same there.
+//! Checks that the dev server matches a real server in cases that `bao server -dev` can't reproduce: uninitialised,
+//! sealed, and at Raft's entry size limit.
 
 use baokit_devserver::DevServer;
 use baokit_devserver::model::Model;
@@ -27,11 +27,11 @@ fn token(token: &str) -> Vec<(String, String)> {
     vec![("X-Vault-Token".into(), token.into())]
 }
 
-fn alike(real: SocketAddr, dev: SocketAddr) {
+fn assert_same_responses(real: SocketAddr, dev: SocketAddr) {
     for (method, target, body) in PROBES {
         let [theirs, ours] =
             [real, dev].map(|to| normal(&exchange(to, method, target, &token("root"), body.as_bytes()).unwrap()));
-        assert_eq!(theirs, ours, "{method} {target}: the real server, then the dev server");
+        assert_eq!(theirs, ours, "{method} {target}: left is the real server, right the dev server");
     }
 }
 
@@ -39,12 +39,12 @@ fn uninitialized_sealed_and_limited(version: Version) {
     let real = Server::start_uninitialized(version).unwrap_or_else(|e| panic!("{e}"));
     let dev = DevServer::start_blocking().unwrap();
     dev.with_model(Model::uninitialize);
-    alike(real.address(), dev.address());
+    assert_same_responses(real.address(), dev.address());
 
     let unsealing = real.initialize().unwrap();
     let dev = DevServer::builder().root_token(&unsealing.root_token).start_blocking().unwrap();
     dev.with_model(Model::seal);
-    alike(real.address(), dev.address());
+    assert_same_responses(real.address(), dev.address());
 
     real.unseal(&unsealing).unwrap();
     dev.with_model(|model| {
@@ -55,14 +55,14 @@ fn uninitialized_sealed_and_limited(version: Version) {
     let mount = br#"{"type":"kv","options":{"version":"2"}}"#;
     let mounted = exchange(real.address(), "POST", "/v1/sys/mounts/secret", &root, mount).unwrap();
     assert_eq!(mounted.status, 204);
-    // A new mount refuses everything for a moment.
+    // A new mount briefly rejects all requests.
     let end = Instant::now() + Duration::from_secs(20);
     while exchange(real.address(), "GET", "/v1/secret/config", &root, b"").unwrap().status != 200 {
-        assert!(Instant::now() < end, "the mount serves nothing");
+        assert!(Instant::now() < end, "the mount did not become ready");
         sleep(Duration::from_millis(50));
     }
-    // A value a good deal below the limit, and one above it; how the real server counts the bytes of
-    // what it refuses is its own business.
+    // One value well below the limit, and one above it. The byte count in the error is an implementation
+    // detail, so it isn't compared.
     for (size, status) in [(1 << 19, 200), ((1 << 20) + 1, 500)] {
         let body = format!(r#"{{"data":{{"a":"{}"}}}}"#, "x".repeat(size));
         let [theirs, ours] = [real.address(), dev.address()].map(|to| {
@@ -70,7 +70,7 @@ fn uninitialized_sealed_and_limited(version: Version) {
             assert_eq!(reply.status, status, "{size} bytes");
             without_count(&normal(&reply))
         });
-        assert_eq!(theirs, ours, "{size} bytes: the real server, then the dev server");
+        assert_eq!(theirs, ours, "{size} bytes: left is the real server, right the dev server");
     }
 }
 
@@ -82,17 +82,17 @@ fn without_count(text: &str) -> String {
 }
 
 #[test]
-fn openbao_2_7_2_and_the_model_agree_before_initialisation_sealed_and_at_the_limit() {
+fn model_matches_2_7_2_when_uninitialised_sealed_or_at_limit() {
     uninitialized_sealed_and_limited(Version::V2_7_2);
 }
 
 #[test]
-fn openbao_2_6_2_and_the_model_agree_before_initialisation_sealed_and_at_the_limit() {
+fn model_matches_2_6_2_when_uninitialised_sealed_or_at_limit() {
     uninitialized_sealed_and_limited(Version::V2_6_2);
 }
 
 #[test]
-fn a_dropped_server_leaves_neither_process_nor_files() {
+fn dropping_server_stops_it() {
     let server = Server::start(Version::V2_7_2).unwrap_or_else(|e| panic!("{e}"));
     let address = server.address();
     assert_eq!((server.version(), server.root_token()), (Version::V2_7_2, "root"));

@@ -1,4 +1,4 @@
-//! What the tests here share: running servers, clients of them, and what an error has to tell.
+//! Shared test helpers: servers, clients and error assertions.
 
 use std::any::Any;
 use std::iter::once_with;
@@ -9,12 +9,12 @@ use baokit_devserver::DevServer;
 use baokit_openbao::{Server, Version};
 use serde_json::json;
 
-/// What is written as a secret, and no error may show.
+/// A secret value that must never appear in an error.
 pub const CANARY: &str = "canary-value";
 
-/// The error has this code, names these, says what to do, and shows no value.
+/// Asserts that the error has `code`, mentions all `names`, ends with advice, and contains no secret value.
 #[track_caller]
-pub fn tells<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names: &[&str]) {
+pub fn assert_error<T: std::fmt::Debug>(result: Result<T, Error>, code: Code, names: &[&str]) {
     let error = result.unwrap_err();
     let text = error.to_string();
     assert_eq!(error.code(), code, "{text}");
@@ -28,14 +28,14 @@ pub fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
     result.unwrap_err().code()
 }
 
-/// A running server with the root token `root`: the dev server, or a real one. It ends with this value.
+/// The dev server or a real server, with the root token `root`. Stops on drop.
 pub struct AnyServer {
     url: String,
     _running: Box<dyn Any>,
 }
 
 impl AnyServer {
-    /// The dev server, then a real server of each version. Each is started when its turn comes.
+    /// Yields the dev server, then a real server of each version. Servers are started lazily.
     pub fn all() -> impl Iterator<Item = Self> {
         let dev = once_with(|| {
             let server = DevServer::start_blocking().unwrap();
@@ -44,7 +44,7 @@ impl AnyServer {
         dev.chain(Self::real())
     }
 
-    /// A real server of each version.
+    /// Yields a real server of each version.
     pub fn real() -> impl Iterator<Item = Self> {
         Version::ALL.into_iter().map(|version| {
             println!("OpenBao {version}");
@@ -61,17 +61,17 @@ impl AnyServer {
         self.url.strip_prefix("http://").unwrap().parse().unwrap()
     }
 
-    /// Settings of a client with this token, which may use the mounts that most tests use.
+    /// Returns a client builder with `token` and the mounts that most tests use.
     pub fn builder(&self, token: &str) -> Builder {
         Client::builder().url(&self.url).token(token).allowed_mounts(["secret", "kv1"])
     }
 
-    /// A client that may do everything.
+    /// Returns a client with the root token.
     pub fn root(&self) -> Client {
         self.builder("root").build().unwrap()
     }
 
-    /// A client whose token has this policy and the default one.
+    /// Returns a client whose token has `policy` and the default policy.
     pub async fn limited(&self, policy: &str) -> Client {
         let root = self.root();
         root.sys().put_policy("limited", policy).await.unwrap();
@@ -82,7 +82,7 @@ impl AnyServer {
     }
 }
 
-/// Makes a test of each function. It is called with one of these servers, or versions, after the other.
+/// Defines a test `$name` that calls `$case` with each server or version in sequence.
 macro_rules! on_each {
     ($servers:expr => $($case:ident: $name:ident)+) => { $(
         #[tokio::test]

@@ -1,5 +1,5 @@
-//! Watching and caching through the Rust face: the same expectations on the dev server and on a real server of each
-//! version.
+//! Tests watching and caching through the Rust binding, with the same expectations for the dev server and each real
+//! server version.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::support::{AnyServer, on_each};
 const URI: &str = "openbao+kv2://secret/app";
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 
-/// Each version once, a deletion not at all, and a secret that is made anew.
+/// A watch reports each version once, ignores deletions, and reports a recreated secret.
 async fn watched(server: AnyServer) {
     let (client, other) = (server.root(), server.root());
     other.write(TOKEN, "one").await.unwrap();
@@ -21,15 +21,15 @@ async fn watched(server: AnyServer) {
     assert_eq!((second.version(), second.deletion_time(), second.is_destroyed()), (2, None, false));
     other.delete(URI).await.unwrap();
     let quiet = tokio::time::timeout(Duration::from_millis(2500), watch.next()).await;
-    assert!(quiet.is_err(), "no new version came");
+    assert!(quiet.is_err(), "a deletion must not be reported");
     other.kv2("secret").delete_key("app").await.unwrap();
-    other.write(TOKEN, "anew").await.unwrap();
+    other.write(TOKEN, "recreated").await.unwrap();
     assert_eq!(watch.next().await.unwrap().version(), 1);
     client.close();
     assert_eq!(watch.next().await.unwrap_err().code(), Code::ClientClosed);
 }
 
-/// One read for all, its own write seen at once, another's when the time of the entry is over.
+/// Repeated reads hit the cache. The client's own writes are visible immediately, and others' after the TTL.
 async fn cached(server: AnyServer) {
     let of = |seconds| server.builder("root").cache(CacheConfig::new(Duration::from_secs(seconds))).build().unwrap();
     let (long, short, other) = (of(600), of(1), server.root());
@@ -50,6 +50,6 @@ async fn cached(server: AnyServer) {
 }
 
 on_each! { AnyServer::all() =>
-    watched: each_new_version_is_told_once
-    cached: what_is_cached_is_no_older_than_it_may_be
+    watched: watch_reports_each_version_once
+    cached: cache_staleness_is_bounded_by_ttl
 }

@@ -1,5 +1,5 @@
-//! What the tests of log-ins prove themselves with: JWTs signed by a key of our own, certificates of an authority
-//! of our own, and the one thing that is mocked, the reviewer of tokens that Kubernetes would be.
+//! Credentials for the login tests: JWTs signed with a test key, certificates from a test CA, and the only mock, the
+//! Kubernetes TokenReview API.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
@@ -24,18 +24,18 @@ impl Signer {
         self.0.public_key_pem()
     }
 
-    /// A JWT with these claims, good for an hour.
+    /// Returns a JWT with these claims, valid for an hour.
     pub fn jwt(&self, mut claims: Value) -> String {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
         claims["iat"] = json!(now);
         claims["exp"] = json!(now + 3600);
         let part = |value: &Value| Base64UrlUnpadded::encode_string(value.to_string().as_bytes());
         let text = format!("{}.{}", part(&json!({"alg": "ES256", "typ": "JWT"})), part(&claims));
-        let signature = fixed(&self.0.sign(text.as_bytes()).unwrap());
+        let signature = der_to_fixed(&self.0.sign(text.as_bytes()).unwrap());
         format!("{text}.{}", Base64UrlUnpadded::encode_string(&signature))
     }
 
-    /// The token of a service account, as Kubernetes signs them.
+    /// Returns a Kubernetes service account token.
     pub fn service_account(&self, name: &str) -> String {
         self.jwt(json!({
             "iss": "https://kubernetes.default.svc",
@@ -45,8 +45,8 @@ impl Signer {
     }
 }
 
-/// A signature of a JWT: both numbers at their full length, without the DER around them.
-fn fixed(der: &[u8]) -> Vec<u8> {
+/// Converts a DER ECDSA signature to the der_to_fixed-width `r || s` form that JWTs use.
+fn der_to_fixed(der: &[u8]) -> Vec<u8> {
     let (mut rest, mut out) = (&der[2..], Vec::new());
     for _ in 0..2 {
         let length = rest[1] as usize;
@@ -59,15 +59,15 @@ fn fixed(der: &[u8]) -> Vec<u8> {
     out
 }
 
-/// A certificate and its key, as PEM texts.
+/// A certificate and its key, in PEM.
 pub struct Pair {
     pub certificate: String,
     pub key: String,
 }
 
-/// An authority, what it signed for 127.0.0.1 and for a client, and a client certificate that it did not sign.
+/// A CA, its server (127.0.0.1) and client certificates, and a client certificate from another CA.
 pub struct Certificates {
-    pub authority: String,
+    pub ca: String,
     pub server: Pair,
     pub client: Pair,
     pub stranger: Pair,
@@ -75,32 +75,32 @@ pub struct Certificates {
 
 impl Certificates {
     pub fn new() -> Self {
-        let authority = authority();
+        let ca = ca();
         Self {
-            authority: authority.pem(),
-            server: signed(&authority, ExtendedKeyUsagePurpose::ServerAuth),
-            client: signed(&authority, ExtendedKeyUsagePurpose::ClientAuth),
-            stranger: signed(&self::authority(), ExtendedKeyUsagePurpose::ClientAuth),
+            ca: ca.pem(),
+            server: signed(&ca, ExtendedKeyUsagePurpose::ServerAuth),
+            client: signed(&ca, ExtendedKeyUsagePurpose::ClientAuth),
+            stranger: signed(&self::ca(), ExtendedKeyUsagePurpose::ClientAuth),
         }
     }
 }
 
-fn authority() -> CertifiedIssuer<'static, KeyPair> {
+fn ca() -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-fn signed(authority: &CertifiedIssuer<'static, KeyPair>, usage: ExtendedKeyUsagePurpose) -> Pair {
+fn signed(ca: &CertifiedIssuer<'static, KeyPair>, usage: ExtendedKeyUsagePurpose) -> Pair {
     let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     params.distinguished_name.push(rcgen::DnType::CommonName, "a client");
     params.is_ca = IsCa::ExplicitNoCa;
     params.extended_key_usages = vec![usage];
     let key = KeyPair::generate().unwrap();
-    Pair { certificate: params.signed_by(&key, authority).unwrap().pem(), key: key.serialize_pem() }
+    Pair { certificate: params.signed_by(&key, ca).unwrap().pem(), key: key.serialize_pem() }
 }
 
-/// Kubernetes, as far as OpenBao asks it: says of every service account that it is there. Its address.
+/// Starts a mock TokenReview API that accepts every service account, and returns its URL.
 pub fn reviewer() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
@@ -118,9 +118,9 @@ pub fn reviewer() -> String {
             let mut body = vec![0; length];
             reader.read_exact(&mut body).unwrap();
             let review: Value = serde_json::from_slice(&body).unwrap();
-            let answer = reviewed(review["spec"]["token"].as_str().unwrap()).to_string();
+            let response = reviewed(review["spec"]["token"].as_str().unwrap()).to_string();
             let head = "HTTP/1.1 201 Created\r\nContent-Type: application/json\r\nConnection: close";
-            let _ = write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{answer}", answer.len());
+            let _ = write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{response}", response.len());
         }
     });
     address

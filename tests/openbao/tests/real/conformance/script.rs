@@ -1,16 +1,16 @@
-//! The scripts: what a line means, and running one against a server.
+//! Parses conformance scripts and runs them against a server.
 //!
-//! A line is `METHOD target body`; `${name}` stands for a captured value and `${repeat:text:count}` for
-//! a repeated one. Around it:
+//! A request line is `METHOD target body`. `${name}` expands to a captured value, and `${repeat:text:count}` to
+//! `text` repeated `count` times. The other lines are:
 //!
 //! | line | meaning |
 //! |---|---|
-//! | `# …` | a remark |
-//! | `@token x` | the token of all that follows; `none` for none |
-//! | `@until 403 METHOD …` | sends the request until it answers so |
-//! | `@differs name` | the next request is known to differ, see the table |
-//! | `+ Name: value` | a header of the request above |
-//! | `> name = a.b` | captures a value from the answer to the request above |
+//! | `# …` | a comment |
+//! | `@token x` | sets the token for later requests; `none` sends no token |
+//! | `@until 403 METHOD …` | repeats the request until it returns that status |
+//! | `@differs name` | marks the next request as a known difference, listed in `KNOWN` |
+//! | `+ Name: value` | adds a header to the previous request |
+//! | `> name = a.b` | captures a value from the previous response |
 
 use baokit_openbao::wire::{Reply, exchange};
 use std::collections::BTreeMap;
@@ -44,10 +44,10 @@ pub fn read(source: &str) -> Vec<Step> {
         } else if let Some(rest) = text.strip_prefix("@differs ") {
             differs = Some(rest.trim().to_owned());
         } else if let Some(rest) = text.strip_prefix("+ ") {
-            let (name, value) = rest.split_once(':').unwrap_or_else(|| panic!("line {line}: no header"));
+            let (name, value) = rest.split_once(':').unwrap_or_else(|| panic!("line {line}: invalid header"));
             last.unwrap().headers.push((name.trim().into(), value.trim().into()));
         } else if let Some(rest) = text.strip_prefix("> ") {
-            let (name, path) = rest.split_once('=').unwrap_or_else(|| panic!("line {line}: no capture"));
+            let (name, path) = rest.split_once('=').unwrap_or_else(|| panic!("line {line}: invalid capture"));
             last.unwrap().captures.push((name.trim().into(), path.trim().into()));
         } else {
             let (until, request) = match text.strip_prefix("@until ") {
@@ -74,15 +74,15 @@ pub fn read(source: &str) -> Vec<Step> {
     steps
 }
 
-/// A server under test and what has been captured from it.
-pub struct Side {
+/// Runs steps against one server and holds the values captured from it.
+pub struct Runner {
     pub address: SocketAddr,
     values: BTreeMap<String, String>,
 }
 
-impl Side {
-    pub fn new(address: SocketAddr) -> Side {
-        Side { address, values: BTreeMap::new() }
+impl Runner {
+    pub fn new(address: SocketAddr) -> Runner {
+        Runner { address, values: BTreeMap::new() }
     }
 
     pub fn run(&mut self, step: &Step) -> Reply {
@@ -92,17 +92,17 @@ impl Side {
             headers.push(("X-Vault-Token".into(), self.fill(&step.token)));
         }
         let (target, body) = (self.fill(&step.target), self.fill(&step.body));
-        let (mut reply, mut was_it) = (None, false);
+        let (mut reply, mut has_matched) = (None, false);
         for _ in 0..100 {
-            let answer = exchange(self.address, &step.method, &target, &headers, body.as_bytes())
+            let response = exchange(self.address, &step.method, &target, &headers, body.as_bytes())
                 .unwrap_or_else(|e| panic!("line {}: {} {}: {e}", step.line, step.method, step.target));
-            let is_it = step.until.is_none_or(|status| status == answer.status);
-            reply = Some(answer);
-            // In the moment of a token's end, OpenBao words its refusal in another way: the second answer counts.
-            if is_it && (step.until.is_none() || std::mem::replace(&mut was_it, true)) {
+            let is_match = step.until.is_none_or(|status| status == response.status);
+            reply = Some(response);
+            // OpenBao words the error differently at the instant a token expires, so use the second match.
+            if is_match && (step.until.is_none() || std::mem::replace(&mut has_matched, true)) {
                 break;
             }
-            // The real server's clock can't be moved: ask again soon.
+            // The real server's clock can't be advanced, so poll.
             std::thread::sleep(Duration::from_millis(25));
         }
         let reply = reply.unwrap();
@@ -118,7 +118,7 @@ impl Side {
         let mut out = String::new();
         let mut rest = text;
         while let Some((head, tail)) = rest.split_once("${") {
-            let (name, after) = tail.split_once('}').expect("an open ${");
+            let (name, after) = tail.split_once('}').expect("unclosed ${");
             // A repeated closing brace would end the name too early.
             let (name, after) = match name {
                 "repeat:" => {
