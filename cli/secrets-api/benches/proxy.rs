@@ -1,12 +1,12 @@
-//! What enforcement costs: the Secrets API's rate beside that of a bare axum proxy to the same real OpenBao.
+//! Measures enforcement overhead: the Secrets API's throughput against a bare axum proxy to the same OpenBao server.
 //!
 //! ```text
 //! tests/openbao/fetch 2.7.2 && cargo bench -p secrets-api
 //! ```
 //!
-//! All are served by this one process, which also makes the requests, over keep-alive connections and in turn. It
-//! prints rates, their ratios, and the processor time of a request in this process and in OpenBao, which a busy
-//! machine changes less; and it judges none.
+//! One process runs all the servers and generates the load over keep-alive connections, in alternating rounds. It
+//! prints request rates, their ratios, and the CPU time per request in this process and in OpenBao, which is less
+//! sensitive to machine load. No thresholds are enforced.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, clippy::string_slice)]
 
@@ -30,13 +30,13 @@ use support::{CANARY, VALUE, send};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Callers at once, where none are named: `cargo bench -p secrets-api -- 8 64`.
+/// Default connection counts. Override them with arguments: `cargo bench -p secrets-api -- 8 64`.
 const CONNECTIONS: [usize; 2] = [8, 32];
-/// Many and short, so that what else the machine does hits each of those that are compared.
+/// Rounds are many and short so that background load affects all targets equally.
 const ROUNDS: usize = 40;
 const ROUND: Duration = Duration::from_millis(300);
 
-/// Where a proxy sends requests to, and with what token.
+/// The proxy's upstream server and token.
 #[derive(Clone)]
 struct Upstream {
     http: reqwest::Client,
@@ -44,7 +44,7 @@ struct Upstream {
     token: String,
 }
 
-/// What anybody would write who only wants to hide the token.
+/// The baseline: a minimal proxy that only adds the token.
 async fn forward(State(upstream): State<Upstream>, request: Request) -> Response {
     let url = format!("{}{}", upstream.url, request.uri());
     let answer = upstream.http.get(url).header("x-vault-token", &upstream.token).send().await.unwrap();
@@ -62,7 +62,7 @@ fn api(server: &Server, issuer: Option<&str>) -> Router {
         ("OIDC_ISSUER", Some(issuer)) => Some(issuer.to_owned()),
         _ => None,
     });
-    // The service writes its audit too.
+    // Write audit events, as the real service does.
     let audit = JsonLines::append("/dev/null").unwrap();
     let enforcer = Enforcer::builder(client.build().unwrap(), settings.unwrap()).sink(audit).build().unwrap();
     baokit::axum::router(SecretsApi::new(enforcer))
@@ -76,11 +76,11 @@ async fn serve(app: Router) -> SocketAddr {
     address
 }
 
-/// Sends one request after the other over one connection. How many were answered in the time.
+/// Sends requests sequentially over one connection until `end`. Returns the number of responses.
 async fn exchange(address: SocketAddr, request: String, end: Instant) -> u64 {
     let mut socket = TcpStream::connect(address).await.unwrap();
     socket.set_nodelay(true).unwrap();
-    let (mut answered, mut buffer) = (0, vec![0; 16 * 1024]);
+    let (mut responses, mut buffer) = (0, vec![0; 16 * 1024]);
     while Instant::now() < end {
         socket.write_all(request.as_bytes()).await.unwrap();
         let (mut read, mut whole) = (0, usize::MAX);
@@ -93,24 +93,24 @@ async fn exchange(address: SocketAddr, request: String, end: Instant) -> u64 {
                 whole = head + 4 + length.parse::<usize>().unwrap();
             }
         }
-        answered += 1;
+        responses += 1;
     }
-    answered
+    responses
 }
 
-/// What came of a round.
+/// The measurements from one round.
 #[derive(Clone, Copy, Default)]
 struct Round {
-    answered: f64,
+    responses: f64,
     seconds: f64,
     own_cpu: f64,
     server_cpu: f64,
 }
 
-/// The seconds that a process has spent on a processor: of its 14th and 15th field, in hundredths.
+/// Returns a process's CPU time in seconds: fields 14 and 15 of `/proc/PID/stat`, in hundredths of a second.
 fn cpu(process: &str) -> f64 {
     let text = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    // The second field is a name, which may hold anything.
+    // The second field is the command name, which may contain any character.
     let fields: Vec<_> = text.rsplit(')').next().unwrap_or_default().split(' ').collect();
     let ticks = |field: usize| fields.get(field).and_then(|text| text.parse::<f64>().ok()).unwrap_or_default();
     (ticks(12) + ticks(13)) / 100.0
@@ -121,12 +121,12 @@ async fn round(server: &Server, address: SocketAddr, request: &str, connections:
     let begun = Instant::now();
     let work: Vec<_> =
         (0..connections).map(|_| tokio::spawn(exchange(address, request.to_owned(), begun + ROUND))).collect();
-    let mut answered = 0;
+    let mut responses = 0;
     for each in work {
-        answered += each.await.unwrap();
+        responses += each.await.unwrap();
     }
     Round {
-        answered: answered as f64,
+        responses: responses as f64,
         seconds: begun.elapsed().as_secs_f64(),
         own_cpu: cpu("self") - own,
         server_cpu: cpu(&server.process_id().to_string()) - of_server,
@@ -135,7 +135,6 @@ async fn round(server: &Server, address: SocketAddr, request: &str, connections:
 
 #[tokio::main]
 async fn main() {
-    // cargo says --bench, or which test is meant: this is neither.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let (server, issuer) = (Server::start(Version::V2_7_2).unwrap(), Issuer::start());
     let token = [("X-Vault-Token", server.root_token())];
@@ -153,8 +152,9 @@ async fn main() {
     let runs = [
         ("a bare proxy", proxy, get("/v1/secret/data/app/api", "")),
         ("the Secrets API, open", open, get(VALUE, "")),
-        ("the Secrets API, a token it knows", known, get(VALUE, &bearer)),
+        ("the Secrets API, cached token", known, get(VALUE, &bearer)),
     ];
+    // Ignore non-numeric arguments: cargo passes `--bench` or a test filter.
     let named: Vec<usize> = std::env::args().filter_map(|word| word.parse().ok()).collect();
     for connections in if named.is_empty() { CONNECTIONS.to_vec() } else { named } {
         compare(&server, &runs, connections).await;
@@ -162,7 +162,7 @@ async fn main() {
 }
 
 async fn compare(server: &Server, runs: &[(&str, SocketAddr, String)], connections: usize) {
-    // Keys are fetched and pages touched before anything counts.
+    // Warm-up: fetch the keys and touch memory before measuring.
     for (_, address, request) in runs {
         round(server, *address, request, connections).await;
     }
@@ -173,13 +173,13 @@ async fn compare(server: &Server, runs: &[(&str, SocketAddr, String)], connectio
         }
     }
     println!("{connections} connections, {ROUNDS} rounds of {} ms each:", ROUND.as_millis());
-    println!("{:36}{:>10}{:>8}{:>12}{:>12}", "", "a second", "ratio", "µs here", "µs OpenBao");
-    let rate = |round: &Round| round.answered / round.seconds;
+    println!("{:36}{:>10}{:>8}{:>12}{:>12}", "", "req/s", "ratio", "µs here", "µs OpenBao");
+    let rate = |round: &Round| round.responses / round.seconds;
     for ((name, ..), own) in runs.iter().zip(&rounds) {
         let sum = |part: fn(&Round) -> f64| own.iter().map(part).sum::<f64>();
-        let answered = sum(|round| round.answered);
+        let responses = sum(|round| round.responses);
         let ratio = median(own.iter().zip(&rounds[0]).map(|(own, bare)| rate(own) / rate(bare)).collect());
-        let each = |seconds: f64| seconds * 1e6 / answered;
+        let each = |seconds: f64| seconds * 1e6 / responses;
         let (here, there) = (each(sum(|round| round.own_cpu)), each(sum(|round| round.server_cpu)));
         println!("{name:<36}{:>10.0}{ratio:>8.2}{here:>12.0}{there:>12.0}", median(own.iter().map(rate).collect()));
     }

@@ -1,4 +1,4 @@
-//! `--check`: lists what would fail, and serves nobody.
+//! `--check`: reports configuration and connectivity problems without serving requests.
 
 use std::fmt::Display;
 use std::io::ErrorKind;
@@ -9,9 +9,9 @@ use baokit::service::{ServerSettings, Validation, variable_names};
 use tokio::net::TcpListener;
 
 use crate::reload::Audit;
-use crate::{IN_MEMORY_MOUNT, enforcer, names_no_server, say, settings};
+use crate::{IN_MEMORY_MOUNT, enforcer, is_missing_url, say, settings};
 
-/// Prints the mode, what it opens, and everything that would fail. Servers are asked once the settings are right.
+/// Prints the mode, what it exposes, and all failures. Servers are queried only if the settings are valid.
 pub fn check() -> ExitCode {
     let Validation { server, enforced, errors, misspelled, rule_warnings, .. } = validate();
     if let Some(enforced) = &enforced {
@@ -21,18 +21,18 @@ pub fn check() -> ExitCode {
         }
     }
     misspelled.iter().for_each(|warning| say(&format!("  {warning}")));
-    let faults = if errors.is_empty() {
+    let failures = if errors.is_empty() {
         tokio::runtime::Runtime::new()
-            .map_or_else(|error| vec![error.to_string()], |runtime| runtime.block_on(ask(server)))
+            .map_or_else(|error| vec![error.to_string()], |runtime| runtime.block_on(probe(server)))
     } else {
-        say("no server was asked, since settings are missing or wrong");
+        say("server checks were skipped because settings are missing or invalid");
         errors.iter().map(ToString::to_string).chain(rule_warnings).collect()
     };
-    faults.iter().for_each(|fault| say(&format!("fails: {fault}")));
-    if faults.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    failures.iter().for_each(|failure| say(&format!("fails: {failure}")));
+    if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Logs the rules that grant nothing and that only OpenBao can identify. An outage must not delay serving.
+/// Logs the ineffective rules that can only be detected by querying OpenBao. An outage must not delay startup.
 pub fn verify_rules_in_background(enforcer: Enforcer) {
     tokio::spawn(async move {
         let logged = enforcer.rule_warnings();
@@ -42,11 +42,11 @@ pub fn verify_rules_in_background(enforcer: Enforcer) {
     });
 }
 
-/// Validates the environment. In development without `OPENBAO_URL`, the client's settings are those of the server in memory.
+/// Validates the environment. In development without `OPENBAO_URL`, assumes the in-memory server's client settings.
 fn validate() -> Validation {
     let validation = Validation::new(variable_names(), |key| std::env::var_os(key));
     let is_development = validation.enforced.as_ref().is_none_or(|enforced| enforced.is_development());
-    if !is_development || !validation.errors.iter().any(names_no_server) {
+    if !is_development || !validation.errors.iter().any(is_missing_url) {
         return validation;
     }
     Validation::new(variable_names(), |key| match key {
@@ -57,10 +57,10 @@ fn validate() -> Validation {
     })
 }
 
-/// Opens the audit log and the port, and queries each server.
-async fn ask(settings: ServerSettings) -> Vec<String> {
-    let mut faults = Vec::new();
-    let mut note = |fault: &dyn Display| faults.push(fault.to_string());
+/// Opens the audit log, binds the port and queries each server. Returns the failures.
+async fn probe(settings: ServerSettings) -> Vec<String> {
+    let mut failures = Vec::new();
+    let mut note = |failure: &dyn Display| failures.push(failure.to_string());
     if let Err(error) = Audit::open(settings.audit_file.clone()) {
         note(&error);
     }
@@ -71,8 +71,8 @@ async fn ask(settings: ServerSettings) -> Vec<String> {
     }
     match enforcer(&settings, None).await {
         Ok((enforcer, _server)) => {
-            for (name, answer) in enforcer.check().await {
-                match answer {
+            for (name, result) in enforcer.check().await {
+                match result {
                     Ok(()) => say(&format!("works: {name}")),
                     Err(error) => note(&format!("{name}: {error}")),
                 }
@@ -81,5 +81,5 @@ async fn ask(settings: ServerSettings) -> Vec<String> {
         }
         Err(error) => note(&error),
     }
-    faults
+    failures
 }

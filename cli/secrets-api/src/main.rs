@@ -1,4 +1,4 @@
-//! The Secrets API as a service: over the dev server in memory, or the cluster that `OPENBAO_URL` names.
+//! The Secrets API as a standalone service, backed by the cluster at `OPENBAO_URL` or by an in-memory dev server.
 
 mod check;
 mod layers;
@@ -29,59 +29,59 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::places::Places;
+use crate::places::Slots;
 use crate::reload::Audit;
 use crate::serve::Server;
 use crate::tls::Tls;
 
 const HELP: &str = "\
-secrets-api: serves the Secrets API of baokit over HTTP
+secrets-api: serves baokit's Secrets API over HTTP
 
 usage: cargo run -p secrets-api [-- --check]
 
---check lists what would fail, what is open, and rules that grant nothing. It queries OpenBao, the issuer and the PDP, and
+--check reports failures, what is exposed, and rules that grant nothing. It queries OpenBao, the issuer and the PDP, but
 serves no requests.
 
-Settings are environment variables. Without any, the program keeps secrets in memory until it ends, serves only
-programs on this machine, and checks neither tokens nor policies. It prints calls to try.
+Settings are environment variables. By default, the service keeps secrets in memory until it exits, serves only local
+clients, and checks neither tokens nor policies. It prints example requests at startup.
 
-  BIND                     address and port; 127.0.0.1:8000 by default
-  MAX_CONNECTIONS          connections at once, 1 to 100000; one address may have half of them, except the proxies in
-                           TRUSTED_PROXY_CIDRS; idle ones are closed to make room for new ones; 1024 by default
-  MAX_CONCURRENT_REQUESTS  requests at once, 1 to 100000; further ones are answered with 503; 256 by default
-  REQUEST_TIMEOUT          seconds that a caller waits for an answer, 1 to 3600; then a read fails, and a change is still
-                           completed; set less than the proxy's own limit; 55 by default
-  CACHE_STALE_IF_ERROR     seconds for which a secret is served from memory to callers who have read it before, while
-                           OpenBao is out of reach, sealed or without a leader; 0 to 86400; each read is still checked;
-                           0 by default: nothing is kept in memory
-  IDLE_TIMEOUT             seconds after which an idle connection is closed, 1 to 3600; set more than the proxy's own
-                           limit; 95 by default
-  SHUTDOWN_DELAY           seconds after a signal during which the program still serves, while /readyz answers 503;
-                           0 to 3600; 0 by default
-  SHUTDOWN_TIMEOUT         seconds that running requests then have to finish, 1 to 3600; 10 by default
-  TLS_CERT, TLS_KEY        PEM files with the certificate and its key; plain HTTP without them
-  TLS_CLIENT_CA            PEM file with a CA: clients may send certificates of this CA, and need not
-  AUDIT_FILE               file to which audit events are appended as lines of JSON; standard error by default
+  BIND                     listen address and port; 127.0.0.1:8000 by default
+  MAX_CONNECTIONS          maximum open connections, 1 to 100000; one address may use half, except proxies in
+                           TRUSTED_PROXY_CIDRS; idle connections are closed to admit new ones; 1024 by default
+  MAX_CONCURRENT_REQUESTS  maximum concurrent requests, 1 to 100000; excess requests get 503; 256 by default
+  REQUEST_TIMEOUT          request timeout in seconds, 1 to 3600; on timeout a read fails, but a write still
+                           completes; set it below the proxy's timeout; 55 by default
+  CACHE_STALE_IF_ERROR     seconds to serve a cached secret to callers who have read it before, while OpenBao is
+                           unreachable, sealed or has no leader; 0 to 86400; each read is still authorized;
+                           0 by default, which disables the cache
+  IDLE_TIMEOUT             seconds before an idle connection is closed, 1 to 3600; set it above the proxy's idle
+                           timeout; 95 by default
+  SHUTDOWN_DELAY           seconds to keep serving after a shutdown signal, while /readyz returns 503; 0 to 3600;
+                           0 by default
+  SHUTDOWN_TIMEOUT         seconds that in-flight requests then have to finish, 1 to 3600; 10 by default
+  TLS_CERT, TLS_KEY        PEM files with the certificate and its key; plain HTTP if unset
+  TLS_CLIENT_CA            PEM file with the CA for client certificates, which stay optional
+  AUDIT_FILE               file to append audit events to, as JSON lines; standard error by default
   LOG_LEVEL                error, warn, info, debug or trace; info by default. info logs which audience or scope a token
-                           lacks, debug why all other requests were refused
-  NO_COLOR                 if set, the log has no colours
+                           lacks; debug logs the reason for every other rejection
+  NO_COLOR                 if set, disables colours in the log
 
-docs/settings.md lists the other settings: those of the client (OPENBAO_URL, OPENBAO_TOKEN, TENANT_ALLOWED_MOUNTS and
-others) and those that switch on authentication (SECRETS_API_REQUIRE_AUTH, OIDC_ISSUER), scopes (SECRETS_ENFORCE_SCOPES)
+docs/settings.md lists the other settings: those for the client (OPENBAO_URL, OPENBAO_TOKEN, TENANT_ALLOWED_MOUNTS and
+others) and those that enable authentication (SECRETS_API_REQUIRE_AUTH, OIDC_ISSUER), scopes (SECRETS_ENFORCE_SCOPES)
 and policies (ENABLE_AUTHORIZATION, PDP_URL).
 
-SIGHUP reads the TLS files and the file of SECRETS_POLICY again, and reopens AUDIT_FILE. The CA files of the client are read
-again whenever they change.
+SIGHUP reloads the TLS files and the SECRETS_POLICY file, and reopens AUDIT_FILE. The client's CA files are reloaded
+whenever they change.
 
-exit status: 0 after SIGINT or SIGTERM, if all requests were finished; 1 if the program could not start, had to cancel
-requests at the end, or lost events of the audit; 0 or 1 for --check; 2 for an unknown argument; 130 after a second signal.";
+exit status: 0 after SIGINT or SIGTERM if all requests finished; 1 if startup failed, requests were cancelled at
+shutdown, or audit events were lost; 0 or 1 for --check; 2 for an unknown argument; 130 after a second signal.";
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
-/// How long the rest of the audit may take at the end.
-const LAST_EVENTS: Duration = Duration::from_secs(5);
+/// How long to wait for queued audit events to be written on exit.
+const AUDIT_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The mount of the server in memory.
+/// The in-memory server's mount.
 const IN_MEMORY_MOUNT: &str = "secret";
 
 fn main() -> ExitCode {
@@ -98,39 +98,39 @@ fn main() -> ExitCode {
         }
     }
     let settings = settings::from_env();
-    // Writes the rest of the log when it is dropped.
-    let (mut last_word, _log) = log(settings.as_ref().map_or(Level::INFO, |settings| settings.log_level));
+    // The guard flushes the log when dropped.
+    let (mut stderr, _log) = log(settings.as_ref().map_or(Level::INFO, |settings| settings.log_level));
     let Err(error) = settings.and_then(start) else { return ExitCode::SUCCESS };
-    let _ = last_word.write_all(format!("secrets-api: {error}\n").as_bytes());
+    let _ = stderr.write_all(format!("secrets-api: {error}\n").as_bytes());
     ExitCode::FAILURE
 }
 
-/// Logs to standard error: baokit at this level, the libraries at `info` at most. A thread of its own writes, so that an
-/// output which nobody reads holds up nothing else.
+/// Logs to standard error: baokit at `level`, other crates at `info` at most. A dedicated thread writes the log, so
+/// that a blocked output doesn't stall the service.
 fn log(level: Level) -> (NonBlocking, WorkerGuard) {
-    let (writer, rest) = tracing_appender::non_blocking(std::io::stderr());
+    let (writer, guard) = tracing_appender::non_blocking(std::io::stderr());
     let no_colour = std::env::var_os("NO_COLOR").is_some_and(|set| !set.is_empty());
     let colour = std::io::stderr().is_terminal() && !no_colour;
-    let told = Targets::new().with_default(level.min(Level::INFO)).with_target("baokit", level);
+    let filter = Targets::new().with_default(level.min(Level::INFO)).with_target("baokit", level);
     let log = tracing_subscriber::fmt().with_max_level(level).with_writer(writer.clone()).with_ansi(colour);
-    log.finish().with(told).init();
-    (writer, rest)
+    log.finish().with(filter).init();
+    (writer, guard)
 }
 
-/// Runs the service until a signal ends it, and then writes the rest of the audit.
+/// Runs the service until a signal stops it, then flushes the audit log.
 fn start(settings: Settings) -> Result<(), Error> {
     let audit = Audit::open(settings.audit_file.clone())?;
     let runtime = tokio::runtime::Runtime::new()?;
     let ended = runtime.block_on(run(settings, audit.clone()));
-    // Requests that are cut off are recorded. A DNS query that hangs must not delay the end for ever.
+    // Cancels the remaining requests, which audits them. The timeout keeps a hung DNS query from blocking exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
-    match audit.queue.finish(LAST_EVENTS) {
+    match audit.queue.finish(AUDIT_FLUSH_TIMEOUT) {
         0 => ended,
-        lost => Err(format!("{lost} audit events are lost, because they could not be written").into()),
+        lost => Err(format!("{lost} audit events were lost because they could not be written").into()),
     }
 }
 
-/// What checks the callers, and the server in memory if there is one. It lives as long as this value.
+/// Builds the enforcer. Also returns the in-memory server, if one is used, which runs until it is dropped.
 async fn enforcer(settings: &Settings, audit: Option<AuditQueue>) -> Result<(Enforcer, Option<DevServer>), Error> {
     let (client, server) = connect(settings.cache).await?;
     let builder = Enforcer::builder_from_lookup(client, Client::variable)?;
@@ -140,65 +140,65 @@ async fn enforcer(settings: &Settings, audit: Option<AuditQueue>) -> Result<(Enf
     if server.is_some() {
         if !enforcer.settings().is_development() {
             return Err(
-                "OPENBAO_URL is not set: secrets can be kept in memory only where ENVIRONMENT is dev or test".into()
+                "OPENBAO_URL is not set: secrets can be kept in memory only if ENVIRONMENT is dev or test".into()
             );
         }
-        tracing::warn!(target: "baokit", "OPENBAO_URL is not set: secrets are kept in memory until the program ends");
+        tracing::warn!(target: "baokit", "OPENBAO_URL is not set: secrets are kept in memory until the process exits");
     }
     Ok((enforcer, server))
 }
 
 async fn run(settings: Settings, audit: Audit) -> Result<(), Error> {
-    // From here on, it doesn't end the program.
-    let hang_up = signal(SignalKind::hangup())?;
-    open_files();
+    // Register the handler early, since SIGHUP terminates the process by default.
+    let sighup = signal(SignalKind::hangup())?;
+    raise_open_file_limit();
     let tls = settings.tls.clone().map(Tls::new).transpose()?;
     let (enforcer, _server) = enforcer(&settings, Some(audit.queue.clone())).await?;
-    let end = shutdown::signal(settings.shutdown_delay, settings.shutdown_timeout, audit.queue.clone())?;
+    let shutdown = shutdown::signal(settings.shutdown_delay, settings.shutdown_timeout, audit.queue.clone())?;
     check::verify_rules_in_background(enforcer.clone());
-    reload::on_hang_up(hang_up, tls.clone(), audit, enforcer.clone());
-    let local = settings::is_open_to_this_machine(&settings, enforcer.settings());
+    reload::on_sighup(sighup, tls.clone(), audit, enforcer.clone());
+    let local = settings::is_local_only(&settings, enforcer.settings());
     let mode = settings::mode(&settings, enforcer.settings());
-    let places = Places::new(settings.max_connections);
+    let slots = Slots::new(settings.max_connections);
     let api = SecretsApi::new(enforcer);
     let api = if local { api.only_local() } else { api };
     let app = baokit::axum::limited_to(api.clone(), settings.max_requests, settings.request_timeout);
     let app = app
-        .fallback(layers::nothing_there)
-        .layer(middleware::from_fn_with_state(end.clone(), layers::end_streams))
-        .layer(middleware::from_fn_with_state(end.clone(), layers::ready_until_the_end))
+        .fallback(layers::not_found)
+        .layer(middleware::from_fn_with_state(shutdown.clone(), layers::close_streams))
+        .layer(middleware::from_fn_with_state(shutdown.clone(), layers::fail_readiness_on_shutdown))
         .layer(middleware::from_fn(layers::request_id));
     let listener =
         TcpListener::bind(settings.bind).await.map_err(|error| format!("BIND {}: {error}", settings.bind))?;
-    say(&greeting(if tls.is_some() { "https" } else { "http" }, listener.local_addr()?, &mode));
-    serve::serve(listener, Server { app, api, tls, places, idle: settings.idle_timeout, end }).await?;
+    say(&banner(if tls.is_some() { "https" } else { "http" }, listener.local_addr()?, &mode));
+    serve::serve(listener, Server { app, api, tls, slots, idle: settings.idle_timeout, shutdown }).await?;
     say("secrets-api: stopped");
     Ok(())
 }
 
-/// Raises the limit of open files as far as the system allows: each connection is one, and the default is often too low
-/// for `MAX_CONNECTIONS`.
-fn open_files() {
+/// Raises the open file limit to the hard limit. Each connection needs a file descriptor, and the default is often too
+/// low for `MAX_CONNECTIONS`.
+fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    // If that is refused, the limit stays.
+    // On failure, keep the current limit.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 
-/// Writes to standard output. It may be closed, which is no error.
+/// Prints a line. Unlike `println!`, doesn't panic if standard output is closed.
 fn say(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }
 
-/// Whether the settings of the client failed because the environment names no server.
-fn names_no_server(error: &baokit::Error) -> bool {
+/// Returns `true` if the error means that `OPENBAO_URL` is not set.
+fn is_missing_url(error: &baokit::Error) -> bool {
     error.code() == Code::MissingSetting && error.subject() == Some("OPENBAO_URL")
 }
 
-/// A client for the cluster that the environment names, or for a server in memory.
+/// Builds a client for the configured cluster, or for a new in-memory server if none is configured.
 async fn connect(cache: Option<CacheConfig>) -> Result<(Client, Option<DevServer>), Error> {
     let builder = || cache.into_iter().fold(Client::builder_from_env(), Builder::cache);
     match builder().build() {
-        Err(error) if names_no_server(&error) => {}
+        Err(error) if is_missing_url(&error) => {}
         client => return Ok((client?, None)),
     }
     let server = DevServer::start().await?;
@@ -206,9 +206,9 @@ async fn connect(cache: Option<CacheConfig>) -> Result<(Client, Option<DevServer
     Ok((client.build()?, Some(server)))
 }
 
-/// Address, mode, and the calls of the guide, as they stand there. Typed so, curl sends the `+` as it is and nothing from
-/// the `#` on.
-fn greeting(scheme: &str, address: SocketAddr, mode: &str) -> String {
+/// Returns the startup banner: the address, the mode, and the guide's example calls verbatim. As written, curl sends
+/// the `+` unencoded and drops everything from the `#` on.
+fn banner(scheme: &str, address: SocketAddr, mode: &str) -> String {
     let api = format!("{scheme}://{address}/api/secrets");
     format!(
         "secrets-api: listening on {scheme}://{address}

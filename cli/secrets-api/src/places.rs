@@ -1,5 +1,5 @@
-//! Who may be connected: so many at once, and half of them from one address. Whoever has been idle longest makes room
-//! for a new connection. If all are busy, a few more are let in for health checks, by the same rules.
+//! Limits open connections, in total and to half of that per address. The longest-idle connection is evicted to admit a
+//! new one. If all are busy, a few spare slots are available for health checks, under the same rules.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,85 +8,85 @@ use std::time::Instant;
 
 use tokio::sync::{Notify, watch};
 
-/// How many connections are let in for health checks when the other places are taken.
+/// The number of extra connections admitted for health checks when all regular slots are busy.
 const SPARE: usize = 32;
 
-/// The places.
-pub struct Places {
-    most: usize,
-    taken: Mutex<Vec<Weak<Place>>>,
+/// The pool of connection slots.
+pub struct Slots {
+    max: usize,
+    taken: Mutex<Vec<Weak<Slot>>>,
     /// Has one receiver for each connection.
     open: watch::Sender<()>,
 }
 
-/// The place of one connection.
-pub struct Place {
+/// The slot held by one connection.
+pub struct Slot {
     address: IpAddr,
     is_proxy: bool,
-    /// Whether it is for health checks: good for one request, and for none of the API.
+    /// Whether this is a spare slot for health checks, which serves a single non-API request.
     pub is_spare: bool,
-    /// Since when no request is worked on.
+    /// When the connection became idle, or `None` while it is handling a request.
     idle: Mutex<Option<Instant>>,
-    is_leaving: AtomicBool,
-    leave: Notify,
+    is_evicted: AtomicBool,
+    eviction: Notify,
     _open: watch::Receiver<()>,
 }
 
-impl Places {
-    pub fn new(most: usize) -> Self {
-        Self { most, taken: Mutex::default(), open: watch::Sender::new(()) }
+impl Slots {
+    pub fn new(max: usize) -> Self {
+        Self { max, taken: Mutex::default(), open: watch::Sender::new(()) }
     }
 
-    /// A place for a new connection from this address, if there is one. A proxy has the connections of many callers, and may
-    /// take all.
-    pub fn admit(&self, address: IpAddr, is_proxy: bool) -> Option<Arc<Place>> {
+    /// Returns a slot for a new connection from `address`, if one is available. Proxies serve many callers, so they are
+    /// exempt from the per-address limit.
+    pub fn admit(&self, address: IpAddr, is_proxy: bool) -> Option<Arc<Slot>> {
         let mut taken = lock(&self.taken);
-        taken.retain(|place| place.strong_count() > 0);
-        let mut there: Vec<_> = taken.iter().filter_map(Weak::upgrade).collect();
-        there.retain(|place| !place.is_leaving.load(Ordering::Relaxed));
-        let has_room = |is_spare: bool, most: usize| {
-            let all = || there.iter().filter(|place| place.is_spare == is_spare);
-            let same = || all().filter(|place| place.address == address);
-            if !is_proxy && same().count() >= most.div_ceil(2) {
-                return make_room(same());
+        taken.retain(|slot| slot.strong_count() > 0);
+        let mut live: Vec<_> = taken.iter().filter_map(Weak::upgrade).collect();
+        live.retain(|slot| !slot.is_evicted.load(Ordering::Relaxed));
+        let has_room = |is_spare: bool, max: usize| {
+            let all = || live.iter().filter(|slot| slot.is_spare == is_spare);
+            let same = || all().filter(|slot| slot.address == address);
+            if !is_proxy && same().count() >= max.div_ceil(2) {
+                return evict_idle(same());
             }
-            all().count() < most || make_room(all())
+            all().count() < max || evict_idle(all())
         };
-        let is_spare = !has_room(false, self.most);
+        let is_spare = !has_room(false, self.max);
         if is_spare && !has_room(true, SPARE) {
             return None;
         }
-        let place = Arc::new(Place {
+        let slot = Arc::new(Slot {
             address,
             is_proxy,
             is_spare,
             idle: Mutex::new(Some(Instant::now())),
-            is_leaving: AtomicBool::new(false),
-            leave: Notify::new(),
+            is_evicted: AtomicBool::new(false),
+            eviction: Notify::new(),
             _open: self.open.subscribe(),
         });
-        taken.push(Arc::downgrade(&place));
-        Some(place)
+        taken.push(Arc::downgrade(&slot));
+        Some(slot)
     }
 
-    /// Waits until nobody is connected any more.
-    pub async fn are_empty(&self) {
+    /// Waits until all connections are closed.
+    pub async fn drained(&self) {
         self.open.closed().await;
     }
 }
 
-/// Asks the one that has been idle longest to leave, if one is idle. Proxies come last: they may be sending the next request
-/// already.
-fn make_room<'a>(places: impl Iterator<Item = &'a Arc<Place>>) -> bool {
-    let idle = places.filter_map(|place| Some(((place.is_proxy, (*lock(&place.idle))?), place)));
-    let Some((_, place)) = idle.min_by_key(|(order, _)| *order) else { return false };
-    place.is_leaving.store(true, Ordering::Relaxed);
-    place.leave.notify_one();
+/// Evicts the longest-idle connection, or returns `false` if none is idle. Proxies are evicted last, since they may
+/// already be sending the next request.
+fn evict_idle<'a>(slots: impl Iterator<Item = &'a Arc<Slot>>) -> bool {
+    let idle = slots.filter_map(|slot| Some(((slot.is_proxy, (*lock(&slot.idle))?), slot)));
+    let Some((_, slot)) = idle.min_by_key(|(order, _)| *order) else { return false };
+    slot.is_evicted.store(true, Ordering::Relaxed);
+    slot.eviction.notify_one();
     true
 }
 
-impl Place {
-    /// Notes whether a request is worked on.
+impl Slot {
+    /// Marks the connection as busy or idle.
     pub fn set_busy(&self, is_busy: bool) {
         *lock(&self.idle) = (!is_busy).then(Instant::now);
     }
@@ -95,9 +95,9 @@ impl Place {
         lock(&self.idle).is_some()
     }
 
-    /// Waits until it has to make room.
-    pub async fn has_to_leave(&self) {
-        self.leave.notified().await;
+    /// Waits until this connection is evicted.
+    pub async fn evicted(&self) {
+        self.eviction.notified().await;
     }
 }
 

@@ -1,4 +1,4 @@
-//! SIGHUP: reads the TLS files and the policy again, and reopens the audit's file, which another program may have renamed.
+//! SIGHUP handling: reloads the TLS files and the policy, and reopens the audit file, which may have been rotated.
 
 use std::fs::File;
 use std::path::PathBuf;
@@ -10,11 +10,11 @@ use tokio::signal::unix::Signal;
 use crate::Error;
 use crate::tls::Tls;
 
-/// Where the audit goes.
+/// The destination of audit events.
 #[derive(Clone)]
 pub struct Audit {
     pub queue: AuditQueue,
-    /// The file with its path; none for standard error.
+    /// The audit file and its path, or `None` for standard error.
     file: Option<(PathBuf, JsonLines<File>)>,
 }
 
@@ -35,14 +35,14 @@ impl Audit {
     }
 }
 
-/// Reads all files again at each of these signals. If one can't be used, the old one stays.
+/// Reloads all files on each signal. If a file is invalid, its previous version stays in use.
 ///
-/// The CA files of the client aren't here: it looks at them before each new connection.
-pub fn on_hang_up(mut signals: Signal, tls: Option<Tls>, audit: Audit, enforcer: Enforcer) {
+/// The client's CA files aren't handled here, because the client checks them before each new connection.
+pub fn on_sighup(mut signals: Signal, tls: Option<Tls>, audit: Audit, enforcer: Enforcer) {
     tokio::spawn(async move {
         while signals.recv().await.is_some() {
             let (tls, audit, enforcer) = (tls.clone(), audit.clone(), enforcer.clone());
-            // On a thread where it may wait for a file.
+            // File I/O may block.
             let _ = tokio::task::spawn_blocking(move || reload(tls.as_ref(), &audit, &enforcer)).await;
         }
     });
@@ -55,7 +55,7 @@ fn reload(tls: Option<&Tls>, audit: &Audit, enforcer: &Enforcer) {
         tracing::error!(target: "baokit", "SIGHUP: {error}; the old file stays in use");
     }
     if errors.is_empty() {
-        tracing::info!(target: "baokit", "SIGHUP: all files were read again");
+        tracing::info!(target: "baokit", "SIGHUP: all files were reloaded");
     }
     crate::check::verify_rules_in_background(enforcer.clone());
 }

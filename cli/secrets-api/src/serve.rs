@@ -1,4 +1,4 @@
-//! Serves connections: a limited number at once, each with time limits against slow clients.
+//! Accepts and serves connections, with a connection limit and timeouts for slow clients.
 
 use std::net::SocketAddr;
 use std::pin::pin;
@@ -21,81 +21,81 @@ use tokio::time::timeout;
 use tokio_io_timeout::TimeoutStream;
 
 use crate::layers;
-use crate::places::{Place, Places};
-use crate::shutdown::End;
+use crate::places::{Slot, Slots};
+use crate::shutdown::Shutdown;
 use crate::tls::Tls;
 
-/// How long a client has to shake hands.
-const HANDSHAKE: Duration = Duration::from_secs(10);
-/// How long a client may leave an answer unread.
-const UNREAD: Duration = Duration::from_secs(30);
-/// How long a connection that has to make room may take to send the rest of its last answer.
-const LEAVING: Duration = Duration::from_secs(1);
-/// Longest head of a request, in bytes: an access token and a proof have 24 KiB at most.
+/// How long a client has to complete the TLS handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client may leave a response unread.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long an evicted connection has to finish sending its last response.
+const EVICTION_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum size of a request head in bytes. An access token and a DPoP proof take at most 24 KiB.
 const MAX_HEAD: usize = 64 * 1024;
 
-/// What connections are given.
+/// State shared by all connections.
 pub struct Server {
     pub app: Router,
-    /// The API, whose changes are completed even if the caller hangs up.
+    /// The API, which completes writes even if the caller disconnects.
     pub api: SecretsApi,
     pub tls: Option<Tls>,
-    pub places: Places,
-    /// How long one may be idle, and how long a client has to send a request's head.
+    pub slots: Slots,
+    /// How long a connection may be idle, and how long a client has to send a request head.
     pub idle: Duration,
-    pub end: End,
+    pub shutdown: Shutdown,
 }
 
-/// Serves until the shutdown begins, and then completes the requests in flight. It is an error if some were cut off.
+/// Serves until shutdown starts, then drains in-flight requests. Fails if they don't finish in time.
 pub async fn serve(listener: TcpListener, server: Server) -> Result<(), &'static str> {
     let server = Arc::new(server);
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
-            () = server.end.begins() => break,
+            () = server.shutdown.started() => break,
         };
         let Ok((stream, peer)) = accepted else {
-            // For example, there are no free file descriptors: wait for some.
+            // The process may be out of file descriptors, for example. Back off and retry.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
         let is_proxy = server.api.enforcer().settings().trusts(Some(peer.ip()));
-        let Some(place) = server.places.admit(peer.ip(), is_proxy) else { continue };
-        tokio::spawn(connection(stream, peer, place, server.clone()));
+        let Some(slot) = server.slots.admit(peer.ip(), is_proxy) else { continue };
+        tokio::spawn(connection(stream, peer, slot, server.clone()));
     }
     drop(listener);
-    let rest = async {
-        server.places.are_empty().await;
+    let drain = async {
+        server.slots.drained().await;
         server.api.finished().await;
     };
-    let limit = server.end.limit();
-    timeout(limit, rest).await.map_err(|_| "requests were cut off, because they ran longer than SHUTDOWN_TIMEOUT")
+    let limit = server.shutdown.limit();
+    timeout(limit, drain).await.map_err(|_| "requests were cancelled because they exceeded SHUTDOWN_TIMEOUT")
 }
 
-async fn connection(stream: TcpStream, peer: SocketAddr, place: Arc<Place>, server: Arc<Server>) {
-    // Each answer is written in one piece, so waiting for more data would only delay it.
+async fn connection(stream: TcpStream, peer: SocketAddr, slot: Arc<Slot>, server: Arc<Server>) {
+    // Each response is written in one piece, so Nagle's algorithm would only delay it.
     let _ = stream.set_nodelay(true);
     let mut stream = TimeoutStream::new(stream);
-    stream.set_write_timeout(Some(UNREAD));
+    stream.set_write_timeout(Some(WRITE_TIMEOUT));
     let stream = Box::pin(stream);
-    let Some(tls) = &server.tls else { return requests(stream, peer, None, &place, &server).await };
-    let shaken = tokio::select! {
-        shaken = timeout(HANDSHAKE, tls.acceptor().accept(stream)) => shaken,
-        () = place.has_to_leave() => return,
-        () = server.end.begins() => return,
+    let Some(tls) = &server.tls else { return requests(stream, peer, None, &slot, &server).await };
+    let handshake = tokio::select! {
+        handshake = timeout(HANDSHAKE_TIMEOUT, tls.acceptor().accept(stream)) => handshake,
+        () = slot.evicted() => return,
+        () = server.shutdown.started() => return,
     };
-    let Ok(Ok(stream)) = shaken else { return };
+    let Ok(Ok(stream)) = handshake else { return };
     let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.map(|certificate| ClientCertificate(Arc::from(certificate.as_ref())));
-    requests(stream, peer, certificate, &place, &server).await;
+    requests(stream, peer, certificate, &slot, &server).await;
 }
 
-/// Answers the requests of a connection. Each carries the peer's address and certificate.
+/// Serves the requests on one connection, attaching the peer's address and certificate to each.
 async fn requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     stream: S,
     peer: SocketAddr,
     certificate: Option<ClientCertificate>,
-    place: &Place,
+    slot: &Slot,
     server: &Server,
 ) {
     let app = TowerToHyperService::new(server.app.clone());
@@ -104,29 +104,29 @@ async fn requests<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         if let Some(certificate) = &certificate {
             request.extensions_mut().insert(certificate.clone());
         }
-        let is_refused = place.is_spare && request.uri().path().starts_with("/api/");
-        let answer = (!is_refused).then(|| app.call(request));
+        let is_refused = slot.is_spare && request.uri().path().starts_with("/api/");
+        let response = (!is_refused).then(|| app.call(request));
         async move {
-            let Some(answer) = answer else { return Ok(layers::crowded()) };
-            place.set_busy(true);
-            let answer = answer.await;
-            place.set_busy(false);
-            answer
+            let Some(response) = response else { return Ok(layers::overloaded()) };
+            slot.set_busy(true);
+            let response = response.await;
+            slot.set_busy(false);
+            response
         }
     });
     let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(server.idle).max_buf_size(MAX_HEAD).keep_alive(!place.is_spare);
+    http.timer(TokioTimer::new()).header_read_timeout(server.idle).max_buf_size(MAX_HEAD).keep_alive(!slot.is_spare);
     let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
-    // A broken connection is no error of the service.
+    // Connection errors are ignored: they aren't failures of the service.
     tokio::select! {
         _ = connection.as_mut() => {}
-        () = server.end.begins() => {
+        () = server.shutdown.started() => {
             connection.as_mut().graceful_shutdown();
             let _ = connection.await;
         }
-        () = place.has_to_leave() => {
+        () = slot.evicted() => {
             connection.as_mut().graceful_shutdown();
-            while timeout(LEAVING, connection.as_mut()).await.is_err() && !place.is_idle() {}
+            while timeout(EVICTION_TIMEOUT, connection.as_mut()).await.is_err() && !slot.is_idle() {}
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Reads the settings of this program itself, and describes its mode.
+//! Reads the server's own settings and describes its mode.
 
 use baokit::service::{ServerSettings, Settings as Enforced};
 
@@ -10,21 +10,21 @@ pub fn from_env() -> Result<ServerSettings, Error> {
         .map_err(|errors| errors.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n").into())
 }
 
-/// The mode, what has chosen it, and what it opens.
+/// Describes the mode, why it was selected, and what it exposes.
 pub fn mode(settings: &ServerSettings, enforced: &Enforced) -> String {
     let (name, is_set) = (&enforced.environment, settings.is_environment_set);
     let chosen = if is_set { format!("ENVIRONMENT is {name}") } else { "ENVIRONMENT is not set".to_owned() };
     if enforced.is_development() {
         let http = if enforced.allow_http { ", plain http to the issuer and the PDP" } else { "" };
         return format!(
-            "development mode, since {chosen}. It opens GET /api/secrets/audit, yaml://{http}, and checks may be off. \
-             ENVIRONMENT=production closes this"
+            "development mode, since {chosen}. It allows GET /api/secrets/audit, yaml://{http}, and disabled checks. \
+             Set ENVIRONMENT=production to forbid these"
         );
     }
     format!("production mode, since {chosen}")
 }
 
-/// Whether only programs of this machine are to be served, which are let in without a token.
-pub fn is_open_to_this_machine(settings: &ServerSettings, enforced: &Enforced) -> bool {
+/// Returns `true` if only local clients are served, without authentication.
+pub fn is_local_only(settings: &ServerSettings, enforced: &Enforced) -> bool {
     !enforced.require_auth && settings.bind.ip().is_loopback()
 }

@@ -1,5 +1,5 @@
-//! Shutdown: a signal announces it. Later no more connections are accepted, and the requests in flight have a limited
-//! time.
+//! Graceful shutdown. A signal announces it; after a delay, the server stops accepting connections and drains in-flight
+//! requests, up to a timeout.
 
 use std::future::Future;
 use std::time::Duration;
@@ -13,35 +13,35 @@ use tokio::time::timeout;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Serving,
-    /// Load balancers are told to send requests elsewhere.
+    /// `/readyz` fails, so that load balancers route requests elsewhere.
     Announced,
-    Begun,
+    Draining,
 }
 
-/// The shutdown, which a signal starts.
+/// A handle for observing shutdown.
 #[derive(Clone)]
-pub struct End {
+pub struct Shutdown {
     stage: watch::Receiver<Stage>,
     limit: Duration,
 }
 
-/// Listens for SIGINT and SIGTERM. The shutdown begins after this delay.
-pub fn signal(delay: Duration, limit: Duration, audit: AuditQueue) -> std::io::Result<End> {
+/// Listens for SIGINT and SIGTERM. Shutdown starts `delay` after the first signal.
+pub fn signal(delay: Duration, limit: Duration, audit: AuditQueue) -> std::io::Result<Shutdown> {
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
-    let (tell, stage) = watch::channel(Stage::Serving);
+    let (sender, stage) = watch::channel(Stage::Serving);
     tokio::spawn(async move {
         either(&mut interrupt, &mut terminate).await;
-        tracing::info!(target: "baokit", "received a signal: the service shuts down");
-        let _ = tell.send(Stage::Announced);
+        tracing::info!(target: "baokit", "received a signal; shutting down");
+        let _ = sender.send(Stage::Announced);
         if timeout(delay, either(&mut interrupt, &mut terminate)).await.is_err() {
-            let _ = tell.send(Stage::Begun);
+            let _ = sender.send(Stage::Draining);
             either(&mut interrupt, &mut terminate).await;
         }
-        // A second signal ends the program at once. Only the audit of what is done is still written.
+        // A second signal exits immediately, after flushing the audit events of completed requests.
         let _ = audit.finish(Duration::from_secs(1));
         std::process::exit(130);
     });
-    Ok(End { stage, limit })
+    Ok(Shutdown { stage, limit })
 }
 
 async fn either(interrupt: &mut Signal, terminate: &mut Signal) {
@@ -51,21 +51,21 @@ async fn either(interrupt: &mut Signal, terminate: &mut Signal) {
     }
 }
 
-impl End {
-    /// Waits until the shutdown begins.
-    pub fn begins(&self) -> impl Future<Output = ()> + Send + 'static {
+impl Shutdown {
+    /// Waits until shutdown starts.
+    pub fn started(&self) -> impl Future<Output = ()> + Send + 'static {
         let mut stage = self.stage.clone();
         async move {
-            let _ = stage.wait_for(|stage| *stage == Stage::Begun).await;
+            let _ = stage.wait_for(|stage| *stage == Stage::Draining).await;
         }
     }
 
-    /// Whether the shutdown is announced or has begun.
-    pub fn is_near(&self) -> bool {
+    /// Returns `true` if shutdown has been announced or has started.
+    pub fn is_announced(&self) -> bool {
         *self.stage.borrow() != Stage::Serving
     }
 
-    /// How long the requests in flight have.
+    /// Returns how long in-flight requests have to finish.
     pub fn limit(&self) -> Duration {
         self.limit
     }

@@ -1,4 +1,4 @@
-//! TLS: the server's certificate, and the authority of client certificates.
+//! TLS configuration: the server certificate and the CA for client certificates.
 
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -7,7 +7,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::Error;
 
-/// Accepts TLS connections with the certificates of the files, as they were read last.
+/// Accepts TLS connections using the most recently loaded certificates.
 #[derive(Clone)]
 pub struct Tls {
     files: Arc<TlsFiles>,
@@ -15,18 +15,18 @@ pub struct Tls {
 }
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the certificate files.
     pub fn new(files: TlsFiles) -> Result<Self, Error> {
         let acceptor = Arc::new(RwLock::new(acceptor(&files)?));
         Ok(Self { files: Arc::new(files), acceptor })
     }
 
-    /// The acceptor for the next connection.
+    /// Returns the acceptor for a new connection.
     pub fn acceptor(&self) -> TlsAcceptor {
         self.acceptor.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Reads the files again. If they can't be used, nothing changes.
+    /// Reloads the files. On failure, the current certificates stay in use.
     pub fn reload(&self) -> Result<(), Error> {
         let new = acceptor(&self.files)?;
         *self.acceptor.write().unwrap_or_else(PoisonError::into_inner) = new;

@@ -1,5 +1,5 @@
-//! Tokens that are bound to a key: client certificates over TLS and behind a proxy, and DPoP. What a caller can
-//! make up, a header or a Host, changes nothing.
+//! Sender-constrained tokens: client certificates, directly over TLS and behind a proxy, and DPoP. Forged headers,
+//! including `Host`, have no effect.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -15,29 +15,29 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use support::issuer::Issuer;
 use support::keys::{Key, hash};
-use support::{Folder, Service, VALUE, code, curl};
+use support::{TempDir, Service, VALUE, code, curl};
 
-/// An authority of certificates.
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+/// A certificate authority.
+struct Ca(CertifiedIssuer<'static, KeyPair>);
 
-/// A certificate in files, and its DER.
-struct Signed {
+/// The paths of a certificate and its key, and the certificate's DER encoding.
+struct Certificate {
     certificate: String,
     key: String,
     der: Vec<u8>,
 }
 
-impl Authority {
+impl Ca {
     fn new() -> Self {
         let mut params = named("authority");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
     }
 
-    fn sign(&self, folder: &Folder, name: &str) -> Signed {
+    fn sign(&self, folder: &TempDir, name: &str) -> Certificate {
         let key = KeyPair::generate().unwrap();
         let certificate = named(name).signed_by(&key, &self.0).unwrap();
-        Signed {
+        Certificate {
             certificate: folder.write(&format!("{name}.pem"), &certificate.pem()),
             key: folder.write(&format!("{name}.key"), &key.serialize_pem()),
             der: certificate.der().to_vec(),
@@ -45,23 +45,23 @@ impl Authority {
     }
 }
 
-/// A certificate whose subject differs from its issuer's, or OpenSSL takes it for one that has signed itself.
+/// Sets a common name, since OpenSSL treats a certificate as self-signed if its subject equals its issuer.
 fn named(name: &str) -> CertificateParams {
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
     params
 }
 
-/// A token that is bound to a certificate.
-fn of_certificate(issuer: &Issuer, certificate: &Signed) -> String {
+/// Issues a token bound to `certificate`.
+fn bound_token(issuer: &Issuer, certificate: &Certificate) -> String {
     issuer.token(json!({"cnf": {"x5t#S256": hash(&certificate.der)}, "scope": "secrets.read secrets.write"}))
 }
 
 const BODY: &str = r#"{"uri": "openbao+kv2://secret/app/api#token", "value": "v"}"#;
 
 #[test]
-fn over_https_a_token_is_good_with_its_client_certificate_and_with_no_other() {
-    let (issuer, folder, authority, stranger) = (Issuer::start(), Folder::new(), Authority::new(), Authority::new());
+fn bound_token_requires_matching_client_certificate_over_https() {
+    let (issuer, folder, authority, stranger) = (Issuer::start(), TempDir::new(), Ca::new(), Ca::new());
     let (server, ours) = (authority.sign(&folder, "127.0.0.1"), authority.sign(&folder, "billing"));
     let (other, foreign) = (authority.sign(&folder, "other"), stranger.sign(&folder, "foreign"));
     let ca = folder.write("ca.pem", &authority.0.pem());
@@ -71,18 +71,18 @@ fn over_https_a_token_is_good_with_its_client_certificate_and_with_no_other() {
         ("TLS_CLIENT_CA", &ca),
         ("SECRETS_API_REQUIRE_AUTH", "true"),
         ("OIDC_ISSUER", &issuer.url()),
-        // Even where a proxy is trusted, a header of somebody else is not.
+        // A trusted proxy is configured, but the header must be ignored from any other address.
         ("FORWARDED_CLIENT_CERT_HEADER", "X-Client-Cert"),
         ("TRUSTED_PROXY_CIDRS", "192.0.2.0/24"),
     ]);
     assert!(service.calls.iter().all(|call| call.contains("https://")), "{:?}", service.calls);
-    let bearer = format!("Authorization: Bearer {}", of_certificate(&issuer, &ours));
+    let bearer = format!("Authorization: Bearer {}", bound_token(&issuer, &ours));
     let forged = format!("X-Client-Cert: {}", Base64::encode_string(&ours.der));
     let url = |path: &str| format!("https://{}{path}", service.address);
-    let call = |certificate: Option<&Signed>, more: &[&str]| {
+    let call = |certificate: Option<&Certificate>, more: &[&str]| {
         let url = url(VALUE);
         let mut arguments = vec!["--cacert", &ca, "-H", &bearer, &url];
-        if let Some(Signed { certificate, key, .. }) = certificate {
+        if let Some(Certificate { certificate, key, .. }) = certificate {
             arguments.extend(["--cert", certificate, "--key", key]);
         }
         arguments.extend(more);
@@ -98,11 +98,11 @@ fn over_https_a_token_is_good_with_its_client_certificate_and_with_no_other() {
     let refused = (401, "SENDER_KEY_MISMATCH".to_owned());
     assert_eq!(call(Some(&other), &[]), refused);
     assert_eq!(call(None, &[]), refused);
-    // Who is no trusted proxy may say what he likes.
+    // The header is ignored unless it comes from a trusted proxy.
     assert_eq!(call(None, &["-H", &forged]), refused);
     assert_eq!(call(Some(&other), &["-H", &forged, "-H", "Host: billing.example"]), refused);
     assert_eq!(call(Some(&ours), &["-H", "X-Client-Cert: nonsense", "-H", "Host: evil.example"]), (200, String::new()));
-    // A certificate of another authority does not even shake hands.
+    // A certificate from another CA fails the handshake.
     let words =
         ["--silent", "--max-time", "10", "--cacert", &ca, "--cert", &foreign.certificate, "--key", &foreign.key];
     let status = std::process::Command::new("curl").args(words).arg(url("/healthz")).status().unwrap();
@@ -112,20 +112,20 @@ fn over_https_a_token_is_good_with_its_client_certificate_and_with_no_other() {
 }
 
 #[test]
-fn behind_a_proxy_the_header_counts_where_the_proxy_s_address_is_trusted() {
-    let (issuer, folder, authority) = (Issuer::start(), Folder::new(), Authority::new());
+fn forwarded_certificate_is_accepted_only_from_trusted_proxy() {
+    let (issuer, folder, authority) = (Issuer::start(), TempDir::new(), Ca::new());
     let (ours, other) = (authority.sign(&folder, "billing"), authority.sign(&folder, "other"));
     let service = Service::start(&[
         ("SECRETS_API_REQUIRE_AUTH", "true"),
         ("INBOUND_AUTH_MODE", "mtls"),
         ("OIDC_ISSUER", &issuer.url()),
         ("FORWARDED_CLIENT_CERT_HEADER", "X-Client-Cert"),
-        // All of 127/8 is this machine, so that curl can call from an address that is trusted and from one that is not.
+        // All of 127/8 is loopback, so curl can connect from both a trusted and an untrusted address.
         ("TRUSTED_PROXY_CIDRS", "127.0.0.2"),
     ]);
-    let bearer = format!("Authorization: Bearer {}", of_certificate(&issuer, &ours));
+    let bearer = format!("Authorization: Bearer {}", bound_token(&issuer, &ours));
     let url = format!("http://{}/api/secrets", service.address);
-    let call = |from: &str, certificate: Option<&Signed>, token: &str| {
+    let call = |from: &str, certificate: Option<&Certificate>, token: &str| {
         let mut arguments = vec!["--interface", from, "-H", token, "--json", BODY, &url];
         let header = certificate.map(|signed| format!("X-Client-Cert: {}", Base64::encode_string(&signed.der)));
         if let Some(header) = &header {
@@ -138,14 +138,14 @@ fn behind_a_proxy_the_header_counts_where_the_proxy_s_address_is_trusted() {
     assert_eq!(call("127.0.0.2", None, &bearer), 401);
     assert_eq!(call("127.0.0.1", Some(&ours), &bearer), 401, "a client that forges the header");
     let loose = format!("Authorization: Bearer {}", issuer.token(json!({})));
-    assert_eq!(call("127.0.0.2", Some(&ours), &loose), 401, "INBOUND_AUTH_MODE asks for tokens that are bound");
+    assert_eq!(call("127.0.0.2", Some(&ours), &loose), 401, "INBOUND_AUTH_MODE requires bound tokens");
 }
 
-/// Envoy, killed when its value is dropped.
+/// An Envoy process, killed on drop.
 struct Envoy(Child, u16);
 
 impl Envoy {
-    fn start(folder: &Folder, server: &Signed, ca: &str, service: &Service, forward: &str) -> Self {
+    fn start(folder: &TempDir, server: &Certificate, ca: &str, service: &Service, forward: &str) -> Self {
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let mut config = include_str!("../../../tests/proxies/envoy.yaml").to_owned();
         for (name, value) in [
@@ -176,8 +176,8 @@ impl Drop for Envoy {
 
 #[test]
 #[ignore = "needs Envoy: tests/run service"]
-fn envoy_passes_on_the_certificate_of_its_caller_and_nobody_can_forge_it() {
-    let (issuer, folder, authority) = (Issuer::start(), Folder::new(), Authority::new());
+fn envoy_forwards_client_certificate_and_forgery_fails() {
+    let (issuer, folder, authority) = (Issuer::start(), TempDir::new(), Ca::new());
     let (server, ca) = (authority.sign(&folder, "127.0.0.1"), folder.write("ca.pem", &authority.0.pem()));
     let (ours, other) = (authority.sign(&folder, "billing"), authority.sign(&folder, "other"));
     let service = Service::start(&[
@@ -187,14 +187,14 @@ fn envoy_passes_on_the_certificate_of_its_caller_and_nobody_can_forge_it() {
         ("FORWARDED_CLIENT_CERT_HEADER", "X-Forwarded-Client-Cert"),
         ("TRUSTED_PROXY_CIDRS", "127.0.0.1"),
     ]);
-    let bearer = format!("Authorization: Bearer {}", of_certificate(&issuer, &ours));
+    let bearer = format!("Authorization: Bearer {}", bound_token(&issuer, &ours));
     let digest: String = Sha256::digest(&ours.der).iter().map(|byte| format!("{byte:02x}")).collect();
     let forged = format!("X-Forwarded-Client-Cert: Hash={digest};Subject=\"open");
-    // Which of several hashes is the caller's can't be known.
+    // With several hashes in the header, the service can't tell which is the caller's.
     for (forward, with_forged) in [("SANITIZE_SET", (200, 401)), ("APPEND_FORWARD", (400, 400))] {
         let envoy = Envoy::start(&folder, &server, &ca, &service, forward);
         let url = format!("https://127.0.0.1:{}/api/secrets", envoy.1);
-        let call = |signed: &Signed, more: &[&str]| {
+        let call = |signed: &Certificate, more: &[&str]| {
             let words = ["--cacert", &ca, "--cert", &signed.certificate, "--key", &signed.key, "-H", &bearer];
             curl(&[&words, more, &["--json", BODY, &url]].concat()).0
         };
@@ -204,7 +204,7 @@ fn envoy_passes_on_the_certificate_of_its_caller_and_nobody_can_forge_it() {
 }
 
 #[test]
-fn a_dpop_proof_is_good_once_for_the_public_address_whatever_host_is_named() {
+fn dpop_proof_is_single_use_and_bound_to_public_url() {
     let (issuer, key) = (Issuer::start(), Key::ec(77));
     let service = Service::start(&[
         ("SECRETS_API_REQUIRE_AUTH", "true"),
@@ -221,7 +221,7 @@ fn a_dpop_proof_is_good_once_for_the_public_address_whatever_host_is_named() {
         let (status, body) = curl(&["-H", &proof, "-H", &host, "-H", authorization, "--json", BODY, &url]);
         (status, body["code"].clone())
     };
-    // Proofs from before the start are refused, and their time has whole seconds.
+    // Proofs issued before startup are rejected, and `iat` has a resolution of one second.
     std::thread::sleep(Duration::from_secs(1));
     let right = "https://crud.example/api/secrets";
     let prove = |key: &Key, method: &str, htu: &str| support::issuer::proof(key, method, htu, &token);
@@ -231,14 +231,14 @@ fn a_dpop_proof_is_good_once_for_the_public_address_whatever_host_is_named() {
     assert_eq!(call(&prove(&key, "POST", right), "evil.example", &authorization).0, 200);
     let inside = prove(&key, "POST", "https://inside.example/crud/api/secrets");
     assert_eq!(call(&inside, "inside.example", &authorization).0, 200);
-    // The address that the caller says it is at does not count.
+    // The `Host` header is not trusted.
     let evil = prove(&key, "POST", "https://evil.example/api/secrets");
     assert_eq!(call(&evil, "evil.example", &authorization), (401, refused.clone()));
     let local = format!("http://{}/api/secrets", service.address);
     let local = prove(&key, "POST", &local);
     assert_eq!(call(&local, &service.address.to_string(), &authorization), (401, refused.clone()));
     assert_eq!(call(&prove(&key, "GET", right), "crud.example", &authorization), (401, refused.clone()));
-    // Another key, a token sent as a bearer's, and a token of somebody else's key.
+    // A proof from the wrong key, the token sent as a bearer token, and a missing proof.
     let other = prove(&Key::ec(78), "POST", right);
     assert_eq!(call(&other, "crud.example", &authorization), (401, json!("SENDER_KEY_MISMATCH")));
     let bearer = format!("Authorization: Bearer {token}");

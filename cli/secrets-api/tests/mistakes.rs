@@ -1,4 +1,4 @@
-//! Mistakes that don't stop the service: rules that grant nothing, and misspelled variables.
+//! Non-fatal configuration mistakes: rules that grant nothing, and misspelled variables.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -7,9 +7,9 @@ mod support;
 use baokit_devserver::DevServer;
 use serde_json::json;
 use support::issuer::Issuer;
-use support::{Folder, Service};
+use support::{TempDir, Service};
 
-/// Rules that were meant to let `billing` read `secret/app/api`, each with the field that is wrong.
+/// Rules meant to let `billing` read `secret/app/api`, each paired with its incorrect field.
 const USELESS: [(&str, &str); 13] = [
     ("client", "client: '*', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
     ("client", "client: 'billing, web', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
@@ -26,7 +26,7 @@ const USELESS: [(&str, &str); 13] = [
     ("purposes", "client: billing, prefix: 'tenant:dev', purposes: [execute]"),
 ];
 
-/// Rules that resemble those above, and are right.
+/// Similar rules that are correct.
 const USEFUL: [&str; 5] = [
     "client: billing, prefix: openbao+kv2://secret/app/api, purposes: [execute]",
     "client: billing, prefix: openbao+kv2://secret/created-later, purposes: [execute, write]",
@@ -35,15 +35,15 @@ const USEFUL: [&str; 5] = [
     "subject: 'CN=billing, O=Example', prefix: 'tenant:dev', purposes: [read_metadata]",
 ];
 
-/// Returns what `--check` prints, and its exit status.
+/// Returns the output and exit status of `--check`.
 fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
     let output = support::program(environment).arg("--check").output().unwrap();
     (String::from_utf8(output.stdout).unwrap(), output.status.code())
 }
 
 #[test]
-fn rules_that_grant_nothing_are_logged_at_startup_and_fail_the_check() {
-    let (server, issuer, folder) = (DevServer::start_blocking().unwrap(), Issuer::start(), Folder::new());
+fn ineffective_rules_are_logged_at_startup_and_fail_check() {
+    let (server, issuer, folder) = (DevServer::start_blocking().unwrap(), Issuer::start(), TempDir::new());
     let bao =
         [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];
     let open = Service::start(&bao);
@@ -74,7 +74,7 @@ fn rules_that_grant_nothing_are_logged_at_startup_and_fail_the_check() {
 }
 
 #[test]
-fn a_misspelled_variable_is_reported_without_its_value() {
+fn misspelled_variable_is_reported_without_its_value() {
     let environment = [("SECRET_POLICY", support::CANARY), ("IDLE_TIMOUT", "5"), ("BAO_FORMAT", "json"), ("KIND", "x")];
     let (text, status) = check(&environment);
     assert_eq!(status, Some(0), "{text}");
@@ -90,8 +90,8 @@ fn a_misspelled_variable_is_reported_without_its_value() {
 }
 
 #[test]
-fn tls_files_may_start_with_a_byte_order_mark() {
-    let folder = Folder::new();
+fn tls_files_may_start_with_byte_order_mark() {
+    let folder = TempDir::new();
     let (certificate, key) = folder.certificate("localhost");
     for path in [&certificate, &key] {
         let text = std::fs::read_to_string(path).unwrap();

@@ -1,4 +1,4 @@
-//! What fails around the service: the audit's disk, the reader of its log, OpenBao, and callers who hang up.
+//! Failures around the service: a full audit disk, a blocked log, OpenBao outages and disconnecting clients.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -17,7 +17,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use support::issuer::Issuer;
 use support::pdp::Pdp;
-use support::{Folder, Service, VALUE, code, json, shell, wait};
+use support::{TempDir, Service, VALUE, code, json, shell, wait};
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
@@ -27,8 +27,8 @@ fn write(service: &Service) -> (u16, String) {
 }
 
 #[test]
-fn a_full_disk_stops_requests_if_the_audit_is_required_and_no_event_is_lost() {
-    let folder = Folder::new();
+fn full_disk_blocks_requests_without_losing_events_if_audit_is_required() {
+    let folder = TempDir::new();
     let path = folder.path("audit.jsonl");
     symlink("/dev/full", &path).unwrap();
     let file = path.to_str().unwrap();
@@ -37,7 +37,7 @@ fn a_full_disk_stops_requests_if_the_audit_is_required_and_no_event_is_lost() {
         Service::start(&[("AUDIT_FILE", file), ("AUDIT_REQUIRED", "true")]),
     );
     assert_eq!((write(&lax).0, write(&strict).0), (200, 200));
-    let refused = wait("a refusal", || Some(strict.value(&[])).filter(|answer| answer.status != 200));
+    let refused = wait("a rejection", || Some(strict.value(&[])).filter(|answer| answer.status != 200));
     assert_eq!((refused.status, code(&refused).as_str()), (503, "AUDIT_FAILED"));
     assert!(refused.header("retry-after").is_some() && json(&refused)["failed"] == "service", "{refused:?}");
     assert_eq!(write(&strict), (503, "AUDIT_FAILED".to_owned()));
@@ -48,7 +48,7 @@ fn a_full_disk_stops_requests_if_the_audit_is_required_and_no_event_is_lost() {
         let failed = metrics.lines().find_map(|line| line.strip_prefix("audit_sink_failed_total ")).unwrap();
         assert_ne!(failed, "0");
     }
-    // Somebody gives it another disk.
+    // Replace the symlink to /dev/full with a regular file.
     std::fs::remove_file(&path).unwrap();
     strict.signal(Signal::HUP);
     wait("the service", || (strict.value(&[]).status == 200).then_some(()));
@@ -57,23 +57,23 @@ fn a_full_disk_stops_requests_if_the_audit_is_required_and_no_event_is_lost() {
 }
 
 #[test]
-fn a_log_that_nobody_reads_holds_up_neither_requests_nor_the_end() {
-    let mut service = Service::with_log(&[("LOG_LEVEL", "debug")], Folder::new(), Stdio::piped());
+fn blocked_log_delays_neither_requests_nor_shutdown() {
+    let mut service = Service::with_log(&[("LOG_LEVEL", "debug")], TempDir::new(), Stdio::piped());
     let mut log = service.take_log();
-    // Far more than a pipe holds.
+    // Log far more than the pipe's buffer holds.
     for _ in 0..400 {
         assert_eq!(service.value(&[]).status, 404);
     }
     assert_eq!(service.get("/healthz", &[]).status, 200);
     service.signal(Signal::TERM);
-    assert_eq!(service.ended().code(), Some(1), "events are lost");
+    assert_eq!(service.wait_for_exit().code(), Some(1), "events are lost");
     let mut text = Vec::new();
     log.read_to_end(&mut text).unwrap();
     assert!(!text.is_empty());
 }
 
 #[test]
-fn nobody_waits_longer_than_the_setting_says_and_a_change_is_still_completed() {
+fn request_timeout_is_enforced_and_write_still_completes() {
     let pdp = Pdp::permitting();
     let url = pdp.url();
     let service =
@@ -88,7 +88,7 @@ fn nobody_waits_longer_than_the_setting_says_and_a_change_is_still_completed() {
 }
 
 #[test]
-fn who_hangs_up_frees_its_place() {
+fn client_disconnect_frees_request_slot() {
     let pdp = Pdp::permitting();
     let url = pdp.url();
     let environment = [("ENABLE_AUTHORIZATION", "true"), ("PDP_URL", url.as_str()), ("MAX_CONCURRENT_REQUESTS", "1")];
@@ -97,29 +97,29 @@ fn who_hangs_up_frees_its_place() {
     let ask = |number: usize| {
         let mut socket = TcpStream::connect(service.address).unwrap();
         write!(socket, "GET {VALUE} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-        wait("the question", || (pdp.questions().len() == number).then_some(()));
+        wait("the PDP request", || (pdp.questions().len() == number).then_some(()));
         socket
     };
     let first = ask(1);
-    assert_eq!(service.value(&[]).status, 503, "there is one place");
+    assert_eq!(service.value(&[]).status, 503, "the only slot is taken");
     drop(first);
-    // Time for the service to see it.
+    // Give the service time to notice the disconnect.
     std::thread::sleep(Duration::from_millis(300));
     drop(ask(2));
 }
 
 #[test]
-fn connections_that_one_address_keeps_busy_shut_out_nobody_else() {
-    // One place for each address, and two in all.
+fn busy_connections_from_one_address_do_not_block_others() {
+    // One slot per address, two in total.
     let service = Service::start(&[("MAX_CONNECTIONS", "2")]);
     let open = |_| {
         let mut socket = TcpStream::connect(service.address).unwrap();
-        // The body never comes. Who got no place can't even send this.
+        // The body is never sent. The write may fail if the connection got no slot.
         let _ = socket.write_all(b"POST /healthz HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n");
         socket
     };
     let busy: Vec<_> = (0..50).map(open).collect();
-    // Time for their heads to be read.
+    // Give the service time to read the request heads.
     std::thread::sleep(Duration::from_millis(300));
     let get = |path| shell(&format!("curl --silent --interface 127.0.0.2 'http://{}{path}'", service.address));
     assert_eq!(get("/healthz"), r#"{"status":"ok"}"#);
@@ -128,7 +128,7 @@ fn connections_that_one_address_keeps_busy_shut_out_nobody_else() {
 }
 
 #[test]
-fn in_an_outage_reads_are_served_from_memory_to_those_who_may_read() {
+fn outage_serves_cached_reads_to_authorized_callers() {
     let server = DevServer::start_blocking().unwrap();
     let base = [
         ("OPENBAO_URL", server.url()),
@@ -137,12 +137,12 @@ fn in_an_outage_reads_are_served_from_memory_to_those_who_may_read() {
         ("OPENBAO_TIMEOUT", "3"),
     ];
     let permits = Arc::new(AtomicBool::new(true));
-    let judge = permits.clone();
+    let enabled = permits.clone();
     let pdp = Pdp::start(move |question| {
-        // It judges by the owner, whom OpenBao knows.
+        // The decision depends on the owner, which is stored in OpenBao.
         let is_owner =
             question["resource"]["properties"]["owner"] == "anonymous" || question["action"]["name"] == "write";
-        json!({"decision": is_owner && judge.load(Ordering::Relaxed)})
+        json!({"decision": is_owner && enabled.load(Ordering::Relaxed)})
     });
     let url = pdp.url();
     let without = Service::start(&base);
@@ -151,7 +151,7 @@ fn in_an_outage_reads_are_served_from_memory_to_those_who_may_read() {
     assert_eq!(write(&with).0, 200);
     assert_eq!((without.value(&[]).status, with.value(&[]).status), (200, 200));
     drop(server);
-    // What was read a moment ago is served without a look at the server.
+    // Wait until the entry is stale, since a fresh one is served without contacting the server.
     std::thread::sleep(Duration::from_millis(1100));
     let answer = with.value(&[]);
     assert_eq!((answer.status, &json(&answer)["value"]), (200, &json!("v")));
@@ -166,14 +166,14 @@ fn in_an_outage_reads_are_served_from_memory_to_those_who_may_read() {
     assert!(line.contains("SERVER_UNREACHABLE") && !line.contains("secret/app"), "{line}");
 }
 
-/// What `--check` prints, and its exit status.
+/// Returns the output and exit status of `--check`.
 fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
     let output = support::program(environment).arg("--check").output().unwrap();
     (String::from_utf8(output.stdout).unwrap(), output.status.code())
 }
 
 #[test]
-fn a_check_lists_all_faults_of_the_settings_at_once() {
+fn check_reports_all_invalid_settings() {
     let (text, status) = check(&[
         ("ENVIRONMENT", "production"),
         ("SECRETS_API_REQUIRE_AUTH", "yes"),
@@ -185,7 +185,7 @@ fn a_check_lists_all_faults_of_the_settings_at_once() {
         ("LOG_LEVEL", "loud"),
     ]);
     assert!(text.starts_with("production mode, since ENVIRONMENT is production\n"), "{text}");
-    let faults: Vec<_> = text.lines().filter(|line| line.starts_with("fails: ")).collect();
+    let failures: Vec<_> = text.lines().filter(|line| line.starts_with("fails: ")).collect();
     for key in [
         "OIDC_ISSUER",
         "SECRETS_ENFORCE_SCOPES",
@@ -196,13 +196,13 @@ fn a_check_lists_all_faults_of_the_settings_at_once() {
         "MAX_CONNECTIONS",
         "LOG_LEVEL",
     ] {
-        assert_eq!(faults.iter().filter(|fault| fault.contains(key)).count().min(1), 1, "{key}: {text}");
+        assert_eq!(failures.iter().filter(|failure| failure.contains(key)).count().min(1), 1, "{key}: {text}");
     }
     assert_eq!(status, Some(1));
 }
 
 #[test]
-fn a_check_asks_every_server_and_says_which_would_fail() {
+fn check_queries_every_server_and_reports_failures() {
     let (server, issuer, pdp) =
         (DevServer::start_blocking().unwrap(), Issuer::start(), Pdp::start(|_| json!({"decision": false})));
     let (issuer_url, pdp_url) = (issuer.url(), pdp.url());
@@ -225,9 +225,9 @@ fn a_check_asks_every_server_and_says_which_would_fail() {
         assert!(text.contains(&format!("works: {name}\n")), "{name}: {text}");
     }
     assert_eq!(pdp.questions().len(), 1);
-    // An address that nobody listens at any more.
+    // An address that no longer has a listener.
     let gone = Pdp::permitting().url();
-    for (key, value, fault) in [
+    for (key, value, failure) in [
         ("OPENBAO_URL", gone.as_str(), "fails: openbao+kv2, mount secret: SERVER_UNREACHABLE"),
         ("OPENBAO_TOKEN", "other", "fails: openbao+kv2, mount secret: AUTHENTICATION_FAILED"),
         ("TENANT_ALLOWED_MOUNTS", "absent", "fails: openbao+kv2, mount absent: "),
@@ -240,7 +240,7 @@ fn a_check_asks_every_server_and_says_which_would_fail() {
         environment.retain(|(name, _)| *name != key);
         environment.push((key, value));
         let (text, status) = check(&environment);
-        assert!(text.contains(fault) && status == Some(1), "{fault}: {text}");
+        assert!(text.contains(failure) && status == Some(1), "{failure}: {text}");
         assert_eq!(text.matches("fails: ").count(), 1, "{text}");
     }
 }

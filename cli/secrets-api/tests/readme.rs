@@ -1,4 +1,4 @@
-//! The commands of this example's README and of docs/secrets-api.md, run as they stand there, but for addresses.
+//! Runs the commands in this crate's README and in docs/secrets-api.md verbatim, except for addresses.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -15,8 +15,8 @@ use support::{Service, shell};
 const README: &str = include_str!("../README.md");
 const MANUAL: &str = include_str!("../../../docs/secrets-api.md");
 
-/// The answers of a block's commands, each of which is one call of curl.
-fn answers(block: &str, service: &Service, token: &str) -> Vec<Value> {
+/// Runs a block of curl commands and returns their responses.
+fn responses(block: &str, service: &Service, token: &str) -> Vec<Value> {
     let block = block.replace("\\\n", " ").replace("127.0.0.1:8000", &service.address.to_string());
     let run = |line: &str| {
         assert!(line.starts_with("curl "), "{line}");
@@ -26,64 +26,64 @@ fn answers(block: &str, service: &Service, token: &str) -> Vec<Value> {
     block.lines().map(run).collect()
 }
 
-/// Runs the blocks of a page with these texts replaced. Returns the answers of the calls to each service.
+/// Runs a page's shell blocks with the substitutions in `replaced`. Returns the responses, grouped by service instance.
 fn run(page: &str, replaced: &[(&str, &str)], token: &str) -> Vec<Vec<Value>> {
-    let (mut environment, mut answered) = (BTreeMap::new(), Vec::new());
+    let (mut environment, mut all_responses) = (BTreeMap::new(), Vec::new());
     let mut service = None;
     let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     for block in blocks.filter(|block| block.contains("cargo run") || block.starts_with("curl ")) {
         let Some(running) = service.as_ref().filter(|_| !block.contains("cargo run")) else {
-            // As in one terminal: what was exported before stays.
+            // As in a single shell session, earlier exports persist.
             let text = replaced.iter().fold(block.to_owned(), |text, (old, new)| text.replace(old, new));
             let words = text.split_whitespace().filter_map(|word| word.split_once('='));
             environment.extend(words.map(|(key, value)| (key.to_owned(), value.to_owned())));
             let words: Vec<_> = environment.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
             let started = service.insert(Service::start(&words));
             assert_eq!(started.get("/readyz", &[]).status, 200, "{block}");
-            answered.push(Vec::new());
+            all_responses.push(Vec::new());
             continue;
         };
-        let found = answers(block, running, token);
+        let found = responses(block, running, token);
         assert!(found.iter().all(|answer| answer["error"].is_null()), "{block}: {found:?}");
-        answered.last_mut().unwrap().extend(found);
+        all_responses.last_mut().unwrap().extend(found);
     }
-    answered
+    all_responses
 }
 
 #[test]
 #[ignore = "needs the real server: tests/run service"]
-fn every_command_of_the_readme_works() {
+fn readme_commands_work() {
     let server = Server::start(Version::V2_7_2).unwrap();
-    let answered = run(README, &[("http://127.0.0.1:8200", server.url())], "");
-    assert_eq!(answered.iter().map(Vec::len).collect::<Vec<_>>(), [2, 0]);
+    let all_responses = run(README, &[("http://127.0.0.1:8200", server.url())], "");
+    assert_eq!(all_responses.iter().map(Vec::len).collect::<Vec<_>>(), [2, 0]);
 }
 
 #[test]
-fn every_command_of_the_manual_works() {
+fn manual_commands_work() {
     let (issuer, pdp) = (Issuer::start(), Pdp::permitting());
     let replaced = [("https://issuer.example", &*issuer.url()), ("https://pdp.example", &*pdp.url())];
-    let answered = run(MANUAL, &replaced, &issuer.token(json!({})));
-    assert_eq!(answered.iter().map(Vec::len).collect::<Vec<_>>(), [7, 2]);
-    let (open, guarded) = (&answered[0], &answered[1]);
+    let all_responses = run(MANUAL, &replaced, &issuer.token(json!({})));
+    assert_eq!(all_responses.iter().map(Vec::len).collect::<Vec<_>>(), [7, 2]);
+    let (open, guarded) = (&all_responses[0], &all_responses[1]);
     assert_eq!((&open[2]["value"], &guarded[1]["value"]), (&json!("new-value"), &json!("new-value")));
     assert_eq!(open[4]["items"], json!(["api"]));
     assert_eq!(pdp.questions().len(), 2);
-    // How to find the events of a secret.
+    // The documented command for finding a secret's audit events.
     let line = MANUAL.lines().find(|line| line.starts_with("printf ")).unwrap();
     let found = shell(&format!("TENANT_SALT=0123456789abcdef; {line}"));
     assert_eq!(found.trim_end(), "0Mdte39B7Bra3dUbTpiQYanz1Y6OJ2VkqtVsCAOhLv0");
 }
 
 #[test]
-fn the_settings_that_help_tells_of_are_those_that_are_read() {
+fn settings_listed_in_help_are_read() {
     let help = String::from_utf8(support::program(&[]).arg("--help").output().unwrap().stdout).unwrap();
     let source =
         concat!(include_str!("../../../bindings/native/src/service/server.rs"), include_str!("../src/main.rs"));
     let own = help.lines().filter(|line| line.starts_with("  ") && line.len() > 27);
-    let told: Vec<_> =
+    let listed: Vec<_> =
         own.flat_map(|line| line.get(..27).unwrap().split([',', ' ']).filter(|word| !word.is_empty())).collect();
-    assert!(told.len() >= 8, "{told:?}");
-    for key in told {
+    assert!(listed.len() >= 8, "{listed:?}");
+    for key in listed {
         assert!(source.contains(&format!("\"{key}\"")), "{key}");
     }
 }

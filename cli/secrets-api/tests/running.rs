@@ -1,4 +1,4 @@
-//! The service while it runs, and its end: exit statuses, overload, slow clients, events, audit.
+//! Runtime behaviour and shutdown: exit statuses, overload, slow clients, event streams and the audit log.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -13,10 +13,10 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::pdp::Pdp;
-use support::{CANARY, Folder, LIMIT, Service, Web, code, json, program, shell, wait};
+use support::{CANARY, TempDir, TIMEOUT, Service, HttpServer, code, json, program, shell, wait};
 
-/// The service with a PDP.
-fn judged(pdp: &Pdp, more: &[(&str, &str)]) -> Service {
+/// Starts the service with authorization by `pdp`.
+fn start_with_pdp(pdp: &Pdp, more: &[(&str, &str)]) -> Service {
     let url = pdp.url();
     Service::start(&[&[("ENABLE_AUTHORIZATION", "true"), ("PDP_URL", url.as_str())], more].concat())
 }
@@ -26,7 +26,7 @@ fn write(service: &Service, value: &str) -> u16 {
     service.send("POST", "/api/secrets", &[], &body).status
 }
 
-/// Runs the program to its end, which comes at once.
+/// Runs the binary, which is expected to exit immediately.
 fn run(environment: &[(&str, &str)], arguments: &[&str]) -> Output {
     let mut child = program(environment)
         .args(arguments)
@@ -34,12 +34,12 @@ fn run(environment: &[(&str, &str)], arguments: &[&str]) -> Output {
         .stderr(std::process::Stdio::piped())
         .spawn()
         .unwrap();
-    support::ended(&mut child);
+    support::wait_for_exit(&mut child);
     child.wait_with_output().unwrap()
 }
 
 #[test]
-fn exit_statuses_and_help_are_honest() {
+fn help_and_startup_errors_use_documented_exit_statuses() {
     for word in ["-h", "--help"] {
         let output = run(&[], &[word]);
         let text = String::from_utf8(output.stdout).unwrap();
@@ -47,7 +47,7 @@ fn exit_statuses_and_help_are_honest() {
         assert!(["BIND", "MAX_CONNECTIONS", "SHUTDOWN_TIMEOUT", "exit status"].iter().all(|word| text.contains(word)));
     }
     assert_eq!(run(&[], &["serve"]).status.code(), Some(2));
-    let folder = Folder::new();
+    let folder = TempDir::new();
     let none = folder.write("none.pem", "no certificate\n");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let taken = taken.local_addr().unwrap().to_string();
@@ -92,71 +92,70 @@ fn exit_statuses_and_help_are_honest() {
         assert_eq!(output.status.code(), Some(1), "{environment:?}: {text}");
         assert!(text.lines().last().unwrap().contains(word), "{environment:?}: {text}");
     }
-    // Who says that it is for development may have it open to others, in a container say.
+    // An explicit development environment may listen on all interfaces without authentication, as in a container.
     let service = Service::start(&[("BIND", "0.0.0.0:0"), ("ENVIRONMENT", "dev")]);
     let log = service.log_with("SECRETS_API_REQUIRE_AUTH is off");
-    assert!(!log.contains('\u{1b}'), "no colour goes into a file");
+    assert!(!log.contains('\u{1b}'), "a log file must not contain colour codes");
 }
 
 #[test]
-fn a_request_in_flight_is_answered_before_the_service_ends_with_0() {
+fn shutdown_completes_in_flight_request_and_exits_with_0() {
     let pdp = Pdp::permitting();
-    let mut service = judged(&pdp, &[]);
+    let mut service = start_with_pdp(&pdp, &[]);
     assert_eq!(write(&service, "v"), 200);
     pdp.hold(true);
     let asked = pdp.questions().len();
     let status = std::thread::scope(|scope| {
         let in_flight = scope.spawn(|| service.value(&[]).status);
-        wait("the question", || (pdp.questions().len() > asked).then_some(()));
-        // A stream of events does not hold the end up.
+        wait("the PDP request", || (pdp.questions().len() > asked).then_some(()));
         service.signal(Signal::TERM);
-        wait("the end's begin", || TcpStream::connect(service.address).err());
+        wait("shutdown to start", || TcpStream::connect(service.address).err());
         pdp.hold(false);
         in_flight.join().unwrap()
     });
     assert_eq!(status, 200);
-    assert_eq!(service.ended().code(), Some(0));
+    assert_eq!(service.wait_for_exit().code(), Some(0));
 }
 
 #[test]
-fn a_stream_of_events_and_an_idle_connection_do_not_hold_the_end_up() {
+fn event_stream_and_idle_connection_do_not_delay_shutdown() {
     let mut service = Service::start(&[]);
     let mut stream = events(&service);
     let _idle = TcpStream::connect(service.address).unwrap();
     let begun = Instant::now();
     service.signal(Signal::INT);
-    assert_eq!(service.ended().code(), Some(0));
+    assert_eq!(service.wait_for_exit().code(), Some(0));
     assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     let mut rest = String::new();
     stream.read_to_string(&mut rest).unwrap();
-    assert!(rest.ends_with("0\r\n\r\n"), "the stream ends as streams do: {rest:?}");
+    assert!(rest.ends_with("0\r\n\r\n"), "the stream must close with a final chunk: {rest:?}");
 }
 
 #[test]
-fn what_is_not_answered_in_time_is_cut_off_and_the_status_says_so() {
+fn shutdown_timeout_cancels_requests_and_exits_with_1() {
     let pdp = Pdp::permitting();
-    let mut service = judged(&pdp, &[("SHUTDOWN_TIMEOUT", "1")]);
+    let mut service = start_with_pdp(&pdp, &[("SHUTDOWN_TIMEOUT", "1")]);
     pdp.hold(true);
     let mut socket = TcpStream::connect(service.address).unwrap();
     write!(socket, "GET {} HTTP/1.1\r\nHost: localhost\r\n\r\n", support::VALUE).unwrap();
-    wait("the question", || pdp.questions().first().cloned());
+    wait("the PDP request", || pdp.questions().first().cloned());
     service.signal(Signal::TERM);
-    assert_eq!(service.ended().code(), Some(1));
-    service.log_with("cut off");
-    // It is on record.
+    assert_eq!(service.wait_for_exit().code(), Some(1));
+    service.log_with("requests were cancelled");
+    // The cancelled request is audited.
     service.log_with("INDETERMINATE");
 }
 
 #[test]
-fn too_many_requests_are_answered_503_at_once_and_health_is_still_told() {
+fn excess_requests_get_503_while_health_checks_succeed() {
     let pdp = Pdp::permitting();
-    let service = judged(&pdp, &[("MAX_CONCURRENT_REQUESTS", "1")]);
+    let service = start_with_pdp(&pdp, &[("MAX_CONCURRENT_REQUESTS", "1")]);
     assert_eq!(write(&service, "v"), 200);
     pdp.hold(true);
     let asked = pdp.questions().len();
     std::thread::scope(|scope| {
         let first = scope.spawn(|| service.value(&[]).status);
-        wait("the question", || (pdp.questions().len() > asked).then_some(()));
+        wait("the PDP request", || (pdp.questions().len() > asked).then_some(()));
         let second = service.value(&[("X-Request-ID", "mine")]);
         assert_eq!((second.status, code(&second).as_str()), (503, "OVERLOADED"));
         assert_eq!(second.header("retry-after"), Some("1"));
@@ -167,68 +166,68 @@ fn too_many_requests_are_answered_503_at_once_and_health_is_still_told() {
         pdp.hold(false);
         assert_eq!(first.join().unwrap(), 200);
     });
-    assert_eq!(service.value(&[]).status, 200, "the place is free again");
+    assert_eq!(service.value(&[]).status, 200, "the slot is free again");
 }
 
-/// Writes a first value, and hangs up while the PDP, which holds its answers from now on, is asked about it.
-fn write_and_hang_up(service: &Service, pdp: &Pdp) {
+/// Pauses the PDP, sends a write, and disconnects while the write awaits its decision.
+fn write_and_disconnect(service: &Service, pdp: &Pdp) {
     pdp.hold(true);
     let body = r#"{"uri":"openbao+kv2://secret/app/api","value":{"token":"late"}}"#;
     let mut socket = TcpStream::connect(service.address).unwrap();
     let head = "POST /api/secrets HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json";
     write!(socket, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-    wait("the question", || pdp.questions().first().cloned());
+    wait("the PDP request", || pdp.questions().first().cloned());
     drop(socket);
-    // Time for the service to see it.
+    // Give the service time to notice the disconnect.
     std::thread::sleep(Duration::from_millis(300));
 }
 
 #[test]
-fn a_change_is_carried_through_where_its_caller_hangs_up() {
+fn write_completes_after_client_disconnects() {
     let pdp = Pdp::permitting();
-    let service = judged(&pdp, &[]);
-    write_and_hang_up(&service, &pdp);
+    let service = start_with_pdp(&pdp, &[]);
+    write_and_disconnect(&service, &pdp);
     pdp.hold(false);
     wait("the value", || (service.value(&[]).status == 200).then_some(()));
 }
 
 #[test]
-fn the_end_waits_for_a_change_whose_caller_hung_up() {
+fn shutdown_waits_for_write_of_disconnected_client() {
     let pdp = Pdp::permitting();
-    let mut service = judged(&pdp, &[]);
-    write_and_hang_up(&service, &pdp);
+    let mut service = start_with_pdp(&pdp, &[]);
+    write_and_disconnect(&service, &pdp);
     service.signal(Signal::TERM);
-    wait("the end's begin", || TcpStream::connect(service.address).err());
+    wait("shutdown to start", || TcpStream::connect(service.address).err());
     pdp.hold(false);
-    assert_eq!(service.ended().code(), Some(0));
+    assert_eq!(service.wait_for_exit().code(), Some(0));
     let log = service.log_with("SECRET_WRITTEN");
     assert!(!log.contains("INDETERMINATE"), "{log}");
 }
 
 #[test]
-fn before_it_ends_it_may_say_so_and_go_on_for_a_while() {
+fn shutdown_delay_fails_readiness_but_keeps_serving() {
     let mut service = Service::start(&[("SHUTDOWN_DELAY", "3600")]);
     assert_eq!(service.get("/readyz", &[]).status, 200);
     service.signal(Signal::TERM);
-    let answer = wait("it is not ready", || Some(service.get("/readyz", &[])).filter(|answer| answer.status != 200));
+    let answer = wait("/readyz to fail", || Some(service.get("/readyz", &[])).filter(|answer| answer.status != 200));
     assert_eq!((answer.status, code(&answer).as_str()), (503, "ENDING"));
     assert_eq!((service.get("/healthz", &[]).status, write(&service, "v")), (200, 200));
     service.signal(Signal::TERM);
-    assert_eq!(service.ended().code(), Some(130), "who asks twice means it");
+    assert_eq!(service.wait_for_exit().code(), Some(130), "a second signal exits immediately");
 }
 
 #[test]
-fn after_a_hang_up_it_has_the_new_certificate_and_writes_to_the_new_file() {
-    let folder = Folder::new();
+fn sighup_reloads_certificate_and_reopens_audit_file() {
+    let folder = TempDir::new();
     let audit = folder.write("audit.jsonl", "");
     let (certificate, key) = folder.certificate("localhost");
     let service = Service::start(&[("TLS_CERT", &certificate), ("TLS_KEY", &key), ("AUDIT_FILE", &audit)]);
     let url = format!("https://localhost:{}{}", service.address.port(), support::VALUE);
-    // Not the status: there is no secret, and that is on record.
+    // Any error response proves that the handshake succeeded. The secret doesn't exist, which is audited.
     let is_trusted = || shell(&format!("curl --silent --cacert {certificate} '{url}' || true")).contains("error");
     assert!(is_trusted());
     folder.certificate("localhost");
-    assert!(!is_trusted(), "it has the old one still");
+    assert!(!is_trusted(), "the old certificate is still in use");
     std::fs::rename(&audit, folder.path("audit.1")).unwrap();
     service.signal(Signal::HUP);
     wait("the new certificate", || is_trusted().then_some(()));
@@ -238,17 +237,17 @@ fn after_a_hang_up_it_has_the_new_certificate_and_writes_to_the_new_file() {
     std::fs::write(&key, "none").unwrap();
     service.signal(Signal::HUP);
     service.log_with("TLS_KEY");
-    assert!(is_trusted(), "and goes on with the one it has");
+    assert!(is_trusted(), "a failed reload keeps the current certificate");
 }
 
 #[test]
-fn a_hang_up_never_ends_it_and_brings_new_rules() {
+fn sighup_reloads_rules_without_stopping_service() {
     let plain = Service::start(&[]);
     plain.signal(Signal::HUP);
-    plain.log_with("all files were read again");
+    plain.log_with("all files were reloaded");
     assert_eq!(write(&plain, "v"), 200);
 
-    let (folder, issuer) = (Folder::new(), Issuer::start());
+    let (folder, issuer) = (TempDir::new(), Issuer::start());
     let rule =
         |purpose| format!("- {{subject: svc-billing, prefix: openbao+kv2://secret/app/, purposes: [{purpose}]}}\n");
     let policy = folder.write("policy.yaml", &rule("write"));
@@ -262,9 +261,9 @@ fn a_hang_up_never_ends_it_and_brings_new_rules() {
     let read = || service.value(&[("Authorization", &bearer)]).status;
     assert_eq!(read(), 403);
     folder.write("policy.yaml", &rule("execute"));
-    assert_eq!(read(), 403, "nobody has told it");
+    assert_eq!(read(), 403, "rules are only reloaded on SIGHUP");
     service.signal(Signal::HUP);
-    // There is no such secret.
+    // 404 means that the read is permitted: the secret doesn't exist.
     wait("the new rules", || (read() == 404).then_some(()));
     folder.write("policy.yaml", "- nonsense");
     service.signal(Signal::HUP);
@@ -273,20 +272,20 @@ fn a_hang_up_never_ends_it_and_brings_new_rules() {
 }
 
 #[test]
-fn the_log_says_of_what_failed_which_request_it_was() {
+fn failure_log_identifies_request() {
     let pdp = Pdp::start(|_| json!("no decision"));
-    let service = judged(&pdp, &[]);
+    let service = start_with_pdp(&pdp, &[]);
     assert_eq!(service.value(&[("X-Request-Id", "order-7")]).status, 503);
     let log = service.log_with("request failed");
     let line = log.lines().find(|line| line.contains("request failed")).unwrap();
     for part in ["order-7", "GET", "/api/secrets/value", "127.0.0.1", "PDP_UNREACHABLE"] {
         assert!(line.contains(part), "{part}: {line}");
     }
-    assert!(!line.contains("secret/app"), "what was asked for may hold anything: {line}");
+    assert!(!line.contains("secret/app"), "the requested URI may be sensitive: {line}");
 }
 
 #[test]
-fn bodies_that_come_slowly_hold_up_nobody() {
+fn slow_bodies_do_not_block_other_requests() {
     let service = Service::start(&[("MAX_CONCURRENT_REQUESTS", "1")]);
     let head =
         "POST /api/secrets HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{";
@@ -296,7 +295,7 @@ fn bodies_that_come_slowly_hold_up_nobody() {
         socket
     };
     let slow: Vec<_> = (0..8).map(open).collect();
-    // Time for their heads to be read.
+    // Give the service time to read the request heads.
     std::thread::sleep(Duration::from_millis(300));
     for value in ["a", "b", "c"] {
         assert_eq!(write(&service, value), 200);
@@ -306,36 +305,36 @@ fn bodies_that_come_slowly_hold_up_nobody() {
 }
 
 #[test]
-fn idle_connections_of_one_address_take_half_of_the_places_and_the_oldest_makes_room() {
+fn one_address_gets_half_of_slots_and_oldest_idle_connection_is_evicted() {
     let service = Service::start(&[("MAX_CONNECTIONS", "8")]);
     let open = |_| {
         let mut socket = TcpStream::connect(service.address).unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         write!(socket, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-        until(&mut socket, "\"ok\"}");
+        read_until(&mut socket, "\"ok\"}");
         socket
     };
-    // All are answered, and four stay open.
+    // All twelve get a response, and the last four stay open.
     let mut sockets: Vec<_> = (0..12).map(open).collect();
     let kept = sockets.split_off(8);
     for mut socket in sockets {
-        assert_eq!(socket.read(&mut [0]).unwrap(), 0, "an old one is closed");
+        assert_eq!(socket.read(&mut [0]).unwrap(), 0, "older connections are closed");
     }
     for mut socket in kept {
         write!(socket, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-        until(&mut socket, "\"ok\"}");
+        read_until(&mut socket, "\"ok\"}");
     }
 }
 
 #[test]
-fn with_all_places_busy_health_is_still_told_and_other_requests_are_turned_away() {
+fn only_health_checks_succeed_when_all_slots_are_busy() {
     let pdp = Pdp::permitting();
-    // One place for each address, and two in all.
-    let service = judged(&pdp, &[("MAX_CONNECTIONS", "2")]);
+    // One slot per address, two in total.
+    let service = start_with_pdp(&pdp, &[("MAX_CONNECTIONS", "2")]);
     pdp.hold(true);
     std::thread::scope(|scope| {
         let first = scope.spawn(|| service.value(&[]).status);
-        wait("the question", || pdp.questions().first().cloned());
+        wait("the PDP request", || pdp.questions().first().cloned());
         for _ in 0..100 {
             assert_eq!(service.get("/healthz", &[]).status, 200);
         }
@@ -350,17 +349,17 @@ fn with_all_places_busy_health_is_still_told_and_other_requests_are_turned_away(
 }
 
 #[test]
-fn the_greeting_names_the_mode_and_what_it_opens() {
-    let unset = Service::start(&[]).greeting.clone();
+fn banner_shows_mode_and_what_it_exposes() {
+    let unset = Service::start(&[]).banner.clone();
     let line = unset.lines().nth(1).unwrap();
     assert!(line.contains("development mode, since ENVIRONMENT is not set"), "{unset}");
     assert!(line.contains("/api/secrets/audit"), "{unset}");
-    let set = Service::start(&[("ENVIRONMENT", "test")]).greeting.clone();
+    let set = Service::start(&[("ENVIRONMENT", "test")]).banner.clone();
     assert!(set.contains("development mode, since ENVIRONMENT is test"), "{set}");
 }
 
 #[test]
-fn a_head_that_is_too_long_is_refused_and_an_unknown_path_is_json_too() {
+fn oversized_requests_are_rejected_and_unknown_path_returns_json() {
     let service = Service::start(&[]);
     let answer = service.get("/healthz", &[("X-Long", &"x".repeat(200 * 1024))]);
     assert_eq!(answer.status, 431);
@@ -372,46 +371,46 @@ fn a_head_that_is_too_long_is_refused_and_an_unknown_path_is_json_too() {
 }
 
 #[test]
-fn a_web_page_whose_name_leads_here_gets_no_secret_of_an_open_service() {
-    let asked_as = |service: &Service, host: &str| {
+fn open_service_rejects_dns_rebinding() {
+    let status_line = |service: &Service, host: &str| {
         let mut socket = TcpStream::connect(service.address).unwrap();
-        socket.set_read_timeout(Some(LIMIT)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         let head = format!("GET {} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n", support::VALUE);
         socket.write_all(head.as_bytes()).unwrap();
-        until(&mut socket, "\r\n").trim_end().to_owned()
+        read_until(&mut socket, "\r\n").trim_end().to_owned()
     };
     let open = Service::start(&[]);
     for host in ["evil.example:8000", "", "xlocalhost", "localhost.evil.example", "127.0.0.1.evil.example", "10.0.0.1"]
     {
-        assert!(asked_as(&open, host).starts_with("HTTP/1.1 421"), "{host}");
+        assert!(status_line(&open, host).starts_with("HTTP/1.1 421"), "{host}");
     }
     for host in ["localhost:8000", "127.0.0.1", "[::1]:8000", "LOCALHOST", "secrets.localhost."] {
-        assert!(asked_as(&open, host).starts_with("HTTP/1.1 404"), "{host}: there is no secret, and it was looked for");
+        assert!(status_line(&open, host).starts_with("HTTP/1.1 404"), "{host}: the lookup must run and find nothing");
     }
-    // Where a token is asked for, who has one may come by any name.
+    // With authentication required, any host name is accepted.
     let issuer = Issuer::start();
     let guarded = Service::start(&[("SECRETS_API_REQUIRE_AUTH", "true"), ("OIDC_ISSUER", &issuer.url())]);
-    assert!(asked_as(&guarded, "secrets.example").starts_with("HTTP/1.1 401"));
+    assert!(status_line(&guarded, "secrets.example").starts_with("HTTP/1.1 401"));
 }
 
-/// The text of an audit file, once it has so many lines.
+/// Waits until the audit file has `count` lines, and returns its contents.
 fn lines(path: impl AsRef<std::path::Path>, count: usize) -> String {
     let read = || std::fs::read_to_string(&path).unwrap();
     wait("the events", || Some(read()).filter(|text| text.ends_with('\n') && text.lines().count() >= count))
 }
 
-/// A connection that listens to the events; its answer has begun.
+/// Subscribes to the event stream and reads the response head.
 fn events(service: &Service) -> TcpStream {
     let mut socket = TcpStream::connect(service.address).unwrap();
-    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     write!(socket, "GET /api/secrets/events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-    let head = until(&mut socket, "\r\n\r\n");
+    let head = read_until(&mut socket, "\r\n\r\n");
     assert!(head.starts_with("HTTP/1.1 200") && head.contains("text/event-stream"), "{head}");
     socket
 }
 
-/// What comes until this text does.
-fn until(socket: &mut TcpStream, end: &str) -> String {
+/// Reads from `socket` up to and including `end`.
+fn read_until(socket: &mut TcpStream, end: &str) -> String {
     let (mut text, mut byte) = (Vec::new(), [0]);
     while !text.ends_with(end.as_bytes()) {
         assert_eq!(socket.read(&mut byte).unwrap(), 1, "{}", String::from_utf8_lossy(&text));
@@ -421,18 +420,18 @@ fn until(socket: &mut TcpStream, end: &str) -> String {
 }
 
 #[test]
-fn events_arrive_as_they_happen() {
+fn events_are_streamed_live() {
     let service = Service::start(&[]);
     let mut socket = events(&service);
     assert_eq!(write(&service, CANARY), 200);
-    let text = until(&mut socket, "event: SECRET_WRITTEN\n") + &until(&mut socket, "\n\n");
+    let text = read_until(&mut socket, "event: SECRET_WRITTEN\n") + &read_until(&mut socket, "\n\n");
     let data = text.lines().find_map(|line| line.strip_prefix("data: ")).unwrap_or_default();
     assert!(text.contains("\"purpose\":\"write\"") && !text.contains(CANARY), "{data} {text}");
 }
 
 #[test]
-fn the_audit_is_lines_of_json_and_holds_neither_values_nor_tokens() {
-    let (folder, issuer, pdp) = (Folder::new(), Issuer::start(), Pdp::permitting());
+fn audit_log_is_json_lines_without_values_or_tokens() {
+    let (folder, issuer, pdp) = (TempDir::new(), Issuer::start(), Pdp::permitting());
     let path = folder.write("audit.jsonl", "");
     let issuer_url = issuer.url();
     let environment = [
@@ -441,7 +440,7 @@ fn the_audit_is_lines_of_json_and_holds_neither_values_nor_tokens() {
         ("OIDC_ISSUER", &issuer_url),
         ("SECRETS_API_REQUIRE_AUTH", "true"),
     ];
-    let service = judged(&pdp, &environment);
+    let service = start_with_pdp(&pdp, &environment);
     let token = issuer.token(json!({}));
     let bearer = format!("Bearer {token}");
     let headers = [("Authorization", bearer.as_str()), ("X-Correlation-ID", "order-1")];
@@ -466,12 +465,12 @@ fn the_audit_is_lines_of_json_and_holds_neither_values_nor_tokens() {
 }
 
 #[test]
-fn the_log_says_which_audience_and_scope_came_and_which_was_expected() {
+fn log_shows_expected_and_actual_audience_and_scope() {
     let issuer = Issuer::start();
     let issuer_url = issuer.url();
     let required = [("SECRETS_API_REQUIRE_AUTH", "true"), ("SECRETS_ENFORCE_SCOPES", "true")];
     let service = Service::start(&[&required[..], &[("OIDC_ISSUER", issuer_url.as_str())]].concat());
-    for (claims, told) in [
+    for (claims, expected) in [
         (json!({"aud": "account"}), "the token's aud is account, and SECRETS_AUDIENCE crud.secrets"),
         (
             json!({"scope": "openid"}),
@@ -480,15 +479,15 @@ fn the_log_says_which_audience_and_scope_came_and_which_was_expected() {
     ] {
         let answer = service.value(&[("Authorization", &issuer.bearer(claims))]);
         assert_eq!((answer.status, code(&answer).as_str()), (403, "SECRET_AUTHZ_FAILED"));
-        assert!(json(&answer)["message"].as_str().unwrap().contains(told), "{answer:?}");
-        service.log_with(told);
+        assert!(json(&answer)["message"].as_str().unwrap().contains(expected), "{answer:?}");
+        service.log_with(expected);
     }
 }
 
 #[test]
-fn a_service_whose_server_is_gone_is_alive_and_not_ready() {
-    // An address that nobody listens at any more.
-    let url = Web::serve(axum::Router::new()).url();
+fn service_is_live_but_not_ready_when_server_is_down() {
+    // An address that no longer has a listener.
+    let url = HttpServer::serve(axum::Router::new()).url();
     // An agent adds its own token.
     for environment in [&[("OPENBAO_URL", url.as_str()), ("OPENBAO_TOKEN", CANARY)][..], &[("VAULT_AGENT_ADDR", &url)]]
     {
@@ -500,8 +499,8 @@ fn a_service_whose_server_is_gone_is_alive_and_not_ready() {
 }
 
 #[test]
-fn settings_may_have_quotes_around_them_and_a_line_break_at_their_end() {
-    let folder = Folder::new();
+fn settings_may_have_quotes_or_trailing_line_break() {
+    let folder = TempDir::new();
     let audit = folder.write("audit.jsonl", "");
     let service = Service::start(&[
         ("BIND", "\"127.0.0.1:0\""),

@@ -1,4 +1,4 @@
-//! Clients that are slow on purpose: each is cut off in its time, and others are served meanwhile.
+//! Deliberately slow clients: each one times out, while other clients are still served.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -8,16 +8,16 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use support::{Folder, Service, VALUE};
+use support::{TempDir, Service, VALUE};
 
-/// What a client that sends this and no more gets until it is cut off, and how long that takes.
-fn cut_off(service: &Service, text: &str) -> (String, Duration) {
+/// Sends `text` and then stalls. Returns what was received before the server closed the connection, and the time taken.
+fn stall(service: &Service, text: &str) -> (String, Duration) {
     let mut socket = TcpStream::connect(service.address).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     let begun = Instant::now();
     socket.write_all(text.as_bytes()).unwrap();
     let mut answer = Vec::new();
-    // A connection that is reset is closed, too; one that stays open is neither.
+    // A reset also counts as closed; a read timeout doesn't.
     if let Err(error) = socket.read_to_end(&mut answer) {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{text}: {error}");
     }
@@ -27,8 +27,8 @@ fn cut_off(service: &Service, text: &str) -> (String, Duration) {
 const SIZE: usize = 1_000_000;
 const REQUESTS: usize = 60;
 
-/// A client that asks for more than all buffers hold, and does not read.
-fn deaf(service: &Service) -> TcpStream {
+/// Returns a connection that has requested more data than the socket buffers hold, and hasn't read any.
+fn non_reader(service: &Service) -> TcpStream {
     let body = format!(r#"{{"uri": "openbao+kv2://secret/app/api#token", "value": "{}"}}"#, "x".repeat(SIZE));
     assert_eq!(service.send("POST", "/api/secrets", &[], &body).status, 200);
     let mut socket = TcpStream::connect(service.address).unwrap();
@@ -38,28 +38,28 @@ fn deaf(service: &Service) -> TcpStream {
 
 #[test]
 #[ignore = "takes half a minute: tests/run service"]
-fn who_does_not_shake_hands_send_on_or_read_is_cut_off_and_holds_nobody_up() {
-    let folder = Folder::new();
+fn stalled_clients_time_out_without_blocking_others() {
+    let folder = TempDir::new();
     let (certificate, key) = folder.certificate("127.0.0.1");
     let secure = Service::start(&[("TLS_CERT", &certificate), ("TLS_KEY", &key)]);
     let plain = Service::start(&[("IDLE_TIMEOUT", "5")]);
     let narrow = Service::start(&[("MAX_CONNECTIONS", "1")]);
     std::thread::scope(|scope| {
-        let handshake = scope.spawn(|| cut_off(&secure, "\u{16}\u{3}"));
-        let head = scope.spawn(|| cut_off(&plain, "GET /healthz HTTP/1.1\r\nHost:"));
+        let handshake = scope.spawn(|| stall(&secure, "\u{16}\u{3}"));
+        let head = scope.spawn(|| stall(&plain, "GET /healthz HTTP/1.1\r\nHost:"));
         let body = "POST /api/secrets HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 9\r\n\r\n{";
-        let body = scope.spawn(|| cut_off(&plain, body));
-        let idle = scope.spawn(|| cut_off(&plain, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"));
-        let deaf = scope.spawn(|| {
-            let mut socket = deaf(&plain);
+        let body = scope.spawn(|| stall(&plain, body));
+        let idle = scope.spawn(|| stall(&plain, "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"));
+        let non_reader = scope.spawn(|| {
+            let mut socket = non_reader(&plain);
             std::thread::sleep(Duration::from_secs(40));
             let mut rest = Vec::new();
             let _ = socket.read_to_end(&mut rest);
             rest.len()
         });
-        // Who has the only place and does not read makes room for the next.
-        let _other = self::deaf(&narrow);
-        let next = cut_off(&narrow, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        // A client that holds the only slot without reading is evicted for the next one.
+        let _other = self::non_reader(&narrow);
+        let next = stall(&narrow, "GET /healthz HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
         assert!(next.1.as_secs() < 10 && next.0.contains("200 OK"), "{next:?}");
         assert_eq!(plain.get("/healthz", &[]).status, 200);
         let seconds = |(_, time): &(String, Duration)| time.as_secs();
@@ -71,8 +71,8 @@ fn who_does_not_shake_hands_send_on_or_read_is_cut_off_and_holds_nobody_up() {
                 && ["408", "BODY_TIMEOUT", "no-store"].iter().all(|text| body.0.contains(text)),
             "{body:?}"
         );
-        let deaf = deaf.join().unwrap();
-        assert!(deaf > 0 && deaf < SIZE * REQUESTS, "{deaf}");
+        let non_reader = non_reader.join().unwrap();
+        assert!(non_reader > 0 && non_reader < SIZE * REQUESTS, "{non_reader}");
         let idle = idle.join().unwrap();
         assert!((4..15).contains(&seconds(&idle)) && idle.0.contains("200 OK"), "{idle:?}");
     });

@@ -1,5 +1,5 @@
-//! Grants, tokens and proofs that four processes share in OpenBao: a thousand callers at once, and as many are let
-//! in as one process would.
+//! Grants, tokens and proofs that four processes share through OpenBao. Under a thousand concurrent requests, they
+//! admit exactly as many as a single process would.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -19,11 +19,11 @@ use support::{CANARY, Service, VALUE, send};
 
 const PROCESSES: usize = 4;
 const RACERS: usize = 1000;
-/// Two races at once would say nothing more, and take the machine twice as long.
-static TRACK: Mutex<()> = Mutex::new(());
+/// Serializes the tests. Running both races concurrently would only double the load.
+static SERIAL: Mutex<()> = Mutex::new(());
 
-/// A real server with a mount of its own for the store, and its root token. Its storage is Raft's, as in production: in
-/// memory it takes crowds that stop it there for good.
+/// Starts a real server with a dedicated mount for the store, and returns it with its root token. It uses Raft storage,
+/// as in production, because the in-memory backend tolerates loads that would permanently stall Raft.
 fn server() -> (Server, String) {
     let server = Server::start_uninitialized(Version::V2_7_2).unwrap();
     let unsealing = server.initialize().unwrap();
@@ -35,13 +35,13 @@ fn server() -> (Server, String) {
         assert_eq!(made.status, 204, "{made:?}");
     }
     let secret = json!({"data": {"token": CANARY}}).to_string();
-    // It answers 400 while it makes the new mount ready.
+    // The server returns 400 until the new mount is ready.
     let write = || send(server.address(), "POST", "/v1/secret/data/app/api", &token, &secret).status;
     support::wait("the first write", || (write() == 200).then_some(()));
     (server, unsealing.root_token)
 }
 
-/// The services that share a store: four, and one more that takes no part in races.
+/// Starts services that share a store: four for the race, and one that stays out of it.
 fn services((server, root_token): &(Server, String), more: &[(&str, &str)]) -> Vec<Service> {
     let base = [
         ("OPENBAO_URL", server.url()),
@@ -49,13 +49,13 @@ fn services((server, root_token): &(Server, String), more: &[(&str, &str)]) -> V
         ("TENANT_ALLOWED_MOUNTS", "secret"),
         ("SECRETS_STORE", "openbao+kv2://pep/state"),
         ("MAX_CONCURRENT_REQUESTS", "1000"),
-        // A thousand at once wait for each other, on a slow machine longer than one would.
+        // A thousand concurrent requests queue up, which can exceed the default timeout on a slow machine.
         ("VAULT_TIMEOUT", "120"),
     ];
     (0..=PROCESSES).map(|_| Service::start(&[&base, more].concat())).collect()
 }
 
-/// The status that this request for the value is answered with, within two minutes.
+/// Requests the secret with `headers` and returns the status. Times out after two minutes.
 fn status(to: SocketAddr, headers: &str) -> u16 {
     let mut socket = TcpStream::connect(to).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
@@ -65,19 +65,19 @@ fn status(to: SocketAddr, headers: &str) -> u16 {
     answer.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
-/// A thousand requests with these headers that start at once. How many were answered with which status.
+/// Sends a thousand concurrent requests with `headers`. Returns the number of responses per status.
 fn race(services: &[Service], headers: &str) -> BTreeMap<u16, usize> {
-    let line = Barrier::new(RACERS);
+    let barrier = Barrier::new(RACERS);
     let mut statuses = BTreeMap::new();
     std::thread::scope(|scope| {
         let run = |racer: usize| {
-            let (line, address) = (&line, services[racer % PROCESSES].address);
+            let (barrier, address) = (&barrier, services[racer % PROCESSES].address);
             move || {
-                line.wait();
+                barrier.wait();
                 status(address, headers)
             }
         };
-        // Each waits for an answer, which takes no deep stack.
+        // The threads only wait for a response, so a small stack is enough.
         let spawn = |racer| std::thread::Builder::new().stack_size(256 * 1024).spawn_scoped(scope, run(racer)).unwrap();
         let racers: Vec<_> = (0..RACERS).map(spawn).collect();
         for racer in racers {
@@ -87,12 +87,12 @@ fn race(services: &[Service], headers: &str) -> BTreeMap<u16, usize> {
     statuses
 }
 
-/// The PDP permits a thing twice, once: that use and one more. So one of the thousand finds a use, and the PDP
-/// denies it to all others.
+/// The PDP issues one grant with two uses and denies everything else. The first request consumes one use, so exactly
+/// one of the thousand gets the other.
 #[test]
 #[ignore = "needs the real server: tests/run service"]
-fn of_a_thousand_racers_in_four_processes_one_gets_the_use_that_is_left() {
-    let _alone = TRACK.lock().unwrap_or_else(PoisonError::into_inner);
+fn last_grant_use_has_one_winner_across_processes() {
+    let _alone = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
     let server = server();
     let mut permits = 1;
     let pdp = Pdp::start(move |_| {
@@ -102,17 +102,17 @@ fn of_a_thousand_racers_in_four_processes_one_gets_the_use_that_is_left() {
     });
     let url = pdp.url();
     let services = services(&server, &[("ENABLE_AUTHORIZATION", "true"), ("PDP_URL", &url)]);
-    // By the fifth, so that no other knows of the grant but from the store.
-    assert_eq!(services[PROCESSES].value(&[]).status, 200, "the use that makes the grant");
+    // Use the fifth service, so that the others can only learn of the grant from the store.
+    assert_eq!(services[PROCESSES].value(&[]).status, 200, "the first use creates the grant");
     let statuses = race(&services, "");
     assert_eq!(statuses, BTreeMap::from([(200, 1), (403, RACERS - 1)]));
-    assert_eq!(pdp.questions().len(), RACERS, "all but the winner's were asked");
+    assert_eq!(pdp.questions().len(), RACERS, "every request but the winner's reaches the PDP");
 }
 
 #[test]
 #[ignore = "needs the real server: tests/run service"]
-fn of_a_thousand_racers_in_four_processes_one_uses_a_token_that_is_good_once() {
-    let _alone = TRACK.lock().unwrap_or_else(PoisonError::into_inner);
+fn single_use_token_has_one_winner_across_processes() {
+    let _alone = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
     let (server, issuer) = (server(), Issuer::start());
     let url = issuer.url();
     let environment =

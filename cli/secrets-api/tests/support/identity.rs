@@ -1,4 +1,4 @@
-//! Real identity providers, with the clients and scopes of `tests/identity`.
+//! Real identity providers, configured with the clients and scopes in `tests/identity`.
 
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 
 use crate::support::{curl, root};
 
-/// How long Keycloak may take to start where other tests run.
-const START: Duration = Duration::from_secs(300);
+/// How long Keycloak may take to start while other tests are running.
+const START_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// An identity provider, which ends when its value is dropped.
+/// An identity provider process, killed on drop.
 pub struct IdentityProvider {
     child: Child,
     pub issuer: String,
@@ -21,34 +21,34 @@ pub struct IdentityProvider {
 }
 
 impl IdentityProvider {
-    /// Keycloak, from the folder that the environment variable `KEYCLOAK` names.
+    /// Starts Keycloak from the directory in `$KEYCLOAK`.
     pub fn keycloak() -> Self {
-        let port = free();
+        let port = free_port();
         let mut command = Command::new("bash");
         command.arg(format!("{}/bin/kc.sh", variable("KEYCLOAK"))).arg("start-dev").arg(format!("--http-port={port}"));
         command.args(["--http-host=127.0.0.1", "--db=dev-mem", "--cache=local"]);
         command.envs([("KC_BOOTSTRAP_ADMIN_USERNAME", "admin"), ("KC_BOOTSTRAP_ADMIN_PASSWORD", "admin")]);
-        // The best of Java's compiler would take longer than it saves.
+        // The optimizing JIT compiler costs more time than it saves here.
         command.env("JAVA_OPTS_APPEND", "-XX:TieredStopAtLevel=1");
         let address = format!("http://127.0.0.1:{port}");
-        let end_point = |realm: &str| format!("{address}/realms/{realm}/protocol/openid-connect/token");
-        let keycloak = Self::start(command, port, format!("{address}/realms/acme"), end_point("acme"));
-        let log_in = "grant_type=password&client_id=admin-cli&username=admin&password=admin";
-        let admin = format!("Authorization: Bearer {}", token(&["--data", log_in, &end_point("master")]));
+        let endpoint = |realm: &str| format!("{address}/realms/{realm}/protocol/openid-connect/token");
+        let keycloak = Self::start(command, port, format!("{address}/realms/acme"), endpoint("acme"));
+        let login = "grant_type=password&client_id=admin-cli&username=admin&password=admin";
+        let admin = format!("Authorization: Bearer {}", token(&["--data", login, &endpoint("master")]));
         let realm = format!("@{}", root().join("tests/identity/keycloak.json").display());
         let json = "Content-Type: application/json";
-        let made = patient_curl(&["-H", &admin, "-H", json, "--data", &realm, &format!("{address}/admin/realms")]);
+        let made = slow_curl(&["-H", &admin, "-H", json, "--data", &realm, &format!("{address}/admin/realms")]);
         assert_eq!(made.0, 201, "{}", made.1);
-        // Each end point is slow the first time, and the service waits for 5 s.
+        // Warm up the endpoints: the first request to each is slow, and the service times out after 5 s.
         for path in [".well-known/openid-configuration", "protocol/openid-connect/certs"] {
-            assert_eq!(patient_curl(&[&format!("{}/{path}", keycloak.issuer)]).0, 200);
+            assert_eq!(slow_curl(&[&format!("{}/{path}", keycloak.issuer)]).0, 200);
         }
         keycloak
     }
 
-    /// The npm package `oidc-provider`, from the `node_modules` that the environment variable `OIDC_PROVIDER` names.
+    /// Starts the npm package `oidc-provider` from the `node_modules` directory in `$OIDC_PROVIDER`.
     pub fn oidc_provider() -> Self {
-        let (port, mut command) = (free(), Command::new("node"));
+        let (port, mut command) = (free_port(), Command::new("node"));
         command
             .arg(root().join("tests/identity/oidc-provider.mjs"))
             .arg(variable("OIDC_PROVIDER"))
@@ -57,12 +57,12 @@ impl IdentityProvider {
         Self::start(command, port, address.clone(), format!("{address}/token"))
     }
 
-    /// Ory Hydra, whose program the environment variable `HYDRA` names, with the settings of the manual.
+    /// Starts the Ory Hydra binary in `$HYDRA` with the documented settings.
     pub fn hydra() -> Self {
-        let (port, admin) = (free(), free());
+        let (port, admin) = (free_port(), free_port());
         let address = format!("http://127.0.0.1:{port}");
         let mut command = Command::new(variable("HYDRA"));
-        // An issuer without TLS needs --dev. Without the other flag, it reports to its makers.
+        // `--dev` allows an issuer without TLS, and `--sqa-opt-out` disables telemetry.
         command.args(["serve", "all", "--dev", "--sqa-opt-out"]);
         command.envs([("DSN", "memory"), ("STRATEGIES_ACCESS_TOKEN", "jwt"), ("URLS_SELF_ISSUER", &address)]);
         command.env("SECRETS_SYSTEM", "the-system-secret-of-a-test");
@@ -76,33 +76,33 @@ impl IdentityProvider {
             "scope": "secrets.read secrets.rotate secrets.read_metadata",
             "audience": ["crud.secrets"],
         });
-        // The port for this may open after the other one.
-        let patience = ["--retry", "9", "--retry-delay", "1", "--retry-connrefused", "--data"];
-        let made = patient_curl(
-            &[&patience[..], &[&client.to_string(), &format!("http://127.0.0.1:{admin}/admin/clients")]].concat(),
+        // The admin port may open later than the public one.
+        let retry = ["--retry", "9", "--retry-delay", "1", "--retry-connrefused", "--data"];
+        let made = slow_curl(
+            &[&retry[..], &[&client.to_string(), &format!("http://127.0.0.1:{admin}/admin/clients")]].concat(),
         );
         assert_eq!(made.0, 201, "{}", made.1);
         hydra
     }
 
     fn start(mut command: Command, port: u16, issuer: String, token_url: String) -> Self {
-        // Keycloak starts a program of its own.
+        // Use a process group, since Keycloak spawns a child process.
         let command = command.stdin(Stdio::null()).stdout(Stdio::null()).process_group(0);
         let started = Self { child: command.spawn().unwrap(), issuer, token_url };
-        let end = Instant::now() + START;
+        let end = Instant::now() + START_TIMEOUT;
         while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            assert!(Instant::now() < end, "{} has not started within {START:?}", started.issuer);
+            assert!(Instant::now() < end, "{} has not started within {START_TIMEOUT:?}", started.issuer);
             std::thread::sleep(Duration::from_millis(50));
         }
         started
     }
 
-    /// The token end point.
+    /// Returns the URL of the token endpoint.
     pub fn token_url(&self) -> &str {
         &self.token_url
     }
 
-    /// A token with these scopes for the service `billing`. curl gets these arguments, too.
+    /// Requests a token with `scopes` for the `billing` client. `arguments` are passed to curl.
     pub fn token(&self, scopes: &str, arguments: &[&str]) -> String {
         let asked = format!("grant_type=client_credentials&scope={scopes}");
         let client = ["--user", "billing:billing-secret", "--data", &asked];
@@ -111,21 +111,21 @@ impl IdentityProvider {
 }
 
 fn token(arguments: &[&str]) -> String {
-    let (status, answer) = patient_curl(arguments);
+    let (status, answer) = slow_curl(arguments);
     assert_eq!(status, 200, "{answer}");
     answer["access_token"].as_str().unwrap().to_owned()
 }
 
-/// curl with more time, for a Keycloak that is still compiling itself.
-fn patient_curl(arguments: &[&str]) -> (u16, Value) {
+/// Runs curl with a longer timeout, since Keycloak is slow while its JVM warms up.
+fn slow_curl(arguments: &[&str]) -> (u16, Value) {
     curl(&[&["--max-time", "120"], arguments].concat())
 }
 
 fn variable(name: &str) -> String {
-    std::env::var(name).unwrap_or_else(|_| panic!("{name} is the path of the program"))
+    std::env::var(name).unwrap_or_else(|_| panic!("set {name} to the identity provider's path"))
 }
 
-fn free() -> u16 {
+fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 

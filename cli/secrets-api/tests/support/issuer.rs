@@ -1,4 +1,4 @@
-//! An issuer: discovery, keys that rotate, and the tokens and proofs that they sign.
+//! A mock OIDC issuer with discovery and key rotation, and helpers that sign tokens and DPoP proofs.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -10,10 +10,10 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use serde_json::{Value, json};
 
-use super::Web;
+use super::HttpServer;
 use super::keys::{Key, hash, with};
 
-/// A proof of possession (RFC 9449) for a request with this token.
+/// Creates a DPoP proof (RFC 9449) for a request with `token`.
 pub fn proof(key: &Key, method: &str, htu: &str, token: &str) -> String {
     let header = json!({"alg": key.alg(), "typ": "dpop+jwt", "jwk": key.jwk()});
     let claims = json!({
@@ -26,15 +26,15 @@ fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
 }
 
-/// A name that was not given before.
+/// Returns `name` with a unique suffix.
 pub fn unique(name: &str) -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     format!("{name}-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 pub struct Issuer {
-    web: Web,
-    /// The key that signs, and the one before it, which is still there after a rotation.
+    web: HttpServer,
+    /// The published keys: the previous one, if there has been a rotation, and the current signing key.
     keys: Arc<Mutex<Vec<(String, Key)>>>,
 }
 
@@ -52,14 +52,14 @@ impl Issuer {
             axum_json(&json!({ "keys": keys }))
         };
         let app = Router::new().route("/.well-known/openid-configuration", get(document)).route("/jwks", get(set));
-        Self { web: Web::serve(app), keys }
+        Self { web: HttpServer::serve(app), keys }
     }
 
     pub fn url(&self) -> String {
         self.web.url()
     }
 
-    /// Signs with another key from now on; the one before stays, and those before that go.
+    /// Switches to a new signing key. The previous key stays published, and older ones are removed.
     pub fn rotate(&self) {
         let mut keys = self.keys.lock().unwrap();
         let number = keys.last().unwrap().0.trim_start_matches("key-").parse::<u8>().unwrap() + 1;
@@ -68,7 +68,7 @@ impl Issuer {
         keys.drain(..gone);
     }
 
-    /// A token of the service that the examples know, with claims more.
+    /// Issues a token for the `billing` service. `more` adds or overrides claims.
     pub fn token(&self, more: Value) -> String {
         let claims = json!({
             "iss": self.url(), "sub": "svc-billing", "client_id": "billing", "aud": "crud.secrets",
@@ -80,7 +80,7 @@ impl Issuer {
         key.token(kid, &with(claims, more))
     }
 
-    /// The header with such a token.
+    /// Like `token`, but returns an `Authorization` header value.
     pub fn bearer(&self, more: Value) -> String {
         format!("Bearer {}", self.token(more))
     }

@@ -1,4 +1,4 @@
-//! The service as a process of its own, real curl, and whom it speaks with: an issuer, PDPs, the real server.
+//! Test helpers: the service as a child process, curl, a mock issuer and PDPs.
 
 #![allow(dead_code, clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -24,15 +24,15 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-/// Longer than anything here takes.
-pub const LIMIT: Duration = Duration::from_secs(30);
-/// What no log, audit or error may ever hold.
+/// A timeout that no passing test comes close to.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// A marker that must never appear in logs, audit events or errors.
 pub const CANARY: &str = "canary-4a7e1d";
 
-/// A folder that goes away with its value.
-pub struct Folder(PathBuf);
+/// A temporary directory, removed on drop.
+pub struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     pub fn new() -> Self {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("secrets-api-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
@@ -45,13 +45,13 @@ impl Folder {
         self.0.join(name)
     }
 
-    /// A file with this text; its path.
+    /// Writes a file and returns its path.
     pub fn write(&self, name: &str, text: &str) -> String {
         fs::write(self.path(name), text).unwrap();
         self.path(name).to_str().unwrap().to_owned()
     }
 
-    /// Files with a new certificate for this name, which has signed itself, and its key.
+    /// Writes a new self-signed certificate for `name` and its key. Returns both paths.
     pub fn certificate(&self, name: &str) -> (String, String) {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(vec![name.to_owned()]).unwrap().self_signed(&key).unwrap();
@@ -59,31 +59,31 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
-/// Waits until something is there, and not for ever.
-pub fn wait<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let end = Instant::now() + LIMIT;
+/// Calls `poll` until it returns a value. Panics after `TIMEOUT`.
+pub fn wait<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
+    let end = Instant::now() + TIMEOUT;
     while Instant::now() < end {
-        if let Some(found) = look() {
+        if let Some(found) = poll() {
             return found;
         }
         std::thread::sleep(Duration::from_millis(10));
     }
-    panic!("{what}: it took too long");
+    panic!("timed out waiting for {what}");
 }
 
-/// Waits for the end of a process.
-pub fn ended(child: &mut Child) -> ExitStatus {
-    wait("a process's end", || child.try_wait().unwrap())
+/// Waits for a process to exit.
+pub fn wait_for_exit(child: &mut Child) -> ExitStatus {
+    wait("the process to exit", || child.try_wait().unwrap())
 }
 
-/// The program, with this environment and no other. `SECRETS_API` is the command line of another one that serves the same
-/// API at `BIND`.
+/// Returns a command for the service with only the given environment. If `SECRETS_API` is set, that command line is run
+/// instead, and must serve the same API at `BIND`.
 pub fn program(environment: &[(&str, &str)]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_secrets-api"));
     if let Ok(line) = std::env::var("SECRETS_API") {
@@ -95,36 +95,36 @@ pub fn program(environment: &[(&str, &str)]) -> Command {
     command
 }
 
-/// The service, killed when its value is dropped.
+/// A running service, killed on drop.
 pub struct Service {
     child: Child,
     pub address: SocketAddr,
-    /// What it has printed.
-    pub greeting: String,
-    /// The commands in it, ready to paste.
+    /// The startup banner.
+    pub banner: String,
+    /// The example commands in the banner.
     pub calls: Vec<String>,
-    folder: Folder,
+    folder: TempDir,
 }
 
 impl Service {
     pub fn start(environment: &[(&str, &str)]) -> Self {
-        let folder = Folder::new();
+        let folder = TempDir::new();
         let log = fs::File::create(folder.path("log")).unwrap();
         Self::with_log(environment, folder, log.into())
     }
 
-    /// With its standard error here.
-    pub fn with_log(environment: &[(&str, &str)], folder: Folder, log: Stdio) -> Self {
+    /// Starts the service with its standard error redirected to `log`.
+    pub fn with_log(environment: &[(&str, &str)], folder: TempDir, log: Stdio) -> Self {
         let mut child = program(environment).stdout(Stdio::piped()).stderr(log).spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap());
         let (send, lines) = mpsc::channel();
-        // Ends with the process, whose output it empties.
+        // Drains standard output until the process exits.
         std::thread::spawn(move || output.lines().map_while(Result::ok).for_each(|line| drop(send.send(line))));
         let mut text = String::new();
         while !text.contains("--data-urlencode") {
-            match lines.recv_timeout(LIMIT) {
+            match lines.recv_timeout(TIMEOUT) {
                 Ok(line) => text = text + &line + "\n",
-                Err(_) => panic!("it did not start: {}", fs::read_to_string(folder.path("log")).unwrap()),
+                Err(_) => panic!("the service did not start: {}", fs::read_to_string(folder.path("log")).unwrap()),
             }
         }
         let first = text.lines().next().unwrap();
@@ -132,20 +132,20 @@ impl Service {
         wait("a connection", || TcpStream::connect::<SocketAddr>(address).ok());
         let joined = text.replace("\\\n", "");
         let calls = joined.lines().map(str::trim).filter(|line| line.starts_with("curl ")).map(str::to_owned);
-        Self { address, calls: calls.collect(), greeting: text, folder, child }
+        Self { address, calls: calls.collect(), banner: text, folder, child }
     }
 
-    /// What it has written to standard error: its log, and the audit where no file is named.
+    /// Returns the standard error output: the log, plus the audit events unless `AUDIT_FILE` is set.
     pub fn log(&self) -> String {
         fs::read_to_string(self.folder.path("log")).unwrap()
     }
 
-    /// The same once this text is in it: a thread of its own writes the log.
+    /// Waits until the log, which a background thread writes, contains `text`. Returns the whole log.
     pub fn log_with(&self, text: &str) -> String {
         wait(text, || Some(self.log()).filter(|log| log.contains(text)))
     }
 
-    /// Its standard error, where it was a pipe.
+    /// Takes the standard error pipe.
     pub fn take_log(&mut self) -> ChildStderr {
         self.child.stderr.take().unwrap()
     }
@@ -154,8 +154,8 @@ impl Service {
         kill_process(Pid::from_child(&self.child), signal).unwrap();
     }
 
-    pub fn ended(&mut self) -> ExitStatus {
-        ended(&mut self.child)
+    pub fn wait_for_exit(&mut self) -> ExitStatus {
+        wait_for_exit(&mut self.child)
     }
 
     pub fn send(&self, method: &str, target: &str, headers: &[(&str, &str)], body: &str) -> Reply {
@@ -166,7 +166,7 @@ impl Service {
         self.send("GET", target, headers, "")
     }
 
-    /// `GET` of the secret that all tests use.
+    /// Reads the default test secret.
     pub fn value(&self, headers: &[(&str, &str)]) -> Reply {
         self.get(VALUE, headers)
     }
@@ -193,12 +193,12 @@ pub fn json(reply: &Reply) -> Value {
     serde_json::from_slice(&reply.body).unwrap_or_else(|_| panic!("{}", String::from_utf8_lossy(&reply.body)))
 }
 
-/// The code of an answer that is an error.
+/// Returns the code of an error response.
 pub fn code(reply: &Reply) -> String {
     json(reply)["code"].as_str().unwrap().to_owned()
 }
 
-/// Runs a command line as a shell would, and returns what it wrote to standard output.
+/// Runs a shell command and returns its standard output.
 pub fn shell(line: &str) -> String {
     let mut child = Command::new("sh").args(["-c", line]).stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = child.stdout.take().unwrap();
@@ -206,13 +206,13 @@ pub fn shell(line: &str) -> String {
         let mut text = String::new();
         output.read_to_string(&mut text).map(|_| text).unwrap()
     });
-    let status = ended(&mut child);
+    let status = wait_for_exit(&mut child);
     let text = text.join().unwrap();
     assert!(status.success(), "{line}: {status}: {text}");
     text
 }
 
-/// Runs curl; `%{http_code}` comes behind the answer.
+/// Runs curl and returns the status and the JSON body.
 pub fn curl(arguments: &[&str]) -> (u16, Value) {
     let mut command = Command::new("curl");
     command.args(["--silent", "--show-error", "--max-time", "20", "--write-out", "\n%{http_code}"]).args(arguments);
@@ -224,14 +224,14 @@ pub fn curl(arguments: &[&str]) -> (u16, Value) {
     (status, serde_json::from_str(body).unwrap_or_default())
 }
 
-/// A server of this process, on a thread of its own until it is dropped.
-pub struct Web {
+/// An in-process HTTP server that runs on its own thread until dropped.
+pub struct HttpServer {
     pub address: SocketAddr,
     end: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
-impl Web {
+impl HttpServer {
     pub fn serve(app: Router) -> Self {
         let (end, ends) = oneshot::channel::<()>();
         let (send, address) = mpsc::channel();
@@ -246,7 +246,7 @@ impl Web {
                 }
             });
         });
-        let address = address.recv_timeout(LIMIT).unwrap();
+        let address = address.recv_timeout(TIMEOUT).unwrap();
         Self { address, end: Some(end), thread: Some(thread) }
     }
 
@@ -255,14 +255,14 @@ impl Web {
     }
 }
 
-impl Drop for Web {
+impl Drop for HttpServer {
     fn drop(&mut self) {
         drop(self.end.take());
         let _ = self.thread.take().unwrap().join();
     }
 }
 
-/// Where the project's files are.
+/// Returns the repository root.
 pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }

@@ -1,4 +1,4 @@
-//! Policy decision points: one of the test's own, which judges as it is told to, and the programs Cerbos and OPA.
+//! Policy decision points: a scriptable mock, and real Cerbos and OPA processes.
 
 use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
@@ -9,42 +9,42 @@ use axum::routing::post;
 use serde_json::{Value, json};
 
 use super::issuer::axum_json;
-use super::{LIMIT, Web, root, wait};
+use super::{TIMEOUT, HttpServer, root, wait};
 
-type Judge = Box<dyn FnMut(&Value) -> Value + Send>;
+type Decide = Box<dyn FnMut(&Value) -> Value + Send>;
 
-/// A PDP that speaks AuthZEN.
+/// A mock AuthZEN PDP.
 pub struct Pdp {
-    web: Web,
+    web: HttpServer,
     state: Arc<State>,
 }
 
 struct State {
-    judge: Mutex<Judge>,
+    decide: Mutex<Decide>,
     questions: Mutex<Vec<Value>>,
-    /// Whether answers are held back.
+    /// Whether responses are held back.
     held: Mutex<bool>,
-    let_go: Condvar,
+    released: Condvar,
 }
 
 impl Pdp {
-    /// It answers each question as `judge` does.
-    pub fn start(judge: impl FnMut(&Value) -> Value + Send + 'static) -> Self {
+    /// Starts a PDP that calls `decide` for each request.
+    pub fn start(decide: impl FnMut(&Value) -> Value + Send + 'static) -> Self {
         let state = Arc::new(State {
-            judge: Mutex::new(Box::new(judge)),
+            decide: Mutex::new(Box::new(decide)),
             questions: Mutex::default(),
             held: Mutex::new(false),
-            let_go: Condvar::new(),
+            released: Condvar::new(),
         });
         let shared = state.clone();
         let evaluate =
-            move |body: String| async move { tokio::task::spawn_blocking(move || shared.answer(&body)).await };
+            move |body: String| async move { tokio::task::spawn_blocking(move || shared.respond(&body)).await };
         let app = Router::new()
             .route("/access/v1/evaluation", post(|body| async { axum_json(&evaluate(body).await.unwrap()) }));
-        Self { web: Web::serve(app), state }
+        Self { web: HttpServer::serve(app), state }
     }
 
-    /// It permits what it is asked.
+    /// Starts a PDP that permits everything.
     pub fn permitting() -> Self {
         Self::start(|_| json!({"decision": true}))
     }
@@ -57,10 +57,10 @@ impl Pdp {
         self.state.questions.lock().unwrap().clone()
     }
 
-    /// Holds answers back, until told otherwise.
+    /// Holds back responses while `held` is `true`.
     pub fn hold(&self, held: bool) {
         *self.state.held.lock().unwrap() = held;
-        self.state.let_go.notify_all();
+        self.state.released.notify_all();
     }
 }
 
@@ -71,26 +71,26 @@ impl Drop for Pdp {
 }
 
 impl State {
-    fn answer(&self, body: &str) -> Value {
+    fn respond(&self, body: &str) -> Value {
         let question: Value = serde_json::from_str(body).unwrap();
         self.questions.lock().unwrap().push(question.clone());
-        drop(self.let_go.wait_timeout_while(self.held.lock().unwrap(), LIMIT, |held| *held));
-        (self.judge.lock().unwrap())(&question)
+        drop(self.released.wait_timeout_while(self.held.lock().unwrap(), TIMEOUT, |held| *held));
+        (self.decide.lock().unwrap())(&question)
     }
 }
 
 /// A real PDP with the project's policy.
-pub struct Program {
+pub struct ExternalPdp {
     child: Child,
     port: u16,
-    /// What its URL has behind the port.
+    /// The path of the PDP's URL.
     path: &'static str,
 }
 
-impl Program {
-    /// Cerbos, whose program the environment variable `CERBOS` names.
+impl ExternalPdp {
+    /// Starts the Cerbos binary in `$CERBOS`.
     pub fn cerbos() -> Self {
-        let other = free();
+        let other = free_port();
         let arguments = |port| {
             vec![
                 "server".to_owned(),
@@ -103,7 +103,7 @@ impl Program {
         Self::start("CERBOS", "tests/pdp/cerbos", "", arguments)
     }
 
-    /// OPA, whose program the environment variable `OPA` names. It asks nobody whether there is a newer one.
+    /// Starts the OPA binary in `$OPA`, with its update check disabled.
     pub fn opa() -> Self {
         let arguments = |port| {
             let address = format!("--addr=127.0.0.1:{port}");
@@ -114,8 +114,8 @@ impl Program {
     }
 
     fn start(variable: &str, folder: &str, path: &'static str, arguments: impl Fn(u16) -> Vec<String>) -> Self {
-        let program = std::env::var(variable).unwrap_or_else(|_| panic!("{variable} is the path of the program"));
-        let port = free();
+        let program = std::env::var(variable).unwrap_or_else(|_| panic!("set {variable} to the path of the binary"));
+        let port = free_port();
         let child = Command::new(program)
             .current_dir(root().join(folder))
             .args(arguments(port))
@@ -133,11 +133,11 @@ impl Program {
     }
 }
 
-fn free() -> u16 {
+fn free_port() -> u16 {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
 }
 
-impl Drop for Program {
+impl Drop for ExternalPdp {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
