@@ -1,4 +1,4 @@
-//! Other engines of OpenBao, behind the same guard, scopes, PDP and audit as secrets.
+//! Other OpenBao engines, which share the tenant guard, scopes, PDP and audit log with KV secrets.
 
 use crate::support;
 
@@ -11,18 +11,18 @@ use baokit_core::http::{FailureKind, Method};
 use baokit_service::SecretsApi;
 use baokit_service::api::Body;
 use serde_json::{Value, json};
-use support::Ask;
+use support::TestRequest;
 use support::scenario::{Reply, Seen, World, json as reply};
 
 const ROLE: &str = "openbao+database://database/app";
 
-/// What OpenBao and the PDP were asked: method or question, target, body.
-type Asked = Rc<RefCell<Vec<(String, Value)>>>;
+/// The requests to OpenBao and the PDP: a label (`METHOD target`, or `question` for the PDP) and the body.
+type RequestLog = Rc<RefCell<Vec<(String, Value)>>>;
 
 struct Engines {
     world: World,
     api: SecretsApi<World>,
-    asked: Asked,
+    requests: RequestLog,
 }
 
 fn openbao(seen: &Seen) -> Reply {
@@ -74,19 +74,19 @@ impl Engines {
         Self::losing(|_| false)
     }
 
-    /// The same where the answers to these requests are lost.
+    /// Like `new`, but drops the response to each request that matches `is_lost`.
     fn losing(mut is_lost: impl FnMut(&Seen) -> bool + 'static) -> Self {
         Self::serving(move |seen| if is_lost(seen) { Reply::Fail(FailureKind::AfterSend) } else { openbao(seen) })
     }
 
-    /// The same, with `lookup` responding to lookups of the service's token.
+    /// Like `new`, but `lookup` responds to lookups of the service's token.
     fn with_token(lookup: impl Fn(&Seen) -> Reply + 'static) -> Self {
         Self::serving(move |seen| if seen.target.ends_with("/lookup-self") { lookup(seen) } else { openbao(seen) })
     }
 
     fn serving(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Self {
-        let asked = Asked::default();
-        let log = asked.clone();
+        let requests = RequestLog::default();
+        let log = requests.clone();
         let world = World::new(move |seen| {
             let body: Value = serde_json::from_str(&seen.body).unwrap_or_default();
             if seen.target.ends_with("/evaluation") {
@@ -107,13 +107,13 @@ impl Engines {
         ];
         let client = support::client().allowed_mounts(mounts);
         let api = SecretsApi::new(Arc::new(support::enforcer(&world, client, &[])));
-        Self { world, api, asked }
+        Self { world, api, requests }
     }
 
-    /// Asks as somebody with these scopes.
-    fn ask(&self, path: &str, body: Value, scope: &str) -> (u16, Value) {
-        let ask = Ask::post(path, body);
-        let mut request = ask.request();
+    /// Sends a POST request as a caller with `scope`.
+    fn send(&self, path: &str, body: Value, scope: &str) -> (u16, Value) {
+        let req = TestRequest::post(path, body);
+        let mut request = req.request();
         let mut caller = support::caller();
         caller.scopes.insert(scope.to_owned());
         request.caller = Some(caller);
@@ -128,13 +128,13 @@ impl Engines {
             true => ("/api/secrets/lease/renew", json!({"uri": ROLE, "lease_id": "database/creds/app/abc"})),
             false => ("/api/secrets/lease", json!({"uri": ROLE})),
         };
-        let (status, lease) = self.ask(path, body, "secrets.lease");
+        let (status, lease) = self.send(path, body, "secrets.lease");
         assert_eq!(status, 200, "{lease}");
         (lease["lease_duration"].as_u64().unwrap(), lease["renewable"] == true)
     }
 
     fn users_created(&self) -> usize {
-        self.asked.borrow().iter().filter(|(request, _)| request == "GET /v1/database/creds/app").count()
+        self.requests.borrow().iter().filter(|(request, _)| request == "GET /v1/database/creds/app").count()
     }
 
     fn event(&self) -> Value {
@@ -143,39 +143,39 @@ impl Engines {
 }
 
 #[test]
-fn credentials_of_a_database_are_leased_renewed_and_revoked_behind_all_checks() {
+fn database_lease_lifecycle_passes_all_checks() {
     let engines = Engines::new();
-    let lease = |uri: &str, scope| engines.ask("/api/secrets/lease", json!({"uri": uri}), scope);
+    let lease = |uri: &str, scope| engines.send("/api/secrets/lease", json!({"uri": uri}), scope);
     let (status, made) = lease(ROLE, "secrets.lease");
     let value = json!({"username": "v-app", "password": "generated"});
     let expected = json!({
         "uri": ROLE, "value": value, "lease_id": "database/creds/app/abc", "lease_duration": 3600, "renewable": true,
     });
     assert_eq!((status, made), (200, expected));
-    let question = engines.asked.borrow().iter().find(|(what, _)| what == "question").unwrap().1.clone();
+    let question = engines.requests.borrow().iter().find(|(what, _)| what == "question").unwrap().1.clone();
     assert_eq!((&question["action"]["name"], &question["resource"]["id"]), (&json!("lease"), &json!(ROLE)));
     let event = engines.event();
     assert_eq!((&event["event"], &event["purpose"]), (&json!("SECRET_PERMIT"), &json!("lease")));
 
     let id = |lease: &str| json!({"uri": ROLE, "lease_id": lease});
     let renew = json!({"uri": ROLE, "lease_id": "database/creds/app/abc", "increment": "1h"});
-    let (status, renewed) = engines.ask("/api/secrets/lease/renew", renew, "secrets.lease");
+    let (status, renewed) = engines.send("/api/secrets/lease/renew", renew, "secrets.lease");
     assert_eq!((status, &renewed["lease_duration"]), (200, &json!(3600)));
-    let sent = engines.asked.borrow().last().unwrap().clone();
+    let sent = engines.requests.borrow().last().unwrap().clone();
     let body = json!({"lease_id": "database/creds/app/abc", "increment": "1h"});
     assert_eq!(sent, ("POST /v1/sys/leases/renew".to_owned(), body));
-    let revoke = |lease| engines.ask("/api/secrets/lease/revoke", id(lease), "secrets.lease");
+    let revoke = |lease| engines.send("/api/secrets/lease/revoke", id(lease), "secrets.lease");
     assert_eq!(revoke("database/creds/app/abc"), (200, json!({"uri": ROLE, "changed": true})));
     assert_eq!(revoke("database/creds/app/gone"), (200, json!({"uri": ROLE, "changed": false})));
     for other in ["database/creds/admin/abc", "auth/token/create/abc", "database/creds/app"] {
         assert_eq!(revoke(other).1["code"], "NOT_FOUND", "{other}");
     }
 
-    let before = engines.asked.borrow().len();
+    let before = engines.requests.borrow().len();
     assert_eq!(lease(ROLE, "secrets.read").1["error"], "insufficient_scope");
     assert_eq!(lease("openbao+database://other/app", "secrets.lease").1["code"], "TENANT_MOUNT_MISMATCH");
     assert_eq!(lease("openbao+database://secret/app", "secrets.lease").1["code"], "TENANT_MOUNT_MISMATCH");
-    assert_eq!(engines.asked.borrow().len(), before, "nobody was asked");
+    assert_eq!(engines.requests.borrow().len(), before, "no request was sent");
     assert_eq!(lease("openbao+database://database/denied", "secrets.lease").1["code"], "SECRET_AUTHZ_FAILED");
     assert_eq!(lease("openbao+database://old/app", "secrets.lease").1["code"], "UNSUPPORTED_ENGINE");
     assert_eq!(lease("openbao+kv2://secret/app", "secrets.lease").0, 501);
@@ -183,12 +183,12 @@ fn credentials_of_a_database_are_leased_renewed_and_revoked_behind_all_checks() 
     for wrong in
         [json!({"uri": ROLE, "lease_id": 1}), json!({"uri": ROLE}), json!({"uri": ROLE, "lease_id": "a", "x": "b"})]
     {
-        assert_eq!(engines.ask("/api/secrets/lease/revoke", wrong, "secrets.lease").1["code"], "INVALID_REQUEST");
+        assert_eq!(engines.send("/api/secrets/lease/revoke", wrong, "secrets.lease").1["code"], "INVALID_REQUEST");
     }
 }
 
 #[test]
-fn after_a_lost_answer_all_but_a_certificate_is_asked_for_again() {
+fn lost_response_is_retried_except_for_certificate_issuance() {
     let mut known = BTreeSet::new();
     let engines = Engines::losing(move |seen| seen.method == Method::Post && known.insert(seen.target.clone()));
     let lease = json!({"uri": ROLE, "lease_id": "database/creds/app/abc"});
@@ -197,24 +197,24 @@ fn after_a_lost_answer_all_but_a_certificate_is_asked_for_again() {
         ("lease/renew", "secrets.lease", lease.clone()),
         ("lease/revoke", "secrets.lease", lease),
     ] {
-        let (status, answer) = engines.ask(&format!("/api/secrets/{operation}"), body, scope);
+        let (status, answer) = engines.send(&format!("/api/secrets/{operation}"), body, scope);
         assert_eq!(status, 200, "{operation}: {answer}");
     }
     let issue = json!({"uri": "openbao+pki://team/pki/web", "common_name": "a.example"});
-    assert_eq!(engines.ask("/api/secrets/issue", issue, "secrets.issue").1["code"], "INDETERMINATE");
-    let issued = engines.asked.borrow().iter().filter(|(what, _)| what.ends_with("/issue/web")).count();
+    assert_eq!(engines.send("/api/secrets/issue", issue, "secrets.issue").1["code"], "INDETERMINATE");
+    let issued = engines.requests.borrow().iter().filter(|(what, _)| what.ends_with("/issue/web")).count();
     assert_eq!(issued, 1);
 }
 
 #[test]
 fn lost_lease_response_creates_one_user() {
     let engines = Engines::losing(|seen| seen.target.contains("/creds/"));
-    assert_eq!(engines.ask("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease").1["code"], "INDETERMINATE");
+    assert_eq!(engines.send("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease").1["code"], "INDETERMINATE");
     assert_eq!(engines.users_created(), 1);
 }
 
 #[test]
-fn lease_duration_is_limited_by_the_token_that_created_the_lease() {
+fn lease_duration_is_capped_by_creating_token() {
     // The first token is renewed for 100 s at a time, and replaced at 200 s.
     let engines = Engines::with_token(|seen| token(if seen.at.as_secs() < 200 { "first" } else { "second" }, 100, 0));
     assert_eq!(engines.lease(false), (99, true));
@@ -227,13 +227,13 @@ fn lease_duration_is_limited_by_the_token_that_created_the_lease() {
 }
 
 #[test]
-fn renewal_of_another_process_lease_promises_no_time_unless_openbao_limits_it() {
+fn renewing_foreign_lease_reports_zero_ttl_unless_openbao_caps_it() {
     assert_eq!(Engines::with_token(|_| token("service", 7200, 0)).lease(true), (0, false));
     assert_eq!(Engines::with_token(|_| token("", 7200, 0)).lease(true), (3600, true), "a batch token");
 }
 
 #[test]
-fn no_user_is_created_if_the_token_lifetime_is_unknown() {
+fn no_user_is_created_if_token_lifetime_is_unknown() {
     let cases: [(fn() -> Reply, _); 3] = [
         (|| token("service", 7200, 9), "token_num_uses"),
         (|| token("service", 7200, -1), "token_num_uses"),
@@ -241,14 +241,14 @@ fn no_user_is_created_if_the_token_lifetime_is_unknown() {
     ];
     for (lookup, cause) in cases {
         let engines = Engines::with_token(move |_| lookup());
-        let (_, error) = engines.ask("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease");
+        let (_, error) = engines.send("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease");
         assert!(error["message"].as_str().unwrap().contains(cause), "{error}");
         assert_eq!(engines.users_created(), 0);
     }
 }
 
 #[test]
-fn keys_and_certificates_are_used_behind_all_checks() {
+fn transit_and_pki_operations_pass_all_checks() {
     let engines = Engines::new();
     let (key, role) = ("openbao+transit://transit/orders", "openbao+pki://team/pki/web");
     let sealed = json!({"ciphertext": "vault:v1:AA==", "key_version": 1});
@@ -267,37 +267,37 @@ fn keys_and_certificates_are_used_behind_all_checks() {
         let (path, scope) = (format!("/api/secrets/{operation}"), format!("secrets.{operation}"));
         let sent = body.clone();
         (body["uri"], expected["uri"]) = (json!(uri), json!(uri));
-        assert_eq!(engines.ask(&path, body.clone(), "secrets.read").1["error"], "insufficient_scope", "{operation}");
-        assert_eq!(engines.ask(&path, body.clone(), &scope), (200, expected), "{operation}");
-        assert_eq!(engines.asked.borrow().last().unwrap().1, sent, "{operation}");
+        assert_eq!(engines.send(&path, body.clone(), "secrets.read").1["error"], "insufficient_scope", "{operation}");
+        assert_eq!(engines.send(&path, body.clone(), &scope), (200, expected), "{operation}");
+        assert_eq!(engines.requests.borrow().last().unwrap().1, sent, "{operation}");
         assert_eq!(
             (&engines.event()["event"], &engines.event()["purpose"]),
             (&json!("SECRET_PERMIT"), &json!(operation))
         );
         body["uri"] = json!(ROLE);
-        assert_eq!(engines.ask(&path, body, &scope).0, 501, "{operation} is not for a database");
+        assert_eq!(engines.send(&path, body, &scope).0, 501, "{operation} is not for a database");
     }
     let absent = json!({"uri": "openbao+transit://transit/none", "ciphertext": "vault:v1:AA=="});
-    assert_eq!(engines.ask("/api/secrets/decrypt", absent, "secrets.decrypt").1["code"], "NOT_FOUND");
+    assert_eq!(engines.send("/api/secrets/decrypt", absent, "secrets.decrypt").1["code"], "NOT_FOUND");
 }
 
 #[test]
-fn a_role_has_no_second_name_that_a_policy_could_miss() {
+fn role_aliases_that_could_bypass_policy_are_rejected() {
     let engines = Engines::new();
-    // OpenBao issues certificates of the role `web` at `team/pki/issuer/default/issue/web` as well.
+    // OpenBao also issues certificates for the role `web` at `team/pki/issuer/default/issue/web`.
     for (path, uri, mut body) in [
         ("issue", "openbao+pki://team/pki/issuer/default/web", json!({"common_name": "a.example"})),
         ("encrypt", "openbao+transit://transit/keys/rotate", json!({"plaintext": "aGk="})),
     ] {
         body["uri"] = json!(uri);
-        let (_, answer) = engines.ask(&format!("/api/secrets/{path}"), body, &format!("secrets.{path}"));
+        let (_, answer) = engines.send(&format!("/api/secrets/{path}"), body, &format!("secrets.{path}"));
         assert_eq!(answer["code"], "TENANT_MOUNT_MISMATCH", "{uri}");
     }
-    assert_eq!(engines.asked.borrow().len(), 0, "nobody was asked");
+    assert_eq!(engines.requests.borrow().len(), 0, "no request was sent");
 }
 
 #[test]
-fn the_check_of_all_servers_knows_the_engine_of_each_mount() {
+fn check_verifies_engine_of_each_mount() {
     let engines = Engines::new();
     let answers = engines.world.run(engines.api.enforcer().check());
     let mounts = answers.iter().filter_map(|(name, answer)| Some((name.split_once(", mount ")?.1, answer.is_ok())));
@@ -312,9 +312,9 @@ fn the_check_of_all_servers_knows_the_engine_of_each_mount() {
 }
 
 #[test]
-fn the_description_has_patterns_for_the_secrets_of_kv2_mounts_alone() {
+fn openapi_secret_pattern_covers_only_kv2_mounts() {
     let engines = Engines::new();
-    let answer = engines.world.run(engines.api.handle(Ask::get("/openapi.json").request()));
+    let answer = engines.world.run(engines.api.handle(TestRequest::get("/openapi.json").request()));
     let Body::Bytes(bytes) = answer.body else { panic!("a stream") };
     let document: Value = serde_json::from_slice(&bytes).unwrap();
     let pattern = document["components"]["schemas"]["Secret"]["pattern"].as_str().unwrap();

@@ -1,4 +1,5 @@
-//! Every end point against every gate: what is refused is told as the contract has it, and never reaches a provider.
+//! Tests every endpoint against every access check: a rejected request returns the documented error and never reaches a
+//! provider.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,37 +10,37 @@ use baokit_service::audit::{Event, Sink, SinkFailed};
 use serde_json::{Value, json};
 use support::keys::{Key, hash};
 use support::provider::{FakeProvider, providers};
-use support::{APP, Answer, Ask, OPEN, PUBLIC, Party, SCOPES, Service, is_look_at_metadata};
+use support::{APP, TestResponse, TestRequest, OPEN, PUBLIC, Upstream, SCOPES, Service, is_metadata_read};
 
-/// What the table's URIs look like for one end point.
+/// Builds a URI with the scheme that the endpoint serves.
 fn uri(path: &str, method: &str, rest: &str) -> String {
     let scheme = if (method, path) == ("GET", "/api/secrets") { "yaml" } else { "openbao+kv2" };
     format!("{scheme}://{rest}")
 }
 
-/// The end points, each with a request for it about a URI. A new end point has no row here until it gets one.
-fn row(method: &str, path: &str, uri: &str) -> Option<Ask> {
+/// Builds a sample request for `uri`. Panics on an unknown endpoint, so that new ones must be added here.
+fn sample_request(method: &str, path: &str, uri: &str) -> Option<TestRequest> {
     let versions = json!({"uri": uri, "versions": [1]});
     let transfer = json!({"fromUri": uri, "toUri": format!("{uri}-copy"), "overwrite": true});
     let operations = json!({"operations": [{"op": "set", "uri": uri, "value": {"token": "canary-value"}}]});
     Some(match (method, path) {
         ("GET", "/api/secrets" | "/api/secrets/value" | "/api/secrets/metadata/detail") => {
-            Ask::get(path).query("uri", uri)
+            TestRequest::get(path).query("uri", uri)
         }
-        ("GET", "/api/secrets/versions" | "/api/secrets/keys") => Ask::get(path).query("uri", uri),
-        ("GET", "/api/secrets/metadata") => Ask::get(path).query("prefix", uri),
-        ("GET", "/api/secrets/search") => Ask::get(path).query("prefix", uri).query("q", "a"),
-        ("GET", "/api/secrets/events" | "/api/secrets/audit") => Ask::get(path),
-        ("DELETE", "/api/secrets") => Ask::delete(path).query("uri", uri),
+        ("GET", "/api/secrets/versions" | "/api/secrets/keys") => TestRequest::get(path).query("uri", uri),
+        ("GET", "/api/secrets/metadata") => TestRequest::get(path).query("prefix", uri),
+        ("GET", "/api/secrets/search") => TestRequest::get(path).query("prefix", uri).query("q", "a"),
+        ("GET", "/api/secrets/events" | "/api/secrets/audit") => TestRequest::get(path),
+        ("DELETE", "/api/secrets") => TestRequest::delete(path).query("uri", uri),
         ("POST", "/api/secrets" | "/api/secrets/rotate" | "/api/secrets/patch") => {
-            Ask::post(path, json!({"uri": uri, "value": {"token": "canary-value"}}))
+            TestRequest::post(path, json!({"uri": uri, "value": {"token": "canary-value"}}))
         }
-        ("POST", "/api/secrets/undelete" | "/api/secrets/destroy-versions") => Ask::post(path, versions),
-        ("POST", "/api/secrets/metadata/owner") => Ask::post(path, json!({"uri": uri, "owner": "team"})),
-        ("POST", "/api/secrets/copy" | "/api/secrets/move") => Ask::post(path, transfer),
-        ("POST", "/api/secrets/bulk") => Ask::post(path, operations),
+        ("POST", "/api/secrets/undelete" | "/api/secrets/destroy-versions") => TestRequest::post(path, versions),
+        ("POST", "/api/secrets/metadata/owner") => TestRequest::post(path, json!({"uri": uri, "owner": "team"})),
+        ("POST", "/api/secrets/copy" | "/api/secrets/move") => TestRequest::post(path, transfer),
+        ("POST", "/api/secrets/bulk") => TestRequest::post(path, operations),
         ("GET", "/healthz" | "/readyz" | "/metrics" | "/openapi.json") => return None,
-        // These need other engines; the gates before those are tested in `api_engines`.
+        // These need other engines. Their access checks are tested in `api_engines`.
         ("POST", "/api/secrets/lease" | "/api/secrets/lease/renew" | "/api/secrets/lease/revoke") => return None,
         (
             "POST",
@@ -49,19 +50,19 @@ fn row(method: &str, path: &str, uri: &str) -> Option<Ask> {
             | "/api/secrets/verify"
             | "/api/secrets/issue",
         ) => return None,
-        other => panic!("{other:?} is in no row of this table"),
+        other => panic!("add {other:?} to this table"),
     })
 }
 
-pub struct EndPoint {
+pub struct Endpoint {
     pub method: String,
     pub path: String,
-    /// What the description says that it takes; empty where each operation says itself.
+    /// The required scopes, from the OpenAPI description. For bulk requests, the scope of the sample operation.
     scopes: Vec<String>,
 }
 
-/// All end points but the probes.
-pub fn end_points() -> Vec<EndPoint> {
+/// Returns all endpoints that have a sample request.
+pub fn endpoints() -> Vec<Endpoint> {
     let service = Service::open();
     let paths = service.document()["paths"].as_object().unwrap();
     assert_eq!(paths.len(), baokit_service::api::paths().collect::<std::collections::BTreeSet<_>>().len());
@@ -69,34 +70,34 @@ pub fn end_points() -> Vec<EndPoint> {
     for (path, methods) in paths {
         for (method, operation) in methods.as_object().unwrap() {
             let method = method.to_uppercase();
-            if row(&method, path, APP).is_none() {
+            if sample_request(&method, path, APP).is_none() {
                 continue;
             }
             let scopes = &operation["security"][0]["bearer"];
             let mut scopes: Vec<_> =
                 scopes.as_array().into_iter().flatten().map(|scope| scope.as_str().unwrap().to_owned()).collect();
             if path.ends_with("/bulk") {
-                assert!(scopes.is_empty() && !operation["security"].is_null(), "who asks must be known");
+                assert!(scopes.is_empty() && !operation["security"].is_null(), "bulk requests require authentication");
                 scopes = vec!["secrets.write".into()];
             }
             assert!(!scopes.is_empty(), "{method} {path}");
-            all.push(EndPoint { method, path: path.clone(), scopes });
+            all.push(Endpoint { method, path: path.clone(), scopes });
         }
     }
     assert_eq!(all.len(), 19);
     all
 }
 
-impl EndPoint {
-    pub fn about(&self, rest: &str) -> Ask {
+impl Endpoint {
+    pub fn about(&self, rest: &str) -> TestRequest {
         self.about_uri(&uri(&self.path, &self.method, rest))
     }
 
-    pub fn about_uri(&self, uri: &str) -> Ask {
-        row(&self.method, &self.path, uri).unwrap()
+    pub fn about_uri(&self, uri: &str) -> TestRequest {
+        sample_request(&self.method, &self.path, uri).unwrap()
     }
 
-    pub fn ask(&self) -> Ask {
+    pub fn request(&self) -> TestRequest {
         self.about("secret/app")
     }
 
@@ -116,9 +117,9 @@ impl EndPoint {
         (self.method.as_str(), self.path.as_str()) == ("GET", "/api/secrets")
     }
 
-    /// What is told of its one operation.
+    /// Asserts that `answer` is the given error. For a bulk request, checks the result of its only operation.
     #[track_caller]
-    pub fn expect(&self, answer: &Answer, status: u16, code: &str, error: &str) {
+    pub fn expect(&self, answer: &TestResponse, status: u16, code: &str, error: &str) {
         let about = format!("{} {}: {}", self.method, self.path, answer.body);
         if self.path.ends_with("/bulk") && status != 401 {
             let result = &answer.body["results"][0];
@@ -130,7 +131,7 @@ impl EndPoint {
             );
             return;
         }
-        assert_eq!((answer.refusal(), answer.body["error"].as_str()), ((status, code), Some(error)), "{about}");
+        assert_eq!((answer.error(), answer.body["error"].as_str()), ((status, code), Some(error)), "{about}");
         assert_eq!(
             answer.header("www-authenticate").is_some(),
             status == 401 || error == "insufficient_scope",
@@ -139,13 +140,13 @@ impl EndPoint {
     }
 }
 
-/// A service, and what it knows of its providers.
-pub struct Gated {
+/// A service and its fake provider.
+pub struct Fixture {
     pub service: Service,
     provider: FakeProvider,
 }
 
-impl Gated {
+impl Fixture {
     pub fn new(more: &[(&str, &str)]) -> Self {
         let there = FakeProvider::default();
         let service = Service::with(more, |enforcer, _| enforcer.providers(providers(&["yaml"], &there)));
@@ -154,153 +155,153 @@ impl Gated {
         Self { service, provider: there }
     }
 
-    /// That no provider was asked; but for the one look at the secret's metadata where a PDP was.
+    /// Asserts that no provider was called, apart from at most `metadata_reads` metadata reads for the PDP.
     #[track_caller]
-    pub fn untouched(&self, looks: usize, what: &EndPoint) {
-        let mut asked = self.service.asked(Party::Bao);
-        if looks > 0 {
-            // What is mounted there is seen once, before the first look.
+    pub fn assert_untouched(&self, metadata_reads: usize, endpoint: &Endpoint) {
+        let mut asked = self.service.requests_to(Upstream::Bao);
+        if metadata_reads > 0 {
+            // The mount type is checked once, before the first metadata read.
             asked.retain(|seen| seen.target != "/v1/sys/internal/ui/mounts/secret");
         }
-        let is_look = asked.iter().all(|seen| is_look_at_metadata(seen, "app"));
-        assert!(asked.len() <= looks && is_look, "{} {}: {asked:?}", what.method, what.path);
-        assert_eq!(self.provider.reads(), 0, "{} {}", what.method, what.path);
+        let is_look = asked.iter().all(|seen| is_metadata_read(seen, "app"));
+        assert!(asked.len() <= metadata_reads && is_look, "{} {}: {asked:?}", endpoint.method, endpoint.path);
+        assert_eq!(self.provider.reads(), 0, "{} {}", endpoint.method, endpoint.path);
     }
 }
 
 #[test]
-fn with_everything_in_order_every_end_point_works() {
-    for what in end_points() {
-        let gated = Gated::new(&[]);
-        let answer = gated.service.alice(&what.ask());
-        assert_eq!(answer.status, 200, "{} {}: {}", what.method, what.path, answer.body);
-        let touched = gated.service.asked(Party::Bao).len() + gated.provider.reads();
-        assert_eq!(touched > 0, what.has_uri(), "{} {}", what.method, what.path);
+fn every_endpoint_accepts_valid_request() {
+    for endpoint in endpoints() {
+        let fixture = Fixture::new(&[]);
+        let answer = fixture.service.alice(&endpoint.request());
+        assert_eq!(answer.status, 200, "{} {}: {}", endpoint.method, endpoint.path, answer.body);
+        let touched = fixture.service.requests_to(Upstream::Bao).len() + fixture.provider.reads();
+        assert_eq!(touched > 0, endpoint.has_uri(), "{} {}", endpoint.method, endpoint.path);
     }
 }
 
 #[test]
-fn a_uri_that_is_none_and_a_mount_of_another_tenant_are_refused_to_anybody() {
-    for what in end_points().iter().filter(|what| what.has_uri()) {
-        let gated = Gated::new(&[]);
-        for token in [None, Some(gated.service.token(json!({})))] {
-            let sent = |ask: Ask| gated.service.ask(&token.iter().fold(ask, |ask, token| ask.bearer(token)));
-            what.expect(&sent(what.about("secret/../app")), 400, "ILLEGAL_SEGMENT", "caller");
-            what.expect(&sent(what.about("secret/%2e%2e/app")), 400, "ILLEGAL_SEGMENT", "caller");
-            what.expect(&sent(what.about("other/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
-            what.expect(&sent(what.about("sys/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
+fn invalid_uri_and_foreign_mount_are_rejected_before_authentication() {
+    for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_uri()) {
+        let fixture = Fixture::new(&[]);
+        for token in [None, Some(fixture.service.token(json!({})))] {
+            let sent = |req: TestRequest| fixture.service.send(&token.iter().fold(req, |req, token| req.bearer(token)));
+            endpoint.expect(&sent(endpoint.about("secret/../app")), 400, "ILLEGAL_SEGMENT", "caller");
+            endpoint.expect(&sent(endpoint.about("secret/%2e%2e/app")), 400, "ILLEGAL_SEGMENT", "caller");
+            endpoint.expect(&sent(endpoint.about("other/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
+            endpoint.expect(&sent(endpoint.about("sys/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
         }
-        gated.untouched(0, what);
-        assert_eq!(gated.service.asked(Party::Issuer).len() + gated.service.asked(Party::Pdp).len(), 0);
-        assert_eq!(gated.service.metric("tenant_mount_violation_total"), 4.0);
+        fixture.assert_untouched(0, endpoint);
+        assert_eq!(fixture.service.requests_to(Upstream::Issuer).len() + fixture.service.requests_to(Upstream::Pdp).len(), 0);
+        assert_eq!(fixture.service.metric("tenant_mount_violation_total"), 4.0);
     }
 }
 
 #[test]
-fn without_a_good_token_every_end_point_refuses() {
-    for what in end_points() {
-        let gated = Gated::new(&[]);
-        let service = &gated.service;
-        what.expect(&service.ask(&what.ask()), 401, "TOKEN_MISSING", "unauthorized");
+fn every_endpoint_rejects_missing_or_invalid_token() {
+    for endpoint in endpoints() {
+        let fixture = Fixture::new(&[]);
+        let service = &fixture.service;
+        endpoint.expect(&service.send(&endpoint.request()), 401, "TOKEN_MISSING", "unauthorized");
         let expired = service.token(json!({"exp": service.wall() - 60}));
-        what.expect(&service.ask(&what.ask().bearer(&expired)), 401, "TOKEN_EXPIRED", "invalid_token");
+        endpoint.expect(&service.send(&endpoint.request().bearer(&expired)), 401, "TOKEN_EXPIRED", "invalid_token");
         for alg in ["none", "HS256", "ES256"] {
             let header = json!({"alg": alg, "typ": "at+jwt", "kid": "k1"});
             let token = support::issuer_key().sign(&header, &service.claims());
-            service.keep_secret(&token);
-            what.expect(&service.ask(&what.ask().bearer(&token)), 401, "TOKEN_INVALID", "invalid_token");
+            service.forbid_in_output(&token);
+            endpoint.expect(&service.send(&endpoint.request().bearer(&token)), 401, "TOKEN_INVALID", "invalid_token");
         }
-        // Of the type at+jwt, which needs an audience.
+        // An `at+jwt` token must have an audience.
         for audience in [json!([]), json!(null)] {
             let token = service.token(json!({"aud": audience}));
-            what.expect(&service.ask(&what.ask().bearer(&token)), 401, "TOKEN_INVALID", "invalid_token");
+            endpoint.expect(&service.send(&endpoint.request().bearer(&token)), 401, "TOKEN_INVALID", "invalid_token");
         }
         let elsewhere = Key::ed(9).token("k1", &service.claims());
-        what.expect(&service.ask(&what.ask().bearer(&elsewhere)), 401, "TOKEN_INVALID", "invalid_token");
-        gated.untouched(0, &what);
+        endpoint.expect(&service.send(&endpoint.request().bearer(&elsewhere)), 401, "TOKEN_INVALID", "invalid_token");
+        fixture.assert_untouched(0, &endpoint);
     }
 }
 
 #[test]
-fn a_token_for_somebody_else_or_without_the_scope_is_refused() {
-    for what in end_points() {
-        let gated = Gated::new(&[]);
-        let service = &gated.service;
+fn wrong_audience_or_missing_scope_is_rejected() {
+    for endpoint in endpoints() {
+        let fixture = Fixture::new(&[]);
+        let service = &fixture.service;
         let elsewhere = service.token(json!({"aud": ["billing"]}));
-        what.expect(&service.ask(&what.ask().bearer(&elsewhere)), 403, "SECRET_AUTHZ_FAILED", "invalid_audience");
-        for missing in &what.scopes {
+        endpoint.expect(&service.send(&endpoint.request().bearer(&elsewhere)), 403, "SECRET_AUTHZ_FAILED", "invalid_audience");
+        for missing in &endpoint.scopes {
             let scope = SCOPES.split(' ').filter(|scope| scope != missing).collect::<Vec<_>>().join(" ");
             let token = service.token(json!({"scope": scope}));
-            let answer = service.ask(&what.ask().bearer(&token));
-            what.expect(&answer, 403, "SECRET_AUTHZ_FAILED", "insufficient_scope");
+            let answer = service.send(&endpoint.request().bearer(&token));
+            endpoint.expect(&answer, 403, "SECRET_AUTHZ_FAILED", "insufficient_scope");
             assert!(answer.body.to_string().contains(missing), "{}", answer.body);
         }
-        // A move may look at the secret for the PDP before the second scope is asked for.
-        gated.untouched(if what.scopes.len() > 1 { 1 } else { 0 }, &what);
+        // A move may read the metadata for the PDP before its second scope is checked.
+        fixture.assert_untouched(if endpoint.scopes.len() > 1 { 1 } else { 0 }, &endpoint);
     }
 }
 
 #[test]
-fn a_proof_that_was_used_or_is_of_another_key_is_refused() {
-    for what in end_points() {
-        let gated = Gated::new(&[]);
-        let service = &gated.service;
+fn replayed_or_mismatched_proof_is_rejected() {
+    for endpoint in endpoints() {
+        let fixture = Fixture::new(&[]);
+        let service = &fixture.service;
         let key = Key::ed(7);
         let token = service.token(json!({"cnf": {"jkt": key.thumbprint()}}));
-        let ask = what.ask();
-        let moved = service.proof(&Key::ed(8), &ask, &token, "p0");
-        what.expect(&service.ask(&ask.clone().dpop(&token, &moved)), 401, "SENDER_KEY_MISMATCH", "invalid_token");
-        what.expect(&service.ask(&ask.clone().bearer(&token)), 401, "DPOP_PROOF_INVALID", "invalid_dpop_proof");
-        // One from before the service has begun may have been used then.
+        let req = endpoint.request();
+        let moved = service.proof(&Key::ed(8), &req, &token, "p0");
+        endpoint.expect(&service.send(&req.clone().dpop(&token, &moved)), 401, "SENDER_KEY_MISMATCH", "invalid_token");
+        endpoint.expect(&service.send(&req.clone().bearer(&token)), 401, "DPOP_PROOF_INVALID", "invalid_dpop_proof");
+        // A proof issued before startup may already have been used.
         let claims = json!({
-            "jti": "old", "htm": ask.method, "htu": format!("{PUBLIC}{}", ask.path), "iat": service.wall() - 1,
+            "jti": "old", "htm": req.method, "htu": format!("{PUBLIC}{}", req.path), "iat": service.wall() - 1,
             "ath": hash(token.as_bytes()),
         });
         let old = key.sign(&json!({"typ": "dpop+jwt", "alg": key.alg(), "jwk": key.jwk()}), &claims);
-        what.expect(&service.ask(&ask.clone().dpop(&token, &old)), 401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof");
-        gated.untouched(0, &what);
-        let proof = service.proof(&key, &ask, &token, "p1");
-        assert_eq!(service.ask(&ask.clone().dpop(&token, &proof)).status, 200, "{} {}", what.method, what.path);
-        let reads = gated.provider.reads();
+        endpoint.expect(&service.send(&req.clone().dpop(&token, &old)), 401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof");
+        fixture.assert_untouched(0, &endpoint);
+        let proof = service.proof(&key, &req, &token, "p1");
+        assert_eq!(service.send(&req.clone().dpop(&token, &proof)).status, 200, "{} {}", endpoint.method, endpoint.path);
+        let reads = fixture.provider.reads();
         service.forget();
-        what.expect(&service.ask(&ask.dpop(&token, &proof)), 401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof");
+        endpoint.expect(&service.send(&req.dpop(&token, &proof)), 401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof");
         let event = service.event();
         assert_eq!((&event["code"], &event["subject"]), (&json!("DPOP_PROOF_REPLAYED"), &json!("alice")));
-        assert_eq!((service.asked(Party::Bao).len(), gated.provider.reads()), (0, reads));
+        assert_eq!((service.requests_to(Upstream::Bao).len(), fixture.provider.reads()), (0, reads));
         assert_eq!(service.metric("anti_replay_total"), 2.0);
     }
 }
 
 #[test]
-fn a_pdp_that_denies_or_is_down_lets_nothing_through_but_the_look_at_the_metadata() {
-    for what in end_points() {
-        let looks = usize::from(what.has_secret());
-        let gated = Gated::new(&[]);
-        gated.service.judge(|_| json!({"decision": false}));
-        what.expect(&gated.service.alice(&what.ask()), 403, "SECRET_AUTHZ_FAILED", "access_denied");
-        gated.untouched(looks, &what);
-        assert_eq!(gated.service.asked(Party::Pdp).len(), 2, "its metadata, and the question");
+fn pdp_denial_or_outage_allows_only_metadata_read() {
+    for endpoint in endpoints() {
+        let metadata_reads = usize::from(endpoint.has_secret());
+        let fixture = Fixture::new(&[]);
+        fixture.service.decide(|_| json!({"decision": false}));
+        endpoint.expect(&fixture.service.alice(&endpoint.request()), 403, "SECRET_AUTHZ_FAILED", "access_denied");
+        fixture.assert_untouched(metadata_reads, &endpoint);
+        assert_eq!(fixture.service.requests_to(Upstream::Pdp).len(), 2, "discovery and one evaluation");
 
-        let gated = Gated::new(&[]);
-        gated.service.down(Party::Pdp);
-        what.expect(&gated.service.alice(&what.ask()), 503, "PDP_UNREACHABLE", "temporarily_unavailable");
-        gated.untouched(looks, &what);
-        assert_eq!(gated.service.metric("pdp_error_total"), 1.0);
+        let fixture = Fixture::new(&[]);
+        fixture.service.down(Upstream::Pdp);
+        endpoint.expect(&fixture.service.alice(&endpoint.request()), 503, "PDP_UNREACHABLE", "temporarily_unavailable");
+        fixture.assert_untouched(metadata_reads, &endpoint);
+        assert_eq!(fixture.service.metric("pdp_error_total"), 1.0);
     }
 }
 
 #[test]
-fn a_provider_that_is_down_is_a_failure_of_the_provider() {
-    for what in end_points().iter().filter(|what| what.has_uri() && !what.is_of_fake_provider()) {
+fn provider_outage_returns_502() {
+    for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_uri() && !endpoint.is_of_fake_provider()) {
         for more in [&[][..], OPEN] {
-            let gated = Gated::new(more);
-            gated.service.down(Party::Bao);
-            what.expect(&gated.service.alice(&what.ask()), 502, "SERVER_UNREACHABLE", "transport");
+            let fixture = Fixture::new(more);
+            fixture.service.down(Upstream::Bao);
+            endpoint.expect(&fixture.service.alice(&endpoint.request()), 502, "SERVER_UNREACHABLE", "transport");
         }
     }
 }
 
-/// A disk for the audit, which can be full.
+/// An audit sink that simulates a full disk while its flag is set.
 #[derive(Clone, Default)]
 struct Disk(Arc<AtomicBool>);
 
@@ -311,97 +312,97 @@ impl Sink for Disk {
 }
 
 #[test]
-fn while_an_audit_that_is_required_fails_every_end_point_refuses() {
-    for what in end_points() {
+fn every_endpoint_rejects_while_required_audit_fails() {
+    for endpoint in endpoints() {
         let (disk, provider) = (Disk::default(), FakeProvider::default());
         let service = Service::with(&[("AUDIT_REQUIRED", "true")], |enforcer, _| {
             enforcer.providers(providers(&["yaml"], &provider)).sink(disk.clone())
         });
         service.put("app", json!({"token": "canary-value"}));
         service.forget();
-        let gated = Gated { service, provider };
+        let fixture = Fixture { service, provider };
         disk.0.store(true, Ordering::Relaxed);
-        what.expect(&gated.service.ask(&what.ask()), 401, "TOKEN_MISSING", "unauthorized");
-        what.expect(&gated.service.alice(&what.ask()), 503, "AUDIT_FAILED", "temporarily_unavailable");
-        gated.untouched(0, &what);
-        // The refusal's own event shows that the disk has room again.
+        endpoint.expect(&fixture.service.send(&endpoint.request()), 401, "TOKEN_MISSING", "unauthorized");
+        endpoint.expect(&fixture.service.alice(&endpoint.request()), 503, "AUDIT_FAILED", "temporarily_unavailable");
+        fixture.assert_untouched(0, &endpoint);
+        // The next request is still rejected, but writing its event shows that the sink has recovered.
         disk.0.store(false, Ordering::Relaxed);
-        what.expect(&gated.service.alice(&what.ask()), 503, "AUDIT_FAILED", "temporarily_unavailable");
-        assert_eq!(gated.service.alice(&what.ask()).status, 200, "{} {}", what.method, what.path);
+        endpoint.expect(&fixture.service.alice(&endpoint.request()), 503, "AUDIT_FAILED", "temporarily_unavailable");
+        assert_eq!(fixture.service.alice(&endpoint.request()).status, 200, "{} {}", endpoint.method, endpoint.path);
     }
 }
 
 #[test]
-fn the_issuer_being_down_lets_nobody_in() {
-    for what in end_points() {
-        let gated = Gated::new(&[]);
-        gated.service.down(Party::Issuer);
-        let answer = gated.service.alice(&what.ask());
-        assert_eq!(answer.refusal(), (503, "KEYS_UNREACHABLE"), "{} {}", what.method, what.path);
+fn issuer_outage_without_cached_keys_rejects_all_requests() {
+    for endpoint in endpoints() {
+        let fixture = Fixture::new(&[]);
+        fixture.service.down(Upstream::Issuer);
+        let answer = fixture.service.alice(&endpoint.request());
+        assert_eq!(answer.error(), (503, "KEYS_UNREACHABLE"), "{} {}", endpoint.method, endpoint.path);
         assert!(answer.header("retry-after").is_some_and(|time| time.parse::<u64>().unwrap() > 0));
-        gated.untouched(0, &what);
+        fixture.assert_untouched(0, &endpoint);
     }
 }
 
 #[test]
-fn forty_five_minutes_without_the_issuer_keep_nobody_out_who_has_a_token() {
-    let gated = Gated::new(&[]);
-    let service = &gated.service;
+fn valid_tokens_work_through_45_minute_issuer_outage() {
+    let fixture = Fixture::new(&[]);
+    let service = &fixture.service;
     let token = service.token(json!({}));
-    service.ask(&Ask::value(APP).bearer(&token)).ok();
-    service.down(Party::Issuer);
+    service.send(&TestRequest::value(APP).bearer(&token)).ok();
+    service.down(Upstream::Issuer);
     for _ in 0..45 {
         service.pass(60);
-        service.ask(&Ask::value(APP).bearer(&token)).ok();
-        // One that nobody has seen yet.
-        service.alice(&Ask::value(APP)).ok();
+        service.send(&TestRequest::value(APP).bearer(&token)).ok();
+        // A token that the service hasn't seen before.
+        service.alice(&TestRequest::value(APP)).ok();
     }
-    let answer = service.ask(&Ask::get("/api/secrets/events").bearer(&token));
-    assert!(answer.events.unwrap().lasts() >= Some(std::time::Duration::from_secs(30)), "streams go on as well");
+    let answer = service.send(&TestRequest::get("/api/secrets/events").bearer(&token));
+    assert!(answer.events.unwrap().lasts() >= Some(std::time::Duration::from_secs(30)), "streams keep working too");
 }
 
 #[test]
-fn the_probes_ask_for_no_token() {
+fn probes_require_no_token() {
     let service = Service::new(&[]);
-    assert_eq!(service.ask(&Ask::get("/healthz")).ok(), json!({"status": "ok"}));
-    assert_eq!(service.ask(&Ask::get("/readyz")).ok(), json!({"status": "ready"}));
-    let metrics = service.ask(&Ask::get("/metrics"));
+    assert_eq!(service.send(&TestRequest::get("/healthz")).ok(), json!({"status": "ok"}));
+    assert_eq!(service.send(&TestRequest::get("/readyz")).ok(), json!({"status": "ready"}));
+    let metrics = service.send(&TestRequest::get("/metrics"));
     assert_eq!(metrics.header("content-type"), Some("text/plain; version=0.0.4; charset=utf-8"));
     assert!(metrics.ok().as_str().unwrap().contains("secrets_decisions_total{effect=\"deny\"} 0\n"));
-    assert_eq!(service.ask(&Ask::get("/openapi.json")).ok()["openapi"], "3.1.0");
+    assert_eq!(service.send(&TestRequest::get("/openapi.json")).ok()["openapi"], "3.1.0");
     service.state.borrow_mut().bao.seal();
-    assert_eq!(service.ask(&Ask::get("/healthz")).status, 200, "the service itself runs");
+    assert_eq!(service.send(&TestRequest::get("/healthz")).status, 200, "the service itself is alive");
     service.forget();
-    assert_eq!(service.ask(&Ask::get("/readyz")).status, 200, "it was asked for a moment ago");
-    assert_eq!(service.asked(Party::Bao).len(), 0, "and so nobody can have OpenBao asked without end");
+    assert_eq!(service.send(&TestRequest::get("/readyz")).status, 200, "the recent result is cached");
+    assert_eq!(service.requests_to(Upstream::Bao).len(), 0, "probes must not be able to flood OpenBao");
     service.pass(1);
-    assert_eq!(service.ask(&Ask::get("/readyz")).refusal(), (503, "SERVER_SEALED"));
-    service.down(Party::Bao);
+    assert_eq!(service.send(&TestRequest::get("/readyz")).error(), (503, "SERVER_SEALED"));
+    service.down(Upstream::Bao);
     service.pass(1);
-    assert_eq!(service.ask(&Ask::get("/readyz")).refusal(), (503, "SERVER_UNREACHABLE"));
+    assert_eq!(service.send(&TestRequest::get("/readyz")).error(), (503, "SERVER_UNREACHABLE"));
 }
 
-/// One request with every fault, which are mended one after the other: each time the next of the order is told.
+/// Starts with a request that fails every check and fixes one problem at a time. Each fix must reveal the next error.
 #[test]
-fn of_several_faults_the_first_in_the_order_of_the_checks_is_told() {
-    let gated = Gated::new(&[]);
-    let service = &gated.service;
+fn first_failing_check_determines_error() {
+    let fixture = Fixture::new(&[]);
+    let service = &fixture.service;
     let (key, other) = (Key::ed(7), Key::ed(8));
     let claims = json!({"cnf": {"jkt": key.thumbprint()}});
     let token = |more: Value| service.token(support::keys::with(claims.clone(), more));
-    let good = Ask::value(APP);
+    let good = TestRequest::value(APP);
     let used = |token: &str| {
         let proof = service.proof(&key, &good, token, "used");
-        service.judge(|_| json!({"decision": true}));
-        service.ask(&good.clone().dpop(token, &proof));
-        service.judge(|_| json!({"decision": false}));
+        service.decide(|_| json!({"decision": true}));
+        service.send(&good.clone().dpop(token, &proof));
+        service.decide(|_| json!({"decision": false}));
         proof
     };
     let faulty = json!({"exp": service.wall() - 60, "aud": "billing", "scope": "secrets.write"});
-    let expect = |uri: &str, token: &str, proof: &str, refusal: (u16, &str, &str)| {
-        let answer = service.ask(&Ask::value(uri).dpop(token, proof));
+    let expect = |uri: &str, token: &str, proof: &str, rejection: (u16, &str, &str)| {
+        let answer = service.send(&TestRequest::value(uri).dpop(token, proof));
         let text = |name: &str| answer.body[name].as_str().unwrap();
-        assert_eq!((answer.status, text("code"), text("error")), refusal);
+        assert_eq!((answer.status, text("code"), text("error")), rejection);
     };
     let expired = token(faulty);
     let moved = service.proof(&other, &good, &expired, "p");
@@ -415,7 +416,7 @@ fn of_several_faults_the_first_in_the_order_of_the_checks_is_told() {
     expect(APP, &elsewhere, &proof, (403, "SECRET_AUTHZ_FAILED", "invalid_audience"));
     let weak = token(json!({"scope": "secrets.write"}));
     let good_token = token(json!({}));
-    // A proof is of one key, whatever the token: used with a good one, it is used for every other too.
+    // Replay detection is per key, not per token: a `jti` used with one token is spent for all others too.
     used(&good_token);
     let proof = service.proof(&key, &good, &weak, "used");
     expect(APP, &weak, &proof, (403, "SECRET_AUTHZ_FAILED", "insufficient_scope"));
@@ -423,24 +424,24 @@ fn of_several_faults_the_first_in_the_order_of_the_checks_is_told() {
     expect(APP, &good_token, &proof, (401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof"));
     let proof = service.proof(&key, &good, &good_token, "new");
     expect(APP, &good_token, &proof, (403, "SECRET_AUTHZ_FAILED", "access_denied"));
-    service.judge(|_| json!({"decision": true}));
-    let proof = service.proof(&key, &Ask::value("openbao+kv2://secret/absent"), &good_token, "last");
+    service.decide(|_| json!({"decision": true}));
+    let proof = service.proof(&key, &TestRequest::value("openbao+kv2://secret/absent"), &good_token, "last");
     expect("openbao+kv2://secret/absent", &good_token, &proof, (404, "SECRET_NOT_FOUND", "caller"));
 }
 
 #[test]
-fn each_refusal_is_on_record_once() {
-    for what in end_points().iter().filter(|what| what.has_uri()) {
-        let gated = Gated::new(&[]);
-        let service = &gated.service;
+fn each_rejection_is_audited_once() {
+    for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_uri()) {
+        let fixture = Fixture::new(&[]);
+        let service = &fixture.service;
         let told = |event: &Value| json!([event["event"], event["effect"], event["code"], event["subject"]]);
-        service.ask(&what.about("other/app"));
-        service.ask(&what.ask());
-        service.ask(&what.ask().bearer(&service.token(json!({"aud": "billing"}))));
-        service.judge(|_| json!({"decision": false}));
-        service.alice(&what.ask());
-        service.down(Party::Pdp);
-        service.alice(&what.ask());
+        service.send(&endpoint.about("other/app"));
+        service.send(&endpoint.request());
+        service.send(&endpoint.request().bearer(&service.token(json!({"aud": "billing"}))));
+        service.decide(|_| json!({"decision": false}));
+        service.alice(&endpoint.request());
+        service.down(Upstream::Pdp);
+        service.alice(&endpoint.request());
         let events: Vec<_> = service.events().iter().map(told).collect();
         let deny = |code, subject| json!(["SECRET_DENY", "deny", code, subject]);
         assert_eq!(
@@ -453,8 +454,8 @@ fn each_refusal_is_on_record_once() {
                 json!(["SECRET_ERROR", "error", "PDP_UNREACHABLE", "alice"]),
             ],
             "{} {}",
-            what.method,
-            what.path
+            endpoint.method,
+            endpoint.path
         );
     }
 }

@@ -1,4 +1,4 @@
-//! What goes on record: the fields, references, bounds, sinks that fail, sampling, and subscribers.
+//! The audit log: event fields, resource references, size limits, failing sinks, sampling and subscribers.
 
 use crate::support::{caller, lookup};
 
@@ -29,11 +29,11 @@ fn permit(audit: &Audit) -> Event {
     audit.event(Kind::Permit, Effect::Permit, Purpose::Execute, &caller(), Some(URI), NOW)
 }
 
-/// Keeps the JSON of what it gets, as any sink would write it.
+/// A sink that stores each event as JSON.
 #[derive(Clone, Default)]
-struct Kept(Arc<Mutex<Vec<String>>>);
+struct RecordingSink(Arc<Mutex<Vec<String>>>);
 
-impl Sink for Kept {
+impl Sink for RecordingSink {
     fn record(&self, event: &Event) -> Result<(), SinkFailed> {
         self.0.lock().unwrap().push(serde_json::to_string(event).unwrap());
         Ok(())
@@ -41,9 +41,9 @@ impl Sink for Kept {
 }
 
 #[test]
-fn an_event_has_the_fields_of_the_contract() {
-    let kept = Kept::default();
-    let audit = audit().with_sink(kept.clone());
+fn event_has_documented_fields() {
+    let sink = RecordingSink::default();
+    let audit = audit().with_sink(sink.clone());
     let mut event = audit.event(Kind::Rotated, Effect::Permit, Purpose::Rotate, &caller(), Some(URI), NOW);
     event.decision_id = Some("decision-1".into());
     event.policy_version = Some("7".into());
@@ -51,7 +51,7 @@ fn an_event_has_the_fields_of_the_contract() {
     event.code = Some("CAS_CONFLICT");
     audit.record(event);
 
-    let json: serde_json::Value = serde_json::from_str(&kept.0.lock().unwrap()[0]).unwrap();
+    let json: serde_json::Value = serde_json::from_str(&sink.0.lock().unwrap()[0]).unwrap();
     let expected = serde_json::json!({
         "event": "SECRET_ROTATED",
         "ts": "2026-01-01T00:00:00.042Z",
@@ -78,7 +78,7 @@ fn an_event_has_the_fields_of_the_contract() {
 }
 
 #[test]
-fn what_is_not_known_is_left_out_and_a_certificate_has_its_own_field() {
+fn unknown_fields_are_omitted_and_certificate_has_own_field() {
     let audit = audit();
     let mut caller = Caller::anonymous();
     caller.sender_key = Some(SenderKey::CertificateThumbprint("x5t".into()));
@@ -93,8 +93,8 @@ fn what_is_not_known_is_left_out_and_a_certificate_has_its_own_field() {
 }
 
 #[test]
-fn references_are_what_another_implementation_computes() {
-    // By Python's hmac and base64.
+fn references_match_independent_implementation() {
+    // Expected values computed with Python's `hmac` and `base64`.
     let references = |salt: &str| References::new(Some(&salt.into()), [9; 32]);
     let short = references(SALT);
     assert_eq!(short.of(URI), "0Mdte39B7Bra3dUbTpiQYanz1Y6OJ2VkqtVsCAOhLv0");
@@ -108,8 +108,8 @@ fn references_are_what_another_implementation_computes() {
 }
 
 #[test]
-fn times_are_right_at_the_edges_of_the_calendar() {
-    // By GNU date.
+fn timestamps_handle_calendar_edge_cases() {
+    // Expected values computed with GNU `date`.
     for (seconds, text) in [
         (0, "1970-01-01T00:00:00.000Z"),
         (68_169_599, "1972-02-28T23:59:59.000Z"),
@@ -126,9 +126,9 @@ fn times_are_right_at_the_edges_of_the_calendar() {
 }
 
 #[test]
-fn no_caller_can_fill_a_disk_or_forge_a_line() {
-    let kept = Kept::default();
-    let audit = audit().with_sink(kept.clone());
+fn caller_input_is_truncated_and_cannot_forge_lines() {
+    let sink = RecordingSink::default();
+    let audit = audit().with_sink(sink.clone());
     let mut caller = caller();
     caller.subject = Some("ä".repeat(10_000));
     caller.token_jti = Some("a\n{\"event\":\"SECRET_PERMIT\"}\r\u{1b}[2J\u{85}\u{2028}\u{202e}z".into());
@@ -136,7 +136,7 @@ fn no_caller_can_fill_a_disk_or_forge_a_line() {
     event.kv_version = Some(KvVersion::Several((1..10_000).collect()));
     audit.record(event);
 
-    let line = kept.0.lock().unwrap()[0].clone();
+    let line = sink.0.lock().unwrap()[0].clone();
     assert!(!line.chars().any(|c| c.is_control() || matches!(c, '\u{2028}' | '\u{202e}')), "{line}");
     assert!(line.len() < 2000, "{}", line.len());
     let json: serde_json::Value = serde_json::from_str(&line).unwrap();
@@ -158,38 +158,38 @@ struct Panics;
 
 impl Sink for Panics {
     fn record(&self, _: &Event) -> Result<(), SinkFailed> {
-        panic!("a host's mistake")
+        panic!("a bug in the host's sink")
     }
 }
 
 #[test]
-fn a_sink_that_fails_is_counted_and_fails_nobody() {
-    let kept = Kept::default();
-    let audit = audit().with_sink(Broken).with_sink(Panics).with_sink(kept.clone());
+fn failing_sink_is_counted_and_does_not_affect_others() {
+    let sink = RecordingSink::default();
+    let audit = audit().with_sink(Broken).with_sink(Panics).with_sink(sink.clone());
     audit.record(permit(&audit));
-    assert_eq!(kept.0.lock().unwrap().len(), 1);
+    assert_eq!(sink.0.lock().unwrap().len(), 1);
     assert!(audit.metrics().render().contains("\naudit_sink_failed_total 2\n"));
 }
 
 #[test]
-fn of_permits_by_a_grant_one_in_n_is_on_record() {
-    let kept = Kept::default();
+fn cached_permits_are_sampled() {
+    let sink = RecordingSink::default();
     let settings = settings(&[("AUDIT_SAMPLE_CACHE_HIT_N", "3")]);
-    let audit = Audit::new(&settings, [1; 32]).with_sink(kept.clone());
+    let audit = Audit::new(&settings, [1; 32]).with_sink(sink.clone());
     let recorded: Vec<_> = (0..7).map(|_| audit.record_hit(permit(&audit))).collect();
     assert_eq!(recorded, [true, false, false, true, false, false, true]);
-    assert!(kept.0.lock().unwrap().iter().all(|line| line.contains("\"sampled\":3")));
+    assert!(sink.0.lock().unwrap().iter().all(|line| line.contains("\"sampled\":3")));
 
-    // What changes something, or fails, is never left out.
+    // Changes and failures are never sampled out.
     for kind in Kind::ALL.into_iter().filter(|kind| *kind != Kind::Permit) {
         let event = audit.event(kind, Effect::Permit, Purpose::Write, &caller(), None, NOW);
         assert!(audit.record_hit(event));
-        assert!(kept.0.lock().unwrap().last().unwrap().contains("\"sampled\":1"));
+        assert!(sink.0.lock().unwrap().last().unwrap().contains("\"sampled\":1"));
     }
 }
 
 #[test]
-fn the_newest_events_are_kept_and_can_be_leafed_through() {
+fn recent_events_are_retained_and_paginated() {
     let audit = audit();
     for number in 0..RECENT_EVENTS + 5 {
         let mut event = permit(&audit);
@@ -213,11 +213,11 @@ fn the_newest_events_are_kept_and_can_be_leafed_through() {
 }
 
 #[test]
-fn each_subscriber_gets_all_in_order_and_a_wait_that_is_dropped_loses_nothing() {
+fn subscribers_receive_events_in_order_and_next_is_cancel_safe() {
     let audit = audit();
     audit.record(permit(&audit));
     let (mut first, mut second) = (audit.subscribe(None), audit.subscribe(Some("elsewhere-0")));
-    // One from before it subscribed is for the second alone.
+    // Only the resuming subscriber receives the earlier event.
     assert_eq!(second.try_next().unwrap().recorded.sequence, 1);
     assert!(first.next().now_or_never().is_none() && second.next().now_or_never().is_none());
     audit.record(permit(&audit));
@@ -228,7 +228,7 @@ fn each_subscriber_gets_all_in_order_and_a_wait_that_is_dropped_loses_nothing() 
 }
 
 #[test]
-fn a_slow_subscriber_loses_the_oldest_and_is_told_how_many() {
+fn slow_subscriber_loses_oldest_events_and_gets_missed_count() {
     let audit = audit();
     let mut slow = audit.subscribe(None);
     for _ in 0..RECENT_EVENTS + 12 {
@@ -247,13 +247,13 @@ fn a_slow_subscriber_loses_the_oldest_and_is_told_how_many() {
 }
 
 #[test]
-fn a_subscriber_that_comes_back_goes_on_where_it_was() {
+fn subscriber_resumes_from_last_event_id() {
     let audit = audit();
     for _ in 0..5 {
         audit.record(permit(&audit));
     }
     let mut first = audit.subscribe(Some("elsewhere-3"));
-    // An id of another process: none of this one's is left out.
+    // Resuming with another process's ID delivers all of this process's events.
     let deliveries: Vec<_> = std::iter::from_fn(|| first.try_next()).collect();
     assert_eq!(
         deliveries.iter().map(|one| (one.recorded.sequence, one.missed)).collect::<Vec<_>>(),
@@ -261,7 +261,7 @@ fn a_subscriber_that_comes_back_goes_on_where_it_was() {
     );
     assert_eq!(audit.subscribe(Some(&deliveries[2].id)).try_next().unwrap().recorded.sequence, 4);
     assert!(audit.subscribe(Some(&deliveries[4].id)).try_next().is_none());
-    // The stream says where it stands before there is anything to tell, so that what comes in a break is not lost.
+    // The stream sends its position before any event, so that a client can reconnect without missing any.
     let text = audit.subscribe(None).to_server_sent_event();
     let id = text.strip_prefix("id: ").and_then(|text| text.strip_suffix("\n\n")).unwrap();
     audit.record(permit(&audit));
@@ -269,7 +269,7 @@ fn a_subscriber_that_comes_back_goes_on_where_it_was() {
 }
 
 #[test]
-fn threads_share_one_record() {
+fn concurrent_events_get_consecutive_sequence_numbers() {
     let audit = Arc::new(audit());
     let mut subscription = audit.subscribe(None);
     std::thread::scope(|scope| {
@@ -282,17 +282,17 @@ fn threads_share_one_record() {
 }
 
 #[test]
-fn neither_salt_nor_uri_is_shown_anywhere() {
-    let kept = Kept::default();
+fn salt_and_uri_never_appear_in_output() {
+    let sink = RecordingSink::default();
     let canary = settings(&[("TENANT_SALT", "canary-canary-canary")]);
-    let audit = Audit::new(&canary, [0; 32]).with_sink(kept.clone());
+    let audit = Audit::new(&canary, [0; 32]).with_sink(sink.clone());
     let uri = "openbao+kv2://secret/canary#canary";
     let event = audit.event(Kind::Permit, Effect::Permit, Purpose::Execute, &caller(), Some(uri), NOW);
     let mut shown = format!("{event:?} {audit:?} {:?} {canary:?}", audit.metrics());
     audit.record(event);
     shown += &format!("{:?}", audit.recent(None, 0, 10));
     shown += &audit.metrics().render();
-    shown += &kept.0.lock().unwrap().concat();
+    shown += &sink.0.lock().unwrap().concat();
     shown += &format!("{SinkFailed} {SinkFailed:?}");
     assert!(!shown.contains("canary"), "{shown}");
 }

@@ -1,10 +1,10 @@
-//! The metrics' text: the names, labels and buckets of the contract, and that no caller can make series.
+//! Metrics output: the documented names, labels and buckets, and bounded label cardinality.
 
 use std::time::Duration;
 
 use baokit_service::audit::{Effect, Metrics};
 
-/// The value of a series with these labels and no others.
+/// Returns the value of the series with exactly these labels.
 fn value(text: &str, name: &str, labels: &[(&str, &str)]) -> f64 {
     let is_it = |series: &str| {
         let (there, own) = series.split_once('{').unwrap_or((series, ""));
@@ -17,7 +17,7 @@ fn value(text: &str, name: &str, labels: &[(&str, &str)]) -> f64 {
 }
 
 #[test]
-fn names_types_labels_and_buckets_are_those_of_the_contract() {
+fn names_types_labels_and_buckets_match_documentation() {
     let metrics = Metrics::new(&["ours"]);
     metrics.decision(Effect::Permit);
     metrics.decision(Effect::Permit);
@@ -81,7 +81,7 @@ fn names_types_labels_and_buckets_are_those_of_the_contract() {
 }
 
 #[test]
-fn nobody_can_make_series_by_naming_providers() {
+fn unknown_provider_names_share_one_series() {
     let metrics = Metrics::default();
     for number in 0..1000 {
         metrics.provider_latency(&format!("made-up-{number}\"\n"), "read", Duration::ZERO);
@@ -95,7 +95,7 @@ fn nobody_can_make_series_by_naming_providers() {
 }
 
 #[test]
-fn an_unused_service_shows_its_counters_at_zero() {
+fn counters_start_at_zero() {
     let text = Metrics::default().render();
     assert_eq!(value(&text, "secrets_decisions_total", &[("effect", "deny")]), 0.0);
     assert_eq!(value(&text, "anti_replay_total", &[]), 0.0);

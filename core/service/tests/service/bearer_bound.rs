@@ -1,5 +1,5 @@
-//! Tokens that are bound to a key: proofs of possession (RFC 9449) and client certificates (RFC 8705), and every way in
-//! which neither is proved.
+//! Sender-constrained tokens: DPoP proofs (RFC 9449), client certificates (RFC 8705), and every way that their
+//! validation can fail.
 
 use crate::bearer::world;
 use crate::support::keys;
@@ -12,7 +12,7 @@ use baokit_service::{Code, Result};
 use base64ct::{Base64, Encoding};
 use keys::{Key, hash, with, without};
 use serde_json::{Value, json};
-use world::{START, World, claims, refusal, settings};
+use world::{START, World, claims, rejection, settings};
 
 const PUBLIC: (&str, &str) = ("SECRETS_PUBLIC_URL", "https://api.example/crud");
 
@@ -24,7 +24,7 @@ fn service() -> Bearer {
     Bearer::new(&settings(&[PUBLIC]))
 }
 
-/// A token that is bound to this key.
+/// Issues a token bound to `key`.
 fn bound_to(key: &Key) -> String {
     Key::ec(1).token("k1", &with(claims(), json!({"cnf": {"jkt": key.thumbprint()}})))
 }
@@ -40,7 +40,7 @@ fn proof_claims(token: &str) -> Value {
     })
 }
 
-/// What comes of a request with these headers and this certificate.
+/// Authenticates a request with the given headers and client certificate.
 fn present(
     bearer: &Bearer,
     authorization: &str,
@@ -53,16 +53,16 @@ fn present(
     world.run(bearer.authenticate(&world.host, &presented))
 }
 
-fn show(bearer: &Bearer, token: &str, proofs: &[&str]) -> Result<Authenticated> {
+fn authenticate(bearer: &Bearer, token: &str, proofs: &[&str]) -> Result<Authenticated> {
     present(bearer, &format!("DPoP {token}"), proofs, None)
 }
 
 #[test]
-fn a_bound_token_with_its_proof_is_accepted() {
+fn bound_token_with_valid_proof_is_accepted() {
     for key in [Key::ec(7), Key::ed(7), Key::rsa()] {
         let token = bound_to(&key);
         let proof = key.sign(&proof_header(&key), &proof_claims(&token));
-        let authenticated = show(&service(), &token, &[&proof]).unwrap();
+        let authenticated = authenticate(&service(), &token, &[&proof]).unwrap();
         let used = authenticated.proof.unwrap();
         assert_eq!((used.jkt.as_str(), used.jti.as_str()), (key.thumbprint().as_str(), "p1"));
         assert_eq!(used.until, Duration::from_secs(START + 60));
@@ -71,7 +71,7 @@ fn a_bound_token_with_its_proof_is_accepted() {
 }
 
 #[test]
-fn every_other_proof_is_refused() {
+fn invalid_proofs_are_rejected() {
     let key = Key::ec(7);
     let token = bound_to(&key);
     let header = |members: Value| key.sign(&with(proof_header(&key), members), &proof_claims(&token));
@@ -128,9 +128,9 @@ fn every_other_proof_is_refused() {
         (key.sign_texts(&proof_header(&key).to_string(), r#"{"jti":"a","jti":"b"}"#), "twice"),
     ];
     for (proof, reason) in &cases {
-        let (code, text) = refusal(show(&service(), &token, &[proof]));
+        let (code, text) = rejection(authenticate(&service(), &token, &[proof]));
         assert_eq!(code, Code::ProofInvalid, "{text}");
-        assert!(text.contains(reason), "{text} does not say {reason}");
+        assert!(text.contains(reason), "{text} does not contain {reason}");
     }
     for good in [
         at(START - 59),
@@ -138,39 +138,39 @@ fn every_other_proof_is_refused() {
         url("HTTPS://API.example:443/crud/api/secrets/valu%65?uri=y#z"),
         header(json!({"typ": "DPoP+JWT"})),
     ] {
-        assert!(show(&service(), &token, &[&good]).is_ok());
+        assert!(authenticate(&service(), &token, &[&good]).is_ok());
     }
 
     for proofs in [&[][..], &[good.as_str(), good.as_str()]] {
-        assert_eq!(refusal(show(&service(), &token, proofs)).0, Code::ProofInvalid);
+        assert_eq!(rejection(authenticate(&service(), &token, proofs)).0, Code::ProofInvalid);
     }
-    // Without a public URL there is nothing to compare with, least of all what the caller sends as Host.
-    let (code, text) = refusal(show(&Bearer::new(&settings(&[])), &token, &[&good]));
+    // Without a public URL, `htu` can't be checked: the `Host` header is not trusted.
+    let (code, text) = rejection(authenticate(&Bearer::new(&settings(&[])), &token, &[&good]));
     assert!(code == Code::ProofInvalid && text.contains("SECRETS_PUBLIC_URL is not set"), "{text}");
 }
 
 #[test]
-fn a_token_is_sent_as_what_it_is() {
+fn authorization_scheme_must_match_token_binding() {
     let key = Key::ec(7);
     let token = bound_to(&key);
     let proof = key.sign(&proof_header(&key), &proof_claims(&token));
-    // Bound, and sent as a bearer: with the proof or without.
+    // A bound token sent as a bearer token, with or without a proof.
     let header = format!("Bearer {token}");
     for proofs in [&[][..], &[proof.as_str()]] {
-        assert_eq!(refusal(present(&service(), &header, proofs, None)).0, Code::ProofInvalid);
+        assert_eq!(rejection(present(&service(), &header, proofs, None)).0, Code::ProofInvalid);
     }
-    // Not bound, and sent as if it were.
+    // An unbound token sent with the DPoP scheme.
     let plain = Key::ec(1).token("k1", &claims());
     let proof = key.sign(&proof_header(&key), &proof_claims(&plain));
-    let (code, text) = refusal(show(&service(), &plain, &[&proof]));
+    let (code, text) = rejection(authenticate(&service(), &plain, &[&proof]));
     assert!(code == Code::TokenInvalid && text.contains("cnf.jkt"), "{text}");
-    // A proof of another key, which is right in itself.
+    // A valid proof signed with a different key.
     let other = Key::ec(8);
     let proof = other.sign(&proof_header(&other), &proof_claims(&token));
-    assert_eq!(refusal(show(&service(), &token, &[&proof])).0, Code::SenderKeyMismatch);
+    assert_eq!(rejection(authenticate(&service(), &token, &[&proof])).0, Code::SenderKeyMismatch);
 }
 
-/// The shortest DER that looks like a certificate, told apart by its last byte.
+/// Returns the shortest DER that passes for a certificate. `number` makes it unique.
 fn der(number: u8) -> Vec<u8> {
     vec![0x30, 3, 2, 1, number]
 }
@@ -180,32 +180,32 @@ fn bound_to_certificate(number: u8) -> String {
 }
 
 #[test]
-fn a_certificate_is_the_one_of_the_token() {
-    let show = |token: &str, certificate: Option<&SenderKey>| {
+fn certificate_must_match_token_binding() {
+    let authenticate = |token: &str, certificate: Option<&SenderKey>| {
         present(&service(), &format!("Bearer {token}"), &[], certificate)
     };
     let settings = settings(&[]);
     let of = |number| certificate::of_request(&settings, Some(&der(number)), None, &[]).unwrap();
     let token = bound_to_certificate(1);
-    assert_eq!(show(&token, of(1).as_ref()).unwrap().caller.sender_key, of(1));
+    assert_eq!(authenticate(&token, of(1).as_ref()).unwrap().caller.sender_key, of(1));
     let wrong = SenderKey::Jkt(hash(&der(1)));
     for certificate in [None, of(2).as_ref(), Some(&wrong)] {
-        assert_eq!(refusal(show(&token, certificate)).0, Code::SenderKeyMismatch);
+        assert_eq!(rejection(authenticate(&token, certificate)).0, Code::SenderKeyMismatch);
     }
-    // A certificate that the token does not ask for binds nothing.
-    assert_eq!(show(&Key::ec(1).token("k1", &claims()), of(1).as_ref()).unwrap().caller.sender_key, None);
+    // The certificate is ignored if the token isn't bound to one.
+    assert_eq!(authenticate(&Key::ec(1).token("k1", &claims()), of(1).as_ref()).unwrap().caller.sender_key, None);
 
-    // Bound to both: both are proved.
+    // A token bound to both a key and a certificate requires both.
     let key = Key::ec(7);
     let both = json!({"cnf": {"jkt": key.thumbprint(), "x5t#S256": hash(&der(1))}});
     let token = Key::ec(1).token("k1", &with(claims(), both));
     let proof = key.sign(&proof_header(&key), &proof_claims(&token));
-    assert_eq!(refusal(self::show(&service(), &token, &[&proof])).0, Code::SenderKeyMismatch);
-    assert_eq!(refusal(show(&token, of(1).as_ref())).0, Code::ProofInvalid);
+    assert_eq!(rejection(self::authenticate(&service(), &token, &[&proof])).0, Code::SenderKeyMismatch);
+    assert_eq!(rejection(authenticate(&token, of(1).as_ref())).0, Code::ProofInvalid);
 }
 
 #[test]
-fn the_mode_asks_for_a_binding() {
+fn auth_mode_determines_required_binding() {
     let key = Key::ec(7);
     let certificate = SenderKey::CertificateThumbprint(hash(&der(1)));
     for (mode, plain, dpop, mtls) in [
@@ -217,7 +217,7 @@ fn the_mode_asks_for_a_binding() {
         let bearer = Bearer::new(&settings(&[PUBLIC, ("INBOUND_AUTH_MODE", mode)]));
         let token = bound_to(&key);
         let proof = key.sign(&proof_header(&key), &proof_claims(&token));
-        assert_eq!(show(&bearer, &token, &[&proof]).is_ok(), dpop, "{mode}");
+        assert_eq!(authenticate(&bearer, &token, &[&proof]).is_ok(), dpop, "{mode}");
         for (token, fits) in [(Key::ec(1).token("k1", &claims()), plain), (bound_to_certificate(1), mtls)] {
             let result = present(&bearer, &format!("Bearer {token}"), &[], Some(&certificate));
             assert_eq!(result.is_ok(), fits, "{mode}");
@@ -236,7 +236,7 @@ const CERTIFICATE: &str = "MIIBBjCBrAIBAjAKBggqhkjOPQQDAjAPMQ0wCwYDVQQDDARtdGxzM
 const THUMBPRINT: &str = "A4DtL2JmUMhAsvJj5tKyn64SqzmuXbMrJa0n761y5v0";
 
 #[test]
-fn the_certificate_of_rfc_8705_is_read_in_every_form() {
+fn rfc_8705_certificate_is_parsed_in_every_header_format() {
     let settings = settings(&[("FORWARDED_CLIENT_CERT_HEADER", "Client-Cert"), ("TRUSTED_PROXY_CIDRS", "10.0.0.0/8")]);
     let peer = "10.1.2.3".parse().ok();
     let expected = Ok(Some(THUMBPRINT.to_owned()));
@@ -299,7 +299,7 @@ fn the_certificate_of_rfc_8705_is_read_in_every_form() {
 }
 
 #[test]
-fn envoy_names_a_certificate_by_its_hash_and_several_are_refused() {
+fn envoy_header_must_have_exactly_one_hash() {
     let proxy = [("FORWARDED_CLIENT_CERT_HEADER", "X-Forwarded-Client-Cert"), ("TRUSTED_PROXY_CIDRS", "10.0.0.0/8")];
     let settings = settings(&proxy);
     let read = |header: &str| certificate::of_request(&settings, None, "10.1.2.3".parse().ok(), &[header]);
@@ -309,7 +309,7 @@ fn envoy_names_a_certificate_by_its_hash_and_several_are_refused() {
         ours.to_owned(),
         format!("By=spiffe://mesh/ns/a/sa/secrets;{ours}"),
         format!("By=a;By=b;{ours};Cert=\"-----BEGIN%20CERTIFICATE-----%0A\";{names}"),
-        // What a caller has sent is passed on, and names no certificate.
+        // Forwarded client input is harmless if it contains no hash.
         format!("Subject=\"open,By=a;{ours};{names}"),
         format!(":{CERTIFICATE}:,By=a;{ours}"),
     ] {
@@ -317,24 +317,24 @@ fn envoy_names_a_certificate_by_its_hash_and_several_are_refused() {
     }
     let other = format!("Hash={}", "00".repeat(32));
     for header in [
-        // From the caller, or another proxy.
+        // A second hash from the caller or another proxy.
         format!("{other},By=a;{ours}"),
         format!("{other};Subject=\"open,By=a;{ours};{names}"),
         format!("x{other},By=a;{ours}"),
-        // From the names in the caller's certificate.
+        // A second hash injected through the names in the caller's certificate.
         format!("By=a;{ours};URI=x,By=a;{other}"),
         format!("By=a;{ours};Subject=\"{other}\""),
     ] {
-        let (code, text) = refusal(read(&header));
+        let (code, text) = rejection(read(&header));
         assert!(code == Code::InvalidRequest && text.contains("several hashes"), "{header}: {text}");
     }
     for header in ["Hash=", "Hash=00", "Hash=xx;By=a", "By=a;URI=b"] {
-        assert_eq!(refusal(read(header)).0, Code::InvalidRequest, "{header}");
+        assert_eq!(rejection(read(header)).0, Code::InvalidRequest, "{header}");
     }
 }
 
 #[test]
-fn the_header_counts_from_a_trusted_proxy_alone() {
+fn certificate_header_is_accepted_only_from_trusted_proxy() {
     let settings =
         settings(&[("FORWARDED_CLIENT_CERT_HEADER", "Client-Cert"), ("TRUSTED_PROXY_CIDRS", "10.0.0.0/8, fd00::/8")]);
     let key = |number| Some(SenderKey::CertificateThumbprint(hash(&der(number))));
@@ -343,21 +343,21 @@ fn the_header_counts_from_a_trusted_proxy_alone() {
         let direct = direct.map(der);
         certificate::of_request(&settings, direct.as_deref(), peer.parse().ok(), headers)
     };
-    // The connection of a proxy has the proxy's own certificate.
+    // On a proxied connection, the TLS certificate is the proxy's and is ignored.
     for peer in ["10.1.2.3", "fd00::1", "::ffff:10.1.2.3"] {
         assert_eq!(of(None, peer, &[&header]).unwrap(), key(1), "{peer}");
         assert_eq!(of(Some(2), peer, &[&header]).unwrap(), key(1), "{peer}");
         assert_eq!(of(Some(2), peer, &[]).unwrap(), None, "{peer}");
-        assert_eq!(refusal(of(None, peer, &[&header, &header])).0, Code::InvalidRequest);
+        assert_eq!(rejection(of(None, peer, &[&header, &header])).0, Code::InvalidRequest);
     }
-    // Whoever else sends it changes nothing, not even with nonsense; an unknown peer is nobody.
+    // The header is ignored from other peers, even if it is malformed. A peer with no address is untrusted.
     for peer in ["192.0.2.1", "11.0.0.1", "::1", "unknown"] {
         for headers in [&[header.as_str()][..], &["nonsense"], &[&header, &header]] {
             assert_eq!(of(None, peer, headers).unwrap(), None, "{peer}");
             assert_eq!(of(Some(2), peer, headers).unwrap(), key(2), "{peer}");
         }
     }
-    // Where no header is configured, none is looked at.
+    // Headers are ignored unless a header name is configured.
     let plain = world::settings(&[("TRUSTED_PROXY_CIDRS", "10.0.0.0/8")]);
     assert_eq!(certificate::of_request(&plain, None, "10.1.2.3".parse().ok(), &[&header]).unwrap(), None);
 }

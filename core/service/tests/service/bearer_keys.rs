@@ -1,4 +1,4 @@
-//! The issuer's keys on virtual time: when they are fetched, by whom, how long they count, and what is never fetched.
+//! JWKS caching on virtual time: when keys are fetched, by which caller, when they expire, and which URLs are rejected.
 
 use crate::bearer::world;
 use crate::support::keys;
@@ -11,7 +11,7 @@ use baokit_service::policy::check_audience;
 use base64ct::Encoding as _;
 use keys::{Key, with};
 use serde_json::{Value, json};
-use world::{World, claims, refusal, service, settings};
+use world::{World, claims, rejection, service, settings};
 
 fn jwk(number: u8) -> Value {
     Key::ec(number).jwk_with(json!({"kid": format!("k{number}")}))
@@ -22,28 +22,28 @@ fn token(number: u8) -> String {
 }
 
 #[test]
-fn a_thousand_callers_at_the_start_cause_one_fetch() {
+fn concurrent_first_requests_share_one_fetch() {
     for wakes in [true, false] {
         let (world, bearer) = (World::new([jwk(1)]), service());
         world.state().delay = Duration::from_millis(300);
         if !wakes {
             world.isolate_tasks();
         }
-        // Different callers: none is spared by another's token. Twenty tokens, since signing takes its time.
+        // Use distinct tokens so that the token cache doesn't hide the effect, but only twenty, since signing is slow.
         let token = |number: usize| Key::ec(1).token("k1", &with(claims(), json!({"jti": number.to_string()})));
         let tokens: Vec<_> = (0..20).map(token).collect();
         let callers = world.run_all((0..1000).map(|number| world.authenticate(&bearer, &tokens[number % 20])));
         assert!(callers.iter().all(Result::is_ok));
         assert_eq!(world.fetches(), 1);
-        assert_eq!(world.asked().len(), 2, "and one look at the issuer's document");
+        assert_eq!(world.requested_urls().len(), 2, "plus one discovery request");
         assert_eq!(bearer.signatures_checked(), 20);
-        // Nobody waited for longer than it took, and a last look.
+        // No caller waited longer than the two requests plus one polling interval.
         assert!(world.elapsed() <= Duration::from_millis(630));
     }
 }
 
 #[test]
-fn a_thousand_callers_share_one_failure() {
+fn concurrent_requests_share_one_failure() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     world.state().down = true;
     let one = token(1);
@@ -52,17 +52,17 @@ fn a_thousand_callers_share_one_failure() {
         assert_eq!(error.code(), Code::KeysUnreachable);
         assert!(error.retry_after().is_some_and(|time| time <= Duration::from_secs(5)));
     }
-    assert_eq!(world.asked().len(), 1);
+    assert_eq!(world.requested_urls().len(), 1);
     world.state().down = false;
     world.pass(4);
     assert!(world.bearer(&bearer, &token(1)).is_err());
-    assert_eq!(world.asked().len(), 1, "not tried again for 5 s");
+    assert_eq!(world.requested_urls().len(), 1, "no retry for 5 s");
     world.pass(1);
     assert!(world.bearer(&bearer, &token(1)).is_ok());
 }
 
 #[test]
-fn who_hangs_up_has_the_issuer_asked_once_a_second_and_holds_up_nobody_else() {
+fn cancelled_requests_cause_one_fetch_per_second_without_blocking_others() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     world.state().delay = Duration::from_millis(300);
     let one = token(1);
@@ -71,26 +71,26 @@ fn who_hangs_up_has_the_issuer_asked_once_a_second_and_holds_up_nobody_else() {
         world.poll_once(&mut waiting);
         drop(waiting);
     }
-    assert_eq!(world.asked().len(), 1);
+    assert_eq!(world.requested_urls().len(), 1);
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     let now = world.elapsed();
     assert!((Duration::from_millis(1600)..Duration::from_secs(2)).contains(&now), "{now:?}");
 }
 
 #[test]
-fn a_caller_who_comes_back_costs_no_signature() {
+fn cached_token_skips_signature_verification() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     for second in 0..300 {
         assert!(world.bearer(&bearer, &token(1)).is_ok(), "after {second} s");
         world.pass(1);
     }
     assert_eq!(bearer.signatures_checked(), 1);
-    assert_eq!(world.fetches(), 10, "keys are fetched anew every 30 s of use");
-    assert_eq!(world.asked().len(), 20, "and each time the issuer's document");
+    assert_eq!(world.fetches(), 10, "keys are refreshed every 30 s while in use");
+    assert_eq!(world.requested_urls().len(), 20, "each refresh repeats discovery");
 }
 
 #[test]
-fn a_withdrawn_key_is_out_within_a_minute() {
+fn withdrawn_key_is_rejected_within_one_minute() {
     for busy in [true, false] {
         let (world, bearer) = (World::new([jwk(1)]), service());
         assert!(world.bearer(&bearer, &token(1)).is_ok());
@@ -101,49 +101,49 @@ fn a_withdrawn_key_is_out_within_a_minute() {
                 let _ = world.bearer(&bearer, &token(1));
             }
         }
-        let (code, text) = refusal(world.bearer(&bearer, &token(1)));
+        let (code, text) = rejection(world.bearer(&bearer, &token(1)));
         assert!(code == Code::TokenInvalid && text.contains("no key with the token's kid (k1)"), "{text}");
         assert!(world.bearer(&bearer, &token(2)).is_ok());
     }
 }
 
 #[test]
-fn a_verified_token_does_not_outlive_its_key() {
-    // The same name, another key: what was verified with the first counts no more.
+fn cached_token_does_not_outlive_its_key() {
+    // A different key under the same `kid` invalidates the tokens verified with the old one.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().keys = vec![with(jwk(2), json!({"kid": "k1"}))];
     world.pass(60);
-    assert!(refusal(world.bearer(&bearer, &token(1))).1.contains("signature"));
-    // The same key, for something else.
+    assert!(rejection(world.bearer(&bearer, &token(1))).1.contains("signature"));
+    // The same key with a different use, algorithm or ID.
     for other in [json!({"use": "enc"}), json!({"key_ops": ["sign"]}), json!({"alg": "ES384"}), json!({"kid": "k9"})] {
         let (world, bearer) = (World::new([jwk(1)]), service());
         assert!(world.bearer(&bearer, &token(1)).is_ok());
         world.state().keys = vec![with(jwk(1), other)];
         world.pass(60);
-        assert_eq!(refusal(world.bearer(&bearer, &token(1))).0, Code::TokenInvalid);
+        assert_eq!(rejection(world.bearer(&bearer, &token(1))).0, Code::TokenInvalid);
     }
 }
 
 #[test]
-fn without_the_issuer_known_keys_count_for_an_hour() {
+fn cached_keys_last_one_hour_during_issuer_outage() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().down = true;
     for second in (10..60 * 60).step_by(10) {
         world.pass(10);
-        // Callers who were seen before, and new ones.
+        // Both cached and new tokens are accepted.
         let new = Key::ec(1).token("k1", &with(claims(), json!({"jti": second.to_string()})));
         assert!(second % 600 > 0 || world.bearer(&bearer, &new).is_ok(), "after {second} s");
         assert!(world.bearer(&bearer, &token(1)).is_ok(), "after {second} s");
     }
-    assert_eq!(world.elapsed(), Duration::from_secs(60 * 60 - 10), "nobody waits");
-    assert!(world.asked().len() <= 2 + 125, "the issuer is asked every 30 s: {}", world.asked().len());
+    assert_eq!(world.elapsed(), Duration::from_secs(60 * 60 - 10), "no caller was delayed");
+    assert!(world.requested_urls().len() <= 2 + 125, "the issuer is queried every 30 s: {}", world.requested_urls().len());
     world.pass(9);
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.pass(1);
-    // Whether the key was withdrawn can't be known any more.
-    let (code, text) = refusal(world.bearer(&bearer, &token(1)));
+    // The cache has expired, so the key may have been withdrawn.
+    let (code, text) = rejection(world.bearer(&bearer, &token(1)));
     assert!(code == Code::KeysUnreachable && text.contains("issuer.example"), "{text}");
     world.state().down = false;
     world.pass(5);
@@ -151,7 +151,7 @@ fn without_the_issuer_known_keys_count_for_an_hour() {
 }
 
 #[test]
-fn a_key_that_is_withdrawn_in_an_outage_is_out_when_the_outage_ends_or_the_time_does() {
+fn key_withdrawn_during_outage_is_rejected_after_recovery_or_ttl() {
     for (setting, seconds) in [("3600", 3600), ("10m", 600), ("60", 60)] {
         for is_busy in [true, false] {
             let (world, bearer) = (World::new([jwk(1)]), Bearer::new(&settings(&[("AUTH_JWKS_TTL_S", setting)])));
@@ -165,10 +165,10 @@ fn a_key_that_is_withdrawn_in_an_outage_is_out_when_the_outage_ends_or_the_time_
             world.pass(9);
             assert!(world.bearer(&bearer, &token(1)).is_ok(), "{setting}");
             world.pass(1);
-            assert_eq!(refusal(world.bearer(&bearer, &token(1))).0, Code::KeysUnreachable, "{setting}");
+            assert_eq!(rejection(world.bearer(&bearer, &token(1))).0, Code::KeysUnreachable, "{setting}");
         }
     }
-    // The issuer comes back after 45 minutes, without the key.
+    // The issuer recovers after 45 minutes, without the old key.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().down = true;
@@ -179,12 +179,12 @@ fn a_key_that_is_withdrawn_in_an_outage_is_out_when_the_outage_ends_or_the_time_
     world.state().down = false;
     world.state().keys = vec![jwk(2)];
     world.pass(60);
-    assert_eq!(refusal(world.bearer(&bearer, &token(1))).0, Code::TokenInvalid);
+    assert_eq!(rejection(world.bearer(&bearer, &token(1))).0, Code::TokenInvalid);
     assert!(world.bearer(&bearer, &token(2)).is_ok());
 }
 
 #[test]
-fn an_issuer_that_hangs_holds_up_one_caller_at_a_time() {
+fn hung_issuer_blocks_one_caller_at_a_time() {
     let (world, bearer) = (World::new([jwk(1)]), Bearer::new(&settings(&[("AUTH_JWKS_TTL_S", "60")])));
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().delay = Duration::from_secs(3600);
@@ -194,18 +194,18 @@ fn an_issuer_that_hangs_holds_up_one_caller_at_a_time() {
     world.poll_once(&mut slow);
     let before = world.elapsed();
     assert!(world.bearer(&bearer, &token(1)).is_ok());
-    assert_eq!(world.elapsed(), before, "the others go on with keys that count");
+    assert_eq!(world.elapsed(), before, "other callers continue with the cached keys");
     assert!(world.run(slow).is_ok());
     assert_eq!(world.elapsed(), before + Duration::from_secs(5));
     world.pass(30);
     let before = world.elapsed();
-    let (code, text) = refusal(world.bearer(&bearer, &token(1)));
+    let (code, text) = rejection(world.bearer(&bearer, &token(1)));
     assert!(code == Code::KeysUnreachable && text.contains("5 s"), "{text}");
     assert_eq!(world.elapsed(), before + Duration::from_secs(5));
 }
 
 #[test]
-fn a_caller_who_goes_away_leaves_the_fetch_to_the_next() {
+fn next_caller_takes_over_cancelled_fetch() {
     let slow_issuer = || {
         let world = World::new([jwk(1)]);
         world.state().delay = Duration::from_secs(1);
@@ -221,7 +221,7 @@ fn a_caller_who_goes_away_leaves_the_fetch_to_the_next() {
     assert!(world.run(waits).is_ok());
     assert!(world.elapsed() <= Duration::from_secs(3));
 
-    // The one who is told of it goes away as well.
+    // The caller that takes over is cancelled too.
     let (world, bearer) = slow_issuer();
     let [mut gone, mut told, mut waits] = [(); 3].map(|()| Box::pin(world.authenticate(&bearer, &one)));
     for caller in [&mut gone, &mut told, &mut waits] {
@@ -233,51 +233,51 @@ fn a_caller_who_goes_away_leaves_the_fetch_to_the_next() {
     assert!(world.run(waits).is_ok());
     assert!(world.elapsed() <= Duration::from_secs(4));
 
-    // One that is held half-way loses its place, and what it brings at last counts no more: it is older.
+    // A stalled caller loses the fetch to the next one, and its late result is discarded as stale.
     let (world, bearer) = slow_issuer();
     let mut held = Box::pin(world.authenticate(&bearer, &one));
     world.poll_once(&mut held);
     world.pass(1);
-    world.poll_once(&mut held); // it has asked for the keys
+    world.poll_once(&mut held); // sends the JWKS request
     world.pass(6);
     let mut next = Box::pin(world.authenticate(&bearer, &one));
     world.poll_once(&mut next);
-    world.poll_once(&mut held); // it has its keys, and waits for newer ones
+    world.poll_once(&mut held); // receives stale keys and waits for the newer fetch
     world.state().keys = vec![jwk(2)];
     for late in world.run_all(vec![held, next]) {
-        assert_eq!(refusal(late).0, Code::TokenInvalid);
+        assert_eq!(rejection(late).0, Code::TokenInvalid);
     }
     assert!(world.bearer(&bearer, &token(2)).is_ok());
 }
 
 #[test]
-fn made_up_key_ids_cause_one_fetch_a_second_and_delay_nobodys_new_key() {
+fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
     let (world, bearer) = (World::new([jwk(1)]), service());
-    // The first request has just had the keys fetched: they are not fetched again for it.
-    assert!(refusal(world.bearer(&bearer, &token(2))).1.contains("k2"));
+    // The first request has just fetched the keys, so its unknown `kid` doesn't trigger a second fetch.
+    assert!(rejection(world.bearer(&bearer, &token(2))).1.contains("k2"));
     assert_eq!(world.fetches(), 1);
-    // A new key is known at once, also right after a token with a key that nobody has.
+    // A new key is picked up promptly, even right after a token with a bogus `kid`.
     let junk = |number: usize| Key::ec(1).token(&format!("x{number}"), &claims());
-    assert_eq!(refusal(world.bearer(&bearer, &junk(0))).0, Code::TokenInvalid);
+    assert_eq!(rejection(world.bearer(&bearer, &junk(0))).0, Code::TokenInvalid);
     world.state().keys = vec![jwk(1), jwk(2)];
     assert!(world.bearer(&bearer, &token(2)).is_ok());
     assert!(world.elapsed() <= Duration::from_secs(3));
-    // However many ask at once, and whatever for: one fetch in a second, and no wait for those whose key is known.
+    // Under a flood of unknown IDs, there is one fetch per second, and callers with a known key don't wait.
     let others: Vec<_> = (0..20).map(junk).collect();
     for second in 0..100 {
         let (before, began) = (world.fetches(), world.elapsed());
         assert!(world.bearer(&bearer, &token(1)).is_ok());
         assert_eq!(world.elapsed(), began);
         let callers = world.run_all((0..100).map(|number| world.authenticate(&bearer, &others[number % 20])));
-        // They can't take the places of all requests: most of them don't wait.
-        let codes: Vec<_> = callers.into_iter().map(|caller| refusal(caller).0).collect();
-        let judged = codes.iter().filter(|code| **code == Code::TokenInvalid).count();
-        assert!((1..=33).contains(&judged), "{second}: {judged}");
+        // Most of them fail fast, so that they can't occupy every request slot.
+        let codes: Vec<_> = callers.into_iter().map(|caller| rejection(caller).0).collect();
+        let waited = codes.iter().filter(|code| **code == Code::TokenInvalid).count();
+        assert!((1..=33).contains(&waited), "{second}: {waited}");
         assert!(codes.iter().all(|code| matches!(code, Code::TokenInvalid | Code::KeysUnreachable)));
         assert!(world.fetches() <= before + 2 && world.elapsed() <= began + Duration::from_secs(2), "{second}");
     }
     assert!(world.fetches() as u64 <= world.elapsed().as_secs() + 2, "{} in {:?}", world.fetches(), world.elapsed());
-    // One that answers slowly.
+    // The same limit applies when the issuer is slow.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().delay = Duration::from_secs(2);
@@ -290,20 +290,20 @@ fn made_up_key_ids_cause_one_fetch_a_second_and_delay_nobodys_new_key() {
     let waited = callers.into_iter().filter(|caller| caller.as_ref().is_err_and(|it| it.code() == Code::TokenInvalid));
     assert!(waited.count() <= 33 && world.elapsed() > began);
     drop(first);
-    // The issuer is away: the caller hears so, instead of that the token is wrong.
+    // If the issuer is down, the error reports that instead of an invalid token.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().down = true;
-    assert_eq!(refusal(world.bearer(&bearer, &token(2))).0, Code::KeysUnreachable);
-    assert!(world.bearer(&bearer, &token(1)).is_ok(), "which harms nobody else");
+    assert_eq!(rejection(world.bearer(&bearer, &token(2))).0, Code::KeysUnreachable);
+    assert!(world.bearer(&bearer, &token(1)).is_ok(), "known keys still work");
     world.state().down = false;
     world.state().keys.push(jwk(2));
     world.pass(5);
-    assert!(world.bearer(&bearer, &token(2)).is_ok(), "and is asked again when it may be back");
+    assert!(world.bearer(&bearer, &token(2)).is_ok(), "the fetch is retried after the backoff");
 }
 
 #[test]
-fn a_key_set_is_read_with_care() {
+fn unusable_keys_and_malformed_key_sets_are_rejected() {
     let unusable = [
         json!({"kty": "oct", "k": "AAAA", "kid": "k1"}),
         json!({"kty": "EC", "crv": "P-384", "x": "AA", "y": "AA", "kid": "k1"}),
@@ -322,43 +322,43 @@ fn a_key_set_is_read_with_care() {
         with(jwk(1), json!({"kid": 1})),
     ];
     let world = World::new(unusable.clone());
-    let (_, text) = refusal(world.bearer(&service(), &token(1)));
+    let (_, text) = rejection(world.bearer(&service(), &token(1)));
     assert!(text.contains("the issuer's key with the token's kid contains a private key"), "{text}");
-    assert_eq!(world.fetches(), 1, "a key that can't be used is no unknown one");
-    // They don't hide the one that can be used.
+    assert_eq!(world.fetches(), 1, "an unusable key doesn't trigger a refetch");
+    // Unusable keys don't shadow a usable one.
     let world = World::new(unusable.into_iter().chain([jwk(1)]));
     assert!(world.bearer(&service(), &token(1)).is_ok());
-    // Of several with one name, four are tried.
+    // At most four keys with the same `kid` are tried.
     let named = |number: u8| with(jwk(number), json!({"kid": "k1"}));
     assert!(World::new([4, 3, 2, 1].map(named)).bearer(&service(), &token(1)).is_ok());
     assert!(World::new([5, 4, 3, 2, 1].map(named)).bearer(&service(), &token(1)).is_err());
-    // No keys: all were withdrawn.
-    assert_eq!(refusal(World::new([]).bearer(&service(), &token(1))).0, Code::TokenInvalid);
-    assert_eq!(refusal(World::new((0..101).map(|_| jwk(1))).bearer(&service(), &token(1))).0, Code::KeysUnreachable);
+    // An empty set means that all keys were withdrawn.
+    assert_eq!(rejection(World::new([]).bearer(&service(), &token(1))).0, Code::TokenInvalid);
+    assert_eq!(rejection(World::new((0..101).map(|_| jwk(1))).bearer(&service(), &token(1))).0, Code::KeysUnreachable);
 
     for body in ["", "[]", "{}", r#"{"keys":{}}"#, r#"{"keys":[],"keys":[]}"#, &" ".repeat(256 * 1024 + 1)] {
         let world = World::new([]);
         world.state().body = Some(body.to_owned());
-        assert_eq!(refusal(world.bearer(&service(), &token(1))).0, Code::KeysUnreachable, "{}", body.len());
+        assert_eq!(rejection(world.bearer(&service(), &token(1))).0, Code::KeysUnreachable, "{}", body.len());
     }
     for status in [204, 302, 307, 404, 500] {
         let world = World::new([jwk(1)]);
         world.state().status = status;
-        let (code, text) = refusal(world.bearer(&service(), &token(1)));
+        let (code, text) = rejection(world.bearer(&service(), &token(1)));
         assert!(code == Code::KeysUnreachable && text.contains("issuer.example"), "{text}");
-        assert_eq!(world.asked().len(), 1);
+        assert_eq!(world.requested_urls().len(), 1);
     }
 }
 
 #[test]
-fn weak_and_huge_rsa_keys_count_for_nothing() {
+fn weak_and_oversized_rsa_keys_are_rejected() {
     for (bits, fits) in [(1024, false), (2040, false), (2048, true), (4096, true), (4104, false), (16_384, false)] {
         let mut modulus = vec![0x80; bits / 8];
         modulus[bits / 8 - 1] = 1;
         let jwk = json!({"kty": "RSA", "kid": "r", "n": keys::encode(&modulus), "e": "AQAB"});
         let token = Key::rsa().token("r", &claims());
-        let (_, text) = refusal(World::new([jwk]).bearer(&service(), &token));
-        // A key that counts is tried, and one that does not is not there.
+        let (_, text) = rejection(World::new([jwk]).bearer(&service(), &token));
+        // Only keys of an acceptable size reach signature verification.
         assert_eq!(text.contains("signature"), fits, "{bits}: {text}");
     }
     let answer = |members: Value| {
@@ -366,23 +366,23 @@ fn weak_and_huge_rsa_keys_count_for_nothing() {
         world.bearer(&service(), &Key::rsa().token("r", &claims()))
     };
     for e in ["AQ", "Ag", "__________8", "", "////"] {
-        let (_, text) = refusal(answer(json!({"e": e})));
+        let (_, text) = rejection(answer(json!({"e": e})));
         assert!(text.contains("the issuer's key with the token's kid"), "{e}: {text}");
     }
-    // Zero bytes in front, as some issuers write them, change nothing.
+    // Some issuers add leading zero bytes, which are ignored.
     let n = base64ct::Base64UrlUnpadded::decode_vec(Key::rsa().jwk()["n"].as_str().unwrap()).unwrap();
     assert!(answer(json!({"e": "AAEAAQ", "n": keys::encode(&[&[0], n.as_slice()].concat())})).is_ok());
-    let (_, text) = refusal(answer(json!({"n": PREDICTABLE})));
+    let (_, text) = rejection(answer(json!({"n": ROCA_MODULUS})));
     assert!(text.contains("CVE-2017-15361"), "{text}");
 }
 
 /// The product of two primes of the form k × M + 65537^a mod M, where M is the product of all primes up to 701.
-const PREDICTABLE: &str = "yxCGRYKONXPGG7ppuZfcqmV_YeDlnNufqy1GEjg30cgMsg_0Zcs0vI4z_xn13OurkyDA1258sLi7EaJ6If7fGmHNtm8TwTTAEp\
+const ROCA_MODULUS: &str = "yxCGRYKONXPGG7ppuZfcqmV_YeDlnNufqy1GEjg30cgMsg_0Zcs0vI4z_xn13OurkyDA1258sLi7EaJ6If7fGmHNtm8TwTTAEp\
      FXxPO9HYM-R6M5cL0Lgdn5WwCkzoHt2wat67ItswjBm_v5h4dkwsTBaONs2O7BqzINdoUpb-W7XXDZaXlGgrph71xniey7d8QOmlF42-Dz59xTWRHGJuvXzNmFS0\
      gjroPOGW0y6383_j4ZRF5GPD6B0nWzWEvWCijZ9bQkyiPE1NQcf6mw-8yi5jhLWkc6CSZykz78z_MSg4kt-x3wou_FIvVi6yKLywHLTYkSO-j8o-UW6nnS_Q";
 
 #[test]
-fn a_key_of_the_longer_curve_is_accepted() {
+fn p384_key_is_accepted() {
     // Signed by OpenSSL.
     let jwk = json!({
         "kid": "k1", "kty": "EC", "crv": "P-384", "x": "ybxCp-VLP3ZeqLNF-ehMGSy5TpQ6f2winwAsf0qICaReILaeCr9APZqH7p6KmIqO",
@@ -395,7 +395,7 @@ fn a_key_of_the_longer_curve_is_accepted() {
 }
 
 #[test]
-fn discovery_leads_nowhere_but_to_the_issuers_keys() {
+fn discovery_rejects_wrong_issuer_and_unsafe_jwks_uri() {
     for document in [
         json!({"jwks_uri": "https://keys.example/set?p=1"}),
         json!({"issuer": "https://issuer.example/", "jwks_uri": "https://keys.example/set?p=1"}),
@@ -413,31 +413,31 @@ fn discovery_leads_nowhere_but_to_the_issuers_keys() {
     ] {
         let world = World::new([jwk(1)]);
         world.state().document = document.clone();
-        let (code, text) = refusal(world.bearer(&service(), &token(1)));
+        let (code, text) = rejection(world.bearer(&service(), &token(1)));
         assert_eq!(code, Code::KeysUnreachable, "{document}: {text}");
-        assert_eq!(world.asked().len(), 1, "{document}");
+        assert_eq!(world.requested_urls().len(), 1, "{document}");
     }
-    // A configured address needs no discovery, and its issuer is checked none the less.
+    // A configured JWKS URL skips discovery, but `iss` is still checked.
     let at = ("AUTH_JWKS_URL", "https://keys.example/set");
     let world = World::new([]);
     world.state().body = Some(json!({"keys": [jwk(1)]}).to_string());
     assert!(world.bearer(&Bearer::new(&settings(&[at])), &token(1)).is_ok());
-    assert_eq!(world.asked(), ["https://keys.example:443/set"]);
+    assert_eq!(world.requested_urls(), ["https://keys.example:443/set"]);
     let other = Key::ec(1).token("k1", &with(claims(), json!({"iss": "https://other.example"})));
-    assert!(refusal(world.bearer(&Bearer::new(&settings(&[at])), &other)).1.contains("iss"));
-    // Without a configured issuer, whoever has the keys is one.
+    assert!(rejection(world.bearer(&Bearer::new(&settings(&[at])), &other)).1.contains("iss"));
+    // Without a configured issuer, any `iss` signed with these keys is accepted.
     let any = Bearer::new(&settings(&[at, ("OIDC_ISSUER", "")]));
     let caller = world.bearer(&any, &other).unwrap().caller;
     assert_eq!(caller.issuer.as_deref(), Some("https://other.example"));
-    // On this machine, http will do; elsewhere where a setting says so.
+    // Plain HTTP is allowed for localhost, and for other hosts with `AUTH_ALLOW_HTTP`.
     for (issuer, more) in [("http://localhost:8080/x", "0"), ("http://keycloak:8080/x", "1")] {
         let bearer = || Bearer::new(&settings(&[("OIDC_ISSUER", issuer), ("AUTH_ALLOW_HTTP", more)]));
         let token = Key::ec(1).token("k1", &with(claims(), json!({"iss": issuer})));
         let world = World::new([jwk(1)]);
         world.state().document = json!({"issuer": issuer, "jwks_uri": format!("{issuer}/keys")});
         assert!(world.bearer(&bearer(), &token).is_ok());
-        assert_eq!(world.asked(), [format!("{issuer}/.well-known/openid-configuration"), format!("{issuer}/keys")]);
-        // An issuer on this machine leads nobody to another one without TLS.
+        assert_eq!(world.requested_urls(), [format!("{issuer}/.well-known/openid-configuration"), format!("{issuer}/keys")]);
+        // A local issuer can't point to a remote plain-HTTP key set without that setting.
         let (world, bearer) = (World::new([jwk(1)]), bearer());
         world.state().document = json!({"issuer": issuer, "jwks_uri": "http://elsewhere.example/keys"});
         assert_eq!(world.bearer(&bearer, &token).is_ok(), more == "1");
@@ -445,7 +445,7 @@ fn discovery_leads_nowhere_but_to_the_issuers_keys() {
 }
 
 #[test]
-fn of_several_issuers_each_vouches_for_its_own_tokens_alone() {
+fn each_issuer_verifies_only_its_own_tokens() {
     let (one, two) = ("https://one.example/", "https://two.example/realms/x");
     let settings =
         settings(&[("OIDC_ISSUER", &format!("{one}, {two}")), ("SECRETS_AUDIENCE", "crud.secrets, api://crud")]);
@@ -453,17 +453,17 @@ fn of_several_issuers_each_vouches_for_its_own_tokens_alone() {
     world.state().issuers = vec![(one, jwk(1)), (two, with(jwk(2), json!({"kid": "k1"})))];
     let of = |number: u8, issuer: &str| Key::ec(number).token("k1", &with(claims(), json!({"iss": issuer})));
     assert!(world.bearer(&bearer, &of(1, one)).is_ok());
-    assert_eq!(world.asked().len(), 2, "the other one is not asked");
+    assert_eq!(world.requested_urls().len(), 2, "the other issuer is not queried");
     assert!(world.bearer(&bearer, &of(2, two)).is_ok());
-    let asked = world.asked().len();
+    let asked = world.requested_urls().len();
     for (number, issuer) in [(1, two), (2, one), (1, "https://one.example"), (1, "https://three.example"), (2, "")] {
-        assert_eq!(refusal(world.bearer(&bearer, &of(number, issuer))).0, Code::TokenInvalid, "{number} {issuer}");
+        assert_eq!(rejection(world.bearer(&bearer, &of(number, issuer))).0, Code::TokenInvalid, "{number} {issuer}");
     }
-    assert_eq!(world.asked().len(), asked, "whom nobody trusts causes no request");
-    // One that is away takes nobody else with it.
+    assert_eq!(world.requested_urls().len(), asked, "untrusted issuers cause no request");
+    // An outage of one issuer doesn't affect the other.
     let bearer = Bearer::new(&settings);
     world.state().issuers.remove(1);
-    assert_eq!(refusal(world.bearer(&bearer, &of(2, two))).0, Code::KeysUnreachable);
+    assert_eq!(rejection(world.bearer(&bearer, &of(2, two))).0, Code::KeysUnreachable);
     assert!(world.bearer(&bearer, &of(1, one)).is_ok());
     for (audience, fits) in [("crud.secrets", true), ("api://crud", true), ("crud", false)] {
         let caller =
@@ -476,19 +476,19 @@ fn of_several_issuers_each_vouches_for_its_own_tokens_alone() {
 }
 
 #[test]
-fn keys_that_were_withdrawn_by_moving_their_address_count_for_a_minute() {
+fn keys_at_previous_jwks_uri_expire_after_one_minute() {
     let (old, new) = (Key::ed(1), Key::ed(2));
     let world = World::new([old.jwk_with(json!({"kid": "k1"}))]);
     let bearer = service();
     let token = old.token("k1", &claims());
     world.bearer(&bearer, &token).unwrap();
-    // The old address goes on to answer with the key that was withdrawn.
+    // The old URL keeps serving the withdrawn key.
     world.state().document["jwks_uri"] = json!("https://keys.example/moved");
     world.state().moved = vec![new.jwk_with(json!({"kid": "k1"}))];
     for _ in 0..7 {
         world.pass(10);
         let _ = world.bearer(&bearer, &token);
     }
-    assert_eq!(refusal(world.bearer(&bearer, &token)).0, Code::TokenInvalid);
+    assert_eq!(rejection(world.bearer(&bearer, &token)).0, Code::TokenInvalid);
     world.bearer(&bearer, &new.token("k1", &claims())).unwrap();
 }

@@ -1,5 +1,5 @@
-//! The enforcer end to end: what a denial does not give away, the mount that is seen once, files,
-//! and what is on record when nobody waits.
+//! End-to-end enforcer tests: denials that leak nothing, the cached mount check, file access, and auditing of cancelled
+//! requests.
 
 use crate::support;
 
@@ -16,79 +16,79 @@ use serde_json::{Value, json};
 use support::keys::Key;
 use support::provider::{FakeProvider, Fault, providers};
 use support::scenario::World;
-use support::{APP, Ask, OPEN, Party, Service, Threaded};
+use support::{APP, TestRequest, OPEN, Upstream, Service, ThreadedHost};
 
 #[test]
-fn a_secret_that_is_not_there_and_one_that_is_denied_are_answered_alike() {
+fn missing_and_denied_secrets_get_identical_responses() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
-    service.judge(|question| json!({"decision": question["context"]["resource_attributes"]["owner"] == "alice"}));
-    let operations: [fn(&str) -> Ask; 6] = [
-        Ask::value,
-        |uri| Ask::write(uri, json!({"x": 1})),
-        |uri| Ask::delete("/api/secrets").query("uri", uri),
-        |uri| Ask::get("/api/secrets/versions").query("uri", uri),
-        |uri| Ask::get("/api/secrets/metadata/detail").query("uri", uri),
-        |uri| Ask::get("/api/secrets/keys").query("uri", uri),
+    service.decide(|question| json!({"decision": question["context"]["resource_attributes"]["owner"] == "alice"}));
+    let operations: [fn(&str) -> TestRequest; 6] = [
+        TestRequest::value,
+        |uri| TestRequest::write(uri, json!({"x": 1})),
+        |uri| TestRequest::delete("/api/secrets").query("uri", uri),
+        |uri| TestRequest::get("/api/secrets/versions").query("uri", uri),
+        |uri| TestRequest::get("/api/secrets/metadata/detail").query("uri", uri),
+        |uri| TestRequest::get("/api/secrets/keys").query("uri", uri),
     ];
     for operation in operations {
         let denied = service.alice(&operation(APP));
         let absent = service.alice(&operation("openbao+kv2://secret/no"));
-        assert_eq!(denied.refusal(), (403, "SECRET_AUTHZ_FAILED"));
+        assert_eq!(denied.error(), (403, "SECRET_AUTHZ_FAILED"));
         assert_eq!(
-            (denied.refusal(), &denied.body, &denied.headers),
-            (absent.refusal(), &absent.body, &absent.headers)
+            (denied.error(), &denied.body, &denied.headers),
+            (absent.error(), &absent.body, &absent.headers)
         );
     }
-    // What the look at the metadata showed reaches the PDP alone.
+    // The metadata read for authorization is sent only to the PDP.
     service.bao("POST", "secret/metadata/app", &json!({"custom_metadata": {"owner": "canary-owner"}}));
-    service.keep_secret("canary-owner");
-    assert_eq!(service.alice(&Ask::value(APP)).status, 403);
+    service.forbid_in_output("canary-owner");
+    assert_eq!(service.alice(&TestRequest::value(APP)).status, 403);
     service.bao("POST", "secret/metadata/app", &json!({"custom_metadata": {"owner": "alice"}}));
-    assert_eq!(service.alice(&Ask::value(APP)).status, 200);
+    assert_eq!(service.alice(&TestRequest::value(APP)).status, 200);
 }
 
 #[test]
-fn a_mount_is_seen_to_be_kv2_once_before_anything_else_is_asked_of_it() {
+fn mount_type_is_checked_once_before_first_use() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
     let look = "/v1/sys/internal/ui/mounts/secret";
-    let looks = || service.asked(Party::Bao).iter().filter(|seen| seen.target == look).count();
-    service.ask(&Ask::value(APP));
-    assert_eq!(looks(), 0, "nor for nobody");
-    assert_eq!(service.alice(&Ask::value(APP)).status, 200);
-    service.alice(&Ask::write(APP, json!({"x": 1})));
-    service.alice(&Ask::get("/api/secrets/metadata").query("mount", "secret"));
+    let looks = || service.requests_to(Upstream::Bao).iter().filter(|seen| seen.target == look).count();
+    service.send(&TestRequest::value(APP));
+    assert_eq!(looks(), 0, "unauthenticated requests trigger no check");
+    assert_eq!(service.alice(&TestRequest::value(APP)).status, 200);
+    service.alice(&TestRequest::write(APP, json!({"x": 1})));
+    service.alice(&TestRequest::get("/api/secrets/metadata").query("mount", "secret"));
     assert_eq!(looks(), 1);
-    let targets: Vec<_> = service.asked(Party::Bao).into_iter().map(|seen| seen.target).collect();
+    let targets: Vec<_> = service.requests_to(Upstream::Bao).into_iter().map(|seen| seen.target).collect();
     let asked: Vec<_> = targets.iter().filter(|target| !target.contains("lookup-self")).take(3).collect();
     assert_eq!(asked, [look, "/v1/secret/metadata/app", "/v1/secret/data/app"]);
 }
 
 #[test]
-fn a_mount_of_kv1_or_of_something_else_is_refused_before_it_is_used() {
-    let (service, judged) = (Service::open(), Service::new(&[]));
+fn non_kv2_mount_is_rejected_before_use() {
+    let (service, with_pdp) = (Service::open(), Service::new(&[]));
     assert_eq!(service.bao("POST", "old/app", &json!({"token": "canary-value"})).0, 204);
-    let asks = [
-        Ask::value("openbao+kv2://old/app"),
-        Ask::value("openbao+kv2://old/no"),
-        Ask::write("openbao+kv2://old/app", json!({"x": 1})),
-        Ask::delete("/api/secrets").query("uri", "openbao+kv2://old/app"),
-        Ask::get("/api/secrets/metadata").query("mount", "old"),
-        Ask::get("/api/secrets/search").query("mount", "old").query("q", "a"),
-        Ask::post("/api/secrets/copy", json!({"fromUri": "openbao+kv2://old/app", "toUri": APP})),
-        Ask::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": "openbao+kv2://old/app"})),
+    let reqs = [
+        TestRequest::value("openbao+kv2://old/app"),
+        TestRequest::value("openbao+kv2://old/no"),
+        TestRequest::write("openbao+kv2://old/app", json!({"x": 1})),
+        TestRequest::delete("/api/secrets").query("uri", "openbao+kv2://old/app"),
+        TestRequest::get("/api/secrets/metadata").query("mount", "old"),
+        TestRequest::get("/api/secrets/search").query("mount", "old").query("q", "a"),
+        TestRequest::post("/api/secrets/copy", json!({"fromUri": "openbao+kv2://old/app", "toUri": APP})),
+        TestRequest::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": "openbao+kv2://old/app"})),
     ];
-    for ask in asks {
-        assert_eq!(service.ask(&ask).refusal(), (400, "UNSUPPORTED_ENGINE"), "{ask:?}");
-        assert_eq!(judged.alice(&ask).refusal(), (400, "UNSUPPORTED_ENGINE"), "nor for the sake of the PDP: {ask:?}");
+    for req in reqs {
+        assert_eq!(service.send(&req).error(), (400, "UNSUPPORTED_ENGINE"), "{req:?}");
+        assert_eq!(with_pdp.alice(&req).error(), (400, "UNSUPPORTED_ENGINE"), "also with a PDP: {req:?}");
     }
-    for service in [&service, &judged] {
-        assert!(service.asked(Party::Bao).iter().all(|seen| !seen.target.starts_with("/v1/old/")));
+    for service in [&service, &with_pdp] {
+        assert!(service.requests_to(Upstream::Bao).iter().all(|seen| !seen.target.starts_with("/v1/old/")));
     }
-    let questions = &judged.state.borrow().questions;
+    let questions = &with_pdp.state.borrow().questions;
     assert!(questions.iter().all(|asked| !asked["resource"]["id"].as_str().unwrap().contains("://old/app")));
-    // A token that may not look goes on.
+    // The check is skipped if the token may not inspect the mount.
     let policy = r#"path "sys/internal/ui/mounts/*" { capabilities = ["deny"] }
                     path "secret/data/*" { capabilities = ["read"] }"#;
     service.bao("POST", "sys/policies/acl/blind", &json!({"policy": policy}));
@@ -102,72 +102,72 @@ fn a_mount_of_kv1_or_of_something_else_is_refused_before_it_is_used() {
         let value = service.world.run(enforcer.get_credentials(APP, &Caller::anonymous())).unwrap();
         assert_eq!(value.expose()["token"], "canary-value");
     }
-    let looks = service.asked(Party::Bao).iter().filter(|seen| seen.target.contains("/ui/mounts/")).count();
+    let looks = service.requests_to(Upstream::Bao).iter().filter(|seen| seen.target.contains("/ui/mounts/")).count();
     assert_eq!(looks, 1);
 }
 
 #[test]
-fn a_mount_that_can_not_be_looked_at_for_now_is_looked_at_again() {
+fn mount_check_is_retried_after_transient_failure() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
     service.state.borrow_mut().bao.seal();
-    assert_eq!(service.ask(&Ask::value(APP)).refusal(), (503, "SERVER_SEALED"));
+    assert_eq!(service.send(&TestRequest::value(APP)).error(), (503, "SERVER_SEALED"));
     service.state.borrow_mut().bao.unseal();
-    assert_eq!(service.ask(&Ask::value(APP)).status, 200);
+    assert_eq!(service.send(&TestRequest::value(APP)).status, 200);
 }
 
 #[test]
-fn files_are_guarded_by_name_before_anybody_is_asked() {
+fn file_allowlist_is_checked_before_authentication() {
     let there = FakeProvider::default();
     let more = [("FILE_ALLOWED_NAMES", "db-password, certs:key")];
     let service = Service::with(&more, |enforcer, _| enforcer.providers(providers(&["file"], &there)));
     for pointer in
         ["file:primary:other", "file:certs:db-password", "file:key", "file:nowhere:key", "FILE:primary:DB-PASSWORD"]
     {
-        let answer = service.ask(&Ask::value(pointer));
+        let answer = service.send(&TestRequest::value(pointer));
         assert_eq!(
-            (answer.refusal(), &answer.body["error"]),
+            (answer.error(), &answer.body["error"]),
             ((403, "SECRET_AUTHZ_FAILED"), &json!("access_denied")),
             "{pointer}"
         );
-        service.judge(|_| json!({"decision": false}));
-        let denied = service.alice(&Ask::value("file:db-password"));
-        assert_eq!((&answer.body, &answer.headers), (&denied.body, &denied.headers), "as a policy's denial is");
+        service.decide(|_| json!({"decision": false}));
+        let denied = service.alice(&TestRequest::value("file:db-password"));
+        assert_eq!((&answer.body, &answer.headers), (&denied.body, &denied.headers), "must look like a policy denial");
     }
     for pointer in
         ["file:..", "file:primary:..", "file:primary:../etc", "file:primary:.hidden", "file:a:b:c", "file:/etc/passwd"]
     {
-        assert_eq!(service.ask(&Ask::value(pointer)).refusal(), (400, "INVALID_POINTER"), "{pointer}");
+        assert_eq!(service.send(&TestRequest::value(pointer)).error(), (400, "INVALID_POINTER"), "{pointer}");
     }
     assert_eq!(
-        service.ask(&Ask::value("file:db-password")).refusal(),
+        service.send(&TestRequest::value("file:db-password")).error(),
         (401, "TOKEN_MISSING"),
-        "an allowed name goes on"
+        "an allowed name proceeds to authentication"
     );
     assert_eq!(there.reads(), 0);
-    service.judge(|_| json!({"decision": true}));
-    let read = service.alice(&Ask::value("file:db-password")).ok();
+    service.decide(|_| json!({"decision": true}));
+    let read = service.alice(&TestRequest::value("file:db-password")).ok();
     assert_eq!(
         (&read["uri"], &read["value"]["reference"]),
         (&json!("file:primary:db-password"), &json!("file:primary:db-password"))
     );
-    assert_eq!(service.alice(&Ask::value("file:certs:key")).status, 200);
-    let beside = service.alice(&Ask::value("file:certs:key").query("version", "1"));
-    assert_eq!(beside.refusal(), (400, "VERSION_NOT_ALLOWED"));
+    assert_eq!(service.alice(&TestRequest::value("file:certs:key")).status, 200);
+    let beside = service.alice(&TestRequest::value("file:certs:key").query("version", "1"));
+    assert_eq!(beside.error(), (400, "VERSION_NOT_ALLOWED"));
     assert_eq!(
-        service.alice(&Ask::value("file:certs:key").query("mount", "secret")).refusal(),
+        service.alice(&TestRequest::value("file:certs:key").query("mount", "secret")).error(),
         (400, "AMBIGUOUS_MOUNT")
     );
     assert_eq!(there.reads(), 2);
-    assert_eq!(service.asked(Party::Bao).len(), 0);
+    assert_eq!(service.requests_to(Upstream::Bao).len(), 0);
     let none = Service::with(OPEN, |enforcer, _| enforcer.providers(providers(&["file"], &there)));
-    assert_eq!(none.ask(&Ask::value("file:db-password")).refusal(), (403, "SECRET_AUTHZ_FAILED"), "none by default");
+    assert_eq!(none.send(&TestRequest::value("file:db-password")).error(), (403, "SECRET_AUTHZ_FAILED"), "none by default");
     let bad = Settings::from_lookup(|key| (key == "FILE_ALLOWED_NAMES").then(|| "../etc".to_owned())).unwrap_err();
     assert!(bad.to_string().contains("FILE_ALLOWED_NAMES"), "{bad}");
 }
 
 #[test]
-fn the_tenant_whose_mounts_are_guarded_is_the_one_on_record() {
+fn audit_uses_tenant_of_client() {
     let service = Service::open();
     let enforcer = support::enforcer(&service.world, support::client().tenant_id("acme"), OPEN);
     let _ = service.world.run(enforcer.get_credentials(APP, &Caller::anonymous()));
@@ -175,15 +175,15 @@ fn the_tenant_whose_mounts_are_guarded_is_the_one_on_record() {
 }
 
 #[test]
-fn what_was_permitted_is_on_record_though_nobody_waits_for_its_end() {
+fn cancelled_permitted_request_is_audited() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
-    let copy = Ask::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
-    for (ask, events) in [(Ask::value(APP), 1), (Ask::write(APP, json!({"x": 1})), 1), (copy, 2)] {
+    let copy = TestRequest::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
+    for (req, events) in [(TestRequest::value(APP), 1), (TestRequest::write(APP, json!({"x": 1})), 1), (copy, 2)] {
         let before = service.events().len();
-        let mut work = Box::pin(service.api.handle(ask.request()));
+        let mut work = Box::pin(service.api.handle(req.request()));
         service.world.poll_once(&mut work);
-        assert_eq!(service.events().len(), before, "it is under way");
+        assert_eq!(service.events().len(), before, "the request is still in flight");
         drop(work);
         let new = service.events().split_off(before);
         assert_eq!(new.len(), events);
@@ -195,7 +195,7 @@ fn what_was_permitted_is_on_record_though_nobody_waits_for_its_end() {
 }
 
 #[test]
-fn a_permit_is_for_one_purpose() {
+fn permit_is_valid_for_one_purpose() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
     let enforcer = service.api.enforcer();
@@ -204,29 +204,29 @@ fn a_permit_is_for_one_purpose() {
     let permit = service.world.run(enforcer.permit(&mut who, Purpose::ReadMetadata, resource)).unwrap();
     service.forget();
     let refused = service.world.run(enforcer.carry_out(permit, Operation::Read)).unwrap_err();
-    assert_eq!((refused.code(), service.asked(Party::Bao).len()), (Code::PolicyDenied, 0));
-    // One for a key, made up or not, shows nothing of the whole secret.
+    assert_eq!((refused.code(), service.requests_to(Upstream::Bao).len()), (Code::PolicyDenied, 0));
+    // A permit for one key, whether or not it exists, doesn't cover the whole secret's metadata.
     let of_key = enforcer.admit(&who, "openbao+kv2://secret/app#x", &Operation::Keys).unwrap();
     let permit = service.world.run(enforcer.permit(&mut who, Purpose::ReadMetadata, of_key)).unwrap();
     service.forget();
     let refused = service.world.run(enforcer.carry_out(permit, Operation::Metadata)).unwrap_err();
-    assert_eq!((refused.code(), service.asked(Party::Bao).len()), (Code::PolicyDenied, 0));
+    assert_eq!((refused.code(), service.requests_to(Upstream::Bao).len()), (Code::PolicyDenied, 0));
 }
 
 #[test]
-fn every_operation_is_on_record_once_with_the_versions_it_concerned() {
+fn each_operation_is_audited_once_with_its_versions() {
     let service = Service::new(&[]);
-    let ask = |ask: Ask| assert_eq!(service.alice(&ask).status, 200, "{ask:?}");
-    let versions = |path: &str| Ask::post(path, json!({"uri": APP, "versions": [1, 2]}));
-    ask(Ask::write(APP, json!({"x": 1})));
-    ask(Ask::post("/api/secrets/rotate", json!({"uri": APP, "value": {"x": 2}})));
-    ask(Ask::value(APP));
-    ask(Ask::delete("/api/secrets").query("uri", APP));
-    ask(versions("/api/secrets/undelete"));
-    ask(versions("/api/secrets/undelete"));
-    ask(versions("/api/secrets/destroy-versions"));
-    ask(Ask::post("/api/secrets/metadata/owner", json!({"uri": APP, "owner": "team"})));
-    ask(Ask::delete("/api/secrets").query("uri", APP).query("destroy", "true"));
+    let send = |req: TestRequest| assert_eq!(service.alice(&req).status, 200, "{req:?}");
+    let versions = |path: &str| TestRequest::post(path, json!({"uri": APP, "versions": [1, 2]}));
+    send(TestRequest::write(APP, json!({"x": 1})));
+    send(TestRequest::post("/api/secrets/rotate", json!({"uri": APP, "value": {"x": 2}})));
+    send(TestRequest::value(APP));
+    send(TestRequest::delete("/api/secrets").query("uri", APP));
+    send(versions("/api/secrets/undelete"));
+    send(versions("/api/secrets/undelete"));
+    send(versions("/api/secrets/destroy-versions"));
+    send(TestRequest::post("/api/secrets/metadata/owner", json!({"uri": APP, "owner": "team"})));
+    send(TestRequest::delete("/api/secrets").query("uri", APP).query("destroy", "true"));
     let events: Vec<_> =
         service.events().iter().map(|event| (event["event"].clone(), event["kv_version"].clone())).collect();
     let of = |kind: &str, version: Value| (json!(kind), version);
@@ -248,24 +248,24 @@ fn every_operation_is_on_record_once_with_the_versions_it_concerned() {
 }
 
 #[test]
-fn a_failing_provider_of_the_host_is_a_502_and_counted_by_its_name() {
+fn custom_provider_failure_returns_502_and_is_counted_by_name() {
     let failing = FakeProvider::with(Fault::Fails);
     let service = Service::with(OPEN, |enforcer, _| enforcer.providers(providers(&["redis"], &failing)));
-    assert_eq!(service.ask(&Ask::value("redis://secret/app")).refusal(), (502, "PROVIDER_FAILED"));
+    assert_eq!(service.send(&TestRequest::value("redis://secret/app")).error(), (502, "PROVIDER_FAILED"));
     let series = "provider_request_latency_seconds_count{provider=\"redis\",op=\"read\"}";
     assert_eq!(service.metric(series), 1.0, "{}", service.metrics());
     assert_eq!(service.metric("secrets_errors_total{code=\"PROVIDER_FAILED\"}"), 1.0);
 }
 
-/// Nothing that the service holds, or hands out, shows a secret when it is printed.
+/// No `Debug` output of the service's state or results contains a secret.
 #[test]
 fn debug_shows_no_secret() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
     let key = Key::ed(7);
     let token = service.token(json!({"cnf": {"jkt": key.thumbprint()}}));
-    let ask = Ask::value(APP);
-    let proof = service.proof(&key, &ask, &token, "p");
+    let req = TestRequest::value(APP);
+    let proof = service.proof(&key, &req, &token, "p");
     let header = format!("DPoP {token}");
     let (authorization, dpop) = ([header.as_str()], [proof.as_str()]);
     let mut presented = baokit_service::bearer::Presented::new("GET", "/api/secrets/value");
@@ -292,7 +292,7 @@ fn debug_shows_no_secret() {
 }
 
 #[test]
-fn the_credential_of_the_pdp_is_shown_to_nobody_else() {
+fn pdp_credential_is_sent_only_to_pdp() {
     let token_url = format!("{}/token", support::ISSUER);
     let service = Service::new(&[
         ("PDP_TOKEN", ""),
@@ -300,14 +300,14 @@ fn the_credential_of_the_pdp_is_shown_to_nobody_else() {
         ("PDP_CLIENT_SECRET", "canary-client-secret"),
         ("PDP_TOKEN_URL", &token_url),
     ]);
-    service.keep_secret("canary-client-secret");
+    service.forbid_in_output("canary-client-secret");
     service.put("app", json!({"token": "canary-value"}));
-    let ask = Ask::value(APP).bearer(&service.token(json!({})));
-    assert_eq!(service.ask(&ask).status, 200);
+    let req = TestRequest::value(APP).bearer(&service.token(json!({})));
+    assert_eq!(service.send(&req).status, 200);
     let shown = format!("{:?}", service.api.enforcer().settings());
     assert!(!shown.contains("canary-client-secret"), "{shown}");
-    for party in [Party::Bao, Party::Issuer] {
-        for seen in service.asked(party) {
+    for upstream in [Upstream::Bao, Upstream::Issuer] {
+        for seen in service.requests_to(upstream) {
             let sent = format!("{:?} {:?} {}", seen.headers, seen.body, seen.target);
             assert!(!sent.contains(support::PDP_TOKEN) || seen.target == "/token", "{sent}");
         }
@@ -315,15 +315,15 @@ fn the_credential_of_the_pdp_is_shown_to_nobody_else() {
 }
 
 #[test]
-fn a_request_may_move_between_threads_on_a_host_that_has_them() {
+fn request_futures_are_send_on_threaded_host() {
     fn is_send<T: Send>(value: T) -> T {
         value
     }
-    let client = Client::new(Threaded, support::client().build().unwrap());
-    let enforcer = Enforcer::new(Arc::new(client), Threaded, support::settings(OPEN));
+    let client = Client::new(ThreadedHost, support::client().build().unwrap());
+    let enforcer = Enforcer::new(Arc::new(client), ThreadedHost, support::settings(OPEN));
     let api = is_send(SecretsApi::new(Arc::new(enforcer)));
-    let ask = Ask::get("/healthz");
-    let mut work = Box::pin(is_send(api.handle(ask.request())));
+    let req = TestRequest::get("/healthz");
+    let mut work = Box::pin(is_send(api.handle(req.request())));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
     assert!(matches!(work.as_mut().poll(&mut context), std::task::Poll::Ready(answer) if answer.status == 200));
     let caller = Caller::anonymous();
@@ -331,7 +331,7 @@ fn a_request_may_move_between_threads_on_a_host_that_has_them() {
 }
 
 #[test]
-fn what_is_cached_for_one_caller_is_not_served_to_another() {
+fn cache_is_not_shared_between_callers() {
     use support::scenario::{Seen, World, json, secret};
 
     let is_data = |seen: &Seen| seen.target.contains("/data/");
@@ -352,29 +352,29 @@ fn what_is_cached_for_one_caller_is_not_served_to_another() {
 }
 
 #[test]
-fn a_secret_of_the_hosts_provider_has_one_name() {
+fn custom_provider_secret_has_one_canonical_uri() {
     let there = FakeProvider::default();
     let service = Service::with(&[], |enforcer, _| enforcer.providers(providers(&["azure"], &there)));
-    service.judge(|question| json!({"decision": question["resource"]["id"] != "azure://secret/app"}));
+    service.decide(|question| json!({"decision": question["resource"]["id"] != "azure://secret/app"}));
     for denied in ["azure://secret/app", "AZURE://secret/app", "azure://secret/%61pp"] {
-        assert_eq!(service.alice(&Ask::value(denied)).refusal(), (403, "SECRET_AUTHZ_FAILED"), "{denied}");
+        assert_eq!(service.alice(&TestRequest::value(denied)).error(), (403, "SECRET_AUTHZ_FAILED"), "{denied}");
     }
     for alias in ["azure+x://secret/app", "azure+://secret/app", "azure++://secret/app", "AZURE+kv2://secret/app"] {
-        assert_eq!(service.alice(&Ask::value(alias)).status, 400, "{alias}");
+        assert_eq!(service.alice(&TestRequest::value(alias)).status, 400, "{alias}");
     }
     for escaped in ["azure://secret/app#%61", "azure://secret/app?version=%31"] {
-        assert_eq!(service.alice(&Ask::value(escaped)).status, 400, "{escaped}");
+        assert_eq!(service.alice(&TestRequest::value(escaped)).status, 400, "{escaped}");
     }
 }
 
 #[test]
-fn who_hangs_up_while_it_is_decided_is_on_record() {
+fn request_cancelled_at_any_point_is_audited() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
-    let ask = Ask::value(APP).bearer(&service.token(json!({})));
+    let req = TestRequest::value(APP).bearer(&service.token(json!({})));
     for polls in 1.. {
         let before = service.events().len();
-        let mut work = Box::pin(service.api.handle(ask.request()));
+        let mut work = Box::pin(service.api.handle(req.request()));
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         let is_done = (0..polls).any(|_| {
             let is_done = work.as_mut().poll(&mut context).is_ready();
@@ -393,13 +393,13 @@ fn who_hangs_up_while_it_is_decided_is_on_record() {
 }
 
 #[test]
-fn a_copy_that_may_be_read_and_not_written_is_on_record_for_both() {
+fn denied_copy_is_audited_for_source_and_destination() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
-    service.judge(|question| json!({"decision": question["action"]["name"] == "read"}));
+    service.decide(|question| json!({"decision": question["action"]["name"] == "read"}));
     for path in ["/api/secrets/copy", "/api/secrets/move"] {
         let before = service.events().len();
-        let copy = Ask::post(path, json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
+        let copy = TestRequest::post(path, json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
         assert_eq!(service.alice(&copy).status, 403);
         let told = |event: &Value| (event["event"].clone(), event["purpose"].clone(), event["code"].clone());
         let events: Vec<_> = service.events().split_off(before).iter().map(told).collect();
@@ -410,7 +410,7 @@ fn a_copy_that_may_be_read_and_not_written_is_on_record_for_both() {
 }
 
 #[test]
-fn an_enforcer_whose_audit_references_could_be_guessed_is_refused() {
+fn enforcer_without_salt_or_randomness_fails_to_build() {
     let world = || World::new(|_| support::scenario::nothing());
     for (world, expected) in [(world(), None), (world().without_randomness(), Some(baokit_core::Code::LocalIo))] {
         let client = Arc::new(world.client(support::client()));
@@ -421,7 +421,7 @@ fn an_enforcer_whose_audit_references_could_be_guessed_is_refused() {
 }
 
 #[test]
-fn tokens_that_work_once_need_a_store_that_remembers_them_outside_development() {
+fn single_use_tokens_require_shared_store_in_production() {
     let world = World::new(|_| support::scenario::nothing());
     let client = Arc::new(world.client(support::client()));
     for (environment, store, expected) in [

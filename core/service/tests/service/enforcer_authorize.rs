@@ -1,4 +1,4 @@
-//! Decisions for a program that reads or changes the secrets itself.
+//! `Enforcer::authorize`: decisions for applications that access the secrets themselves.
 
 use crate::support;
 
@@ -8,7 +8,7 @@ use baokit_service::policy::Decision;
 use baokit_service::purpose::Purpose;
 use baokit_service::{Code, Result, Who};
 use serde_json::json;
-use support::{APP, OPEN, Party, Service, caller};
+use support::{APP, OPEN, Upstream, Service, caller};
 
 const OTHER: &str = "openbao+kv2://secret/other#token";
 
@@ -21,9 +21,9 @@ fn authorize(service: &Service, purpose: Purpose, uris: &[&str]) -> Result<Vec<D
 }
 
 #[test]
-fn the_pdp_decides_on_all_at_once_and_each_decision_is_recorded() {
+fn pdp_decides_in_one_batch_and_each_decision_is_audited() {
     let service = Service::new(&[("GRANT_TTL_DEFAULT", "45")]);
-    service.judge(|question| match question["resource"]["id"].as_str().unwrap() {
+    service.decide(|question| match question["resource"]["id"].as_str().unwrap() {
         APP => json!({"decision": true, "context": {"max_uses": 3, "decision_id": "d-1"}}),
         _ => json!({"decision": false, "context": {"decision_id": "d-2"}}),
     });
@@ -36,23 +36,23 @@ fn the_pdp_decides_on_all_at_once_and_each_decision_is_recorded() {
     let told: Vec<_> = events.iter().map(|event| (&event["event"], &event["decision_id"], &event["code"])).collect();
     let (permit, deny, none) = (json!("SECRET_PERMIT"), json!("SECRET_DENY"), json!(null));
     assert_eq!(told, [(&permit, &json!("d-1"), &none), (&deny, &json!("d-2"), &json!("SECRET_AUTHZ_FAILED"))]);
-    // Metadata is that of the whole secret, so that is what must be permitted.
+    // Metadata belongs to the whole secret, so the whole secret must be permitted.
     assert!(!authorize(&service, Purpose::ReadMetadata, &[OTHER]).unwrap()[0].permit);
     let asked = service.state.borrow_mut().questions.pop().unwrap();
     assert_eq!(asked["resource"]["id"], "openbao+kv2://secret/other");
-    // The program itself counts the uses of a permit, so the PDP decides anew each time.
+    // The application counts a permit's uses itself, so each call queries the PDP again.
     assert!(authorize(&service, Purpose::Execute, &[APP]).unwrap()[0].permit);
     assert_eq!(service.state.borrow().questions.len(), 2);
 }
 
 #[test]
-fn without_a_decision_nobody_is_permitted() {
+fn authorize_fails_closed_without_decision() {
     let service = Service::new(&[]);
     let mismatch = Code::Core(baokit_core::Code::TenantMountMismatch);
     assert_eq!(authorize(&service, Purpose::Execute, &[APP, "openbao+kv2://other/app"]), Err(mismatch));
     assert_eq!(authorize(&service, Purpose::Rotate, &[APP]), Err(Code::ScopeMissing));
-    assert_eq!(service.asked(Party::Pdp).len(), 0);
-    service.down(Party::Pdp);
+    assert_eq!(service.requests_to(Upstream::Pdp).len(), 0);
+    service.down(Upstream::Pdp);
     assert_eq!(authorize(&service, Purpose::Execute, &[APP, OTHER]), Err(Code::PdpUnreachable));
     let codes: Vec<_> = service.events().iter().map(|event| event["code"].as_str().unwrap().to_owned()).collect();
     assert_eq!(codes, ["TENANT_MOUNT_MISMATCH", "SECRET_AUTHZ_FAILED", "PDP_UNREACHABLE", "PDP_UNREACHABLE"]);

@@ -1,5 +1,4 @@
-//! Callers that the host has authenticated itself: it vouches for who they are, and for nothing else; and callers
-//! whose requests take longer than their tokens last.
+//! Callers authenticated by the host, which vouches only for their identity, and requests that outlast their tokens.
 
 use crate::support;
 
@@ -11,9 +10,9 @@ use baokit_service::operation::Window;
 use baokit_service::resource::Resource;
 use baokit_service::{Caller, Code, Operation, Result, Who};
 use serde_json::{Value, json};
-use support::{APP, Ask, ISSUER, Party, Service};
+use support::{APP, TestRequest, ISSUER, Upstream, Service};
 
-/// Without scopes and PDP, so that nothing but what is tested here refuses.
+/// Returns a service with scopes and the PDP disabled, so that only the check under test can reject.
 fn service(more: &[(&str, &str)]) -> Service {
     let open = [("SECRETS_ENFORCE_SCOPES", "0"), ("ENABLE_AUTHORIZATION", "0")];
     let service = Service::new(&[&open, more].concat());
@@ -33,44 +32,44 @@ fn read(service: &Service, caller: &Caller) -> Result<(), Code> {
 }
 
 #[test]
-fn a_host_that_names_nobody_has_authenticated_nobody() {
+fn caller_without_subject_is_unauthenticated() {
     let required = service(&[]);
     let mut empty = Caller::anonymous();
     empty.subject = Some(String::new());
     assert_eq!(read(&required, &empty), Err(Code::TokenMissing));
     assert_eq!(read(&required, &Caller::anonymous()), Err(Code::TokenMissing));
-    assert_eq!(required.asked(Party::Bao).len(), 0);
+    assert_eq!(required.requests_to(Upstream::Bao).len(), 0);
     assert_eq!(required.event()["code"], "TOKEN_MISSING");
     assert_eq!(read(&required, &alice()), Ok(()));
     assert_eq!(read(&service(&[("SECRETS_API_REQUIRE_AUTH", "0")]), &Caller::anonymous()), Ok(()));
 }
 
 #[test]
-fn a_caller_whom_the_host_has_authenticated_passes_the_other_gates() {
+fn host_authenticated_caller_is_subject_to_other_checks() {
     let service = Service::new(&[]);
     service.put("app", json!({"a": 1}));
     let mut caller = alice();
     assert_eq!(read(&service, &caller), Err(Code::ScopeMissing));
     caller.scopes.insert("secrets.read".to_owned());
     assert_eq!(read(&service, &caller), Ok(()));
-    service.judge(|_| json!({"decision": false}));
+    service.decide(|_| json!({"decision": false}));
     assert_eq!(read(&service, &caller), Err(Code::PolicyDenied));
     caller.audience = vec!["billing".to_owned()];
     assert_eq!(read(&service, &caller), Err(Code::AudienceMismatch));
-    assert_eq!(service.asked(Party::Issuer).len(), 0);
+    assert_eq!(service.requests_to(Upstream::Issuer).len(), 0);
 }
 
 #[test]
-fn what_a_host_knows_of_a_caller_ends_with_its_token() {
+fn host_authenticated_caller_expires_with_token() {
     let service = service(&[]);
     let mut caller = alice();
     caller.expires = Some(service.wall() + 10);
     assert_eq!(read(&service, &caller), Ok(()));
     service.pass(69);
-    assert_eq!(read(&service, &caller), Ok(()), "the clocks may be a minute apart");
+    assert_eq!(read(&service, &caller), Ok(()), "one minute of clock skew is allowed");
     service.pass(1);
     assert_eq!(read(&service, &caller), Err(Code::TokenExpired));
-    // Of whom the host knows no name, it may know the end all the same.
+    // Expiry applies to anonymous callers too.
     let open = self::service(&[("SECRETS_API_REQUIRE_AUTH", "0")]);
     let mut nameless = Caller::anonymous();
     nameless.expires = Some(open.wall() - 60);
@@ -78,11 +77,11 @@ fn what_a_host_knows_of_a_caller_ends_with_its_token() {
 }
 
 #[test]
-fn whom_the_host_has_named_is_on_record_by_that_name_though_refused() {
+fn rejected_host_authenticated_caller_is_audited_by_name() {
     let service = service(&[]);
     let operations = [json!({"op": "delete", "uri": "no URI"}), json!({"op": "delete", "uri": APP})];
-    let ask = Ask::post("/api/secrets/bulk", json!({"operations": operations, "continueOnError": true}));
-    let (mut request, mut caller) = (ask.request(), alice());
+    let req = TestRequest::post("/api/secrets/bulk", json!({"operations": operations, "continueOnError": true}));
+    let (mut request, mut caller) = (req.request(), alice());
     caller.expires = Some(1);
     request.caller = Some(caller);
     assert_eq!(service.world.run(service.api.handle(request)).status, 401);
@@ -91,7 +90,7 @@ fn whom_the_host_has_named_is_on_record_by_that_name_though_refused() {
 }
 
 #[test]
-fn the_sender_key_that_the_mode_asks_for_is_asked_of_the_host_too() {
+fn auth_mode_applies_to_host_authenticated_callers() {
     let (jkt, certificate) = (SenderKey::Jkt("k".into()), SenderKey::CertificateThumbprint("c".into()));
     let keys = [None, Some(jkt), Some(certificate)];
     for (mode, passes) in
@@ -109,7 +108,7 @@ fn the_sender_key_that_the_mode_asks_for_is_asked_of_the_host_too() {
 }
 
 #[test]
-fn a_token_that_may_be_used_once_may_be_used_once_through_the_host() {
+fn replay_protection_applies_to_host_authenticated_callers() {
     let service = service(&[("ANTI_REPLAY_TTL_S", "60")]);
     let (mut named, mut hashed) = (alice(), alice());
     named.token_jti = Some("one".into());
@@ -118,22 +117,22 @@ fn a_token_that_may_be_used_once_may_be_used_once_through_the_host() {
         assert_eq!(read(&service, &caller), Ok(()));
         assert_eq!(read(&service, &caller), Err(Code::TokenReplayed));
     }
-    // Who can't be told from others passes.
+    // Without a `jti` or token hash, replays can't be detected.
     assert_eq!((read(&service, &alice()), read(&service, &alice())), (Ok(()), Ok(())));
 }
 
 #[test]
-fn a_token_that_was_used_is_remembered_for_as_long_as_it_counts() {
+fn used_token_is_remembered_while_valid() {
     let service = service(&[("ANTI_REPLAY_TTL_S", "3600")]);
     let mut caller = alice();
     (caller.token_jti, caller.expires) = (Some("one".into()), Some(service.wall() + 10));
     assert_eq!(read(&service, &caller), Ok(()));
     service.pass(30);
-    assert_eq!(read(&service, &caller), Err(Code::TokenReplayed), "the minute by which clocks may be apart included");
+    assert_eq!(read(&service, &caller), Err(Code::TokenReplayed), "including the minute of allowed clock skew");
 }
 
 #[test]
-fn a_resource_of_another_guard_goes_round_none() {
+fn resource_from_another_guard_is_checked_again() {
     let service = service(&[("SECRETS_API_REQUIRE_AUTH", "0")]);
     assert_eq!(service.bao("POST", "other/data/app", &json!({"data": {"a": 1}})).0, 200);
     let guard = TenantGuard::new("x", ["other"]).unwrap();
@@ -154,11 +153,11 @@ fn a_resource_of_another_guard_goes_round_none() {
         assert_eq!(refused.code(), code);
         assert_eq!(service.event()["code"], code.as_str());
     }
-    assert_eq!(service.asked(Party::Bao).len(), 0);
+    assert_eq!(service.requests_to(Upstream::Bao).len(), 0);
     assert_eq!(service.bao("GET", "other/data/app", &json!(null)).0, 200);
 }
 
-/// What becomes of three reads of one request, so many seconds apart; `between` comes after the first.
+/// Performs three reads in one request, `apart` seconds apart, and calls `between` after the first.
 fn three_reads(service: &Service, apart: u64, claims: Value, between: impl Fn()) -> [Result<(), Code>; 3] {
     let header = format!("Bearer {}", service.token(claims));
     let headers = [header.as_str()];
@@ -178,13 +177,13 @@ fn three_reads(service: &Service, apart: u64, claims: Value, between: impl Fn())
 }
 
 #[test]
-fn a_long_request_outlives_neither_its_token_nor_the_key_of_it() {
+fn long_request_fails_once_token_expires_or_key_is_withdrawn() {
     let service = service(&[]);
     let far = || json!({"exp": service.wall() + 10_000});
     assert_eq!(three_reads(&service, 600, far(), || ()), [Ok(()), Ok(()), Ok(())]);
     let (expired, invalid) = (Err(Code::TokenExpired), Err(Code::TokenInvalid));
     assert_eq!(three_reads(&service, 600, json!({"exp": service.wall() + 30}), || ()), [Ok(()), expired, expired]);
-    // The keys are 29 s old when the request begins, so that what is withdrawn then is out 31 s later.
+    // The cached keys are 29 s old when the request starts, so a withdrawal takes effect 31 s later.
     assert_eq!(read_with_token(&service, far()), Ok(()));
     service.pass(29);
     let withdraw = || service.state.borrow_mut().keys.clear();

@@ -1,9 +1,9 @@
-//! The table of the service's own errors. docs/errors.md is made of it.
+//! The service's error table, from which docs/errors.md is generated.
 
 use baokit_service::Code;
 
 #[test]
-fn every_code_says_what_to_do_and_is_told_apart_by_code_and_kind() {
+fn every_code_has_advice_and_unique_name_and_kind() {
     let mut names: Vec<_> = Code::ALL.iter().map(|code| (code.as_str(), code.kind())).collect();
     names.sort_unstable();
     names.dedup();

@@ -1,4 +1,4 @@
-//! The tests of the service, in one program: each program takes seconds to compile and link.
+//! All service tests, in one binary because each extra one takes seconds to compile and link.
 
 #![allow(
     clippy::arc_with_non_send_sync,
@@ -7,7 +7,7 @@
     clippy::panic,
     clippy::string_slice,
     clippy::unwrap_used,
-    reason = "tests fail by panicking, and their world is of one thread"
+    reason = "tests fail by panicking, and the simulation is single-threaded"
 )]
 
 mod api_answers;

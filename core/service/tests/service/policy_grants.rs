@@ -1,5 +1,5 @@
-//! Grants, denials, replay and scopes in the memory of one process: what they are bound to, how often and how long
-//! they hold, who is refused; and a thousand threads that race for one use.
+//! Grants, denials, replay protection and scopes with the in-memory store: bindings, use counts, lifetimes, and races
+//! between a thousand threads.
 
 use crate::support::{caller, lookup};
 
@@ -49,7 +49,7 @@ fn permit(ttl: Option<u64>, max_uses: Option<u32>) -> Decision {
     }
 }
 
-/// A grant of so many uses, or a denial.
+/// Returns a grant with `uses` uses, or a denial if `uses` is `None`.
 fn remembered(uses: Option<u32>, until: u64) -> Remembered {
     Remembered { sender: None, uses, until: at(until).wall, decision_id: None, policy_version: None }
 }
@@ -72,7 +72,7 @@ impl Pep {
         now_or_never(self.grants.keep(&self.store, &bound(caller), decision, now))
     }
 
-    /// How many uses are left.
+    /// Consumes the remaining uses and returns their number.
     fn uses(&self, caller: &Caller, now: Now) -> usize {
         (0..100).take_while(|_| matches!(self.find(caller, now), Ok(Some(Verdict::Granted(_))))).count()
     }
@@ -83,7 +83,7 @@ fn known() -> Basis {
 }
 
 #[test]
-fn the_permit_that_makes_a_grant_is_its_first_use() {
+fn initial_permit_counts_as_first_use_of_grant() {
     let pep = Pep::new(&[]);
     let caller = caller();
     assert_eq!(pep.find(&caller, at(0)).unwrap(), None);
@@ -91,7 +91,7 @@ fn the_permit_that_makes_a_grant_is_its_first_use() {
     assert_eq!(pep.keep(&caller, &permit(None, Some(3)), at(0)).unwrap(), Verdict::Granted(basis));
     assert_eq!(pep.find(&caller, at(1)).unwrap(), Some(Verdict::Granted(known())));
     assert_eq!(pep.find(&caller, at(2)).unwrap(), Some(Verdict::Granted(known())));
-    assert_eq!(pep.find(&caller, at(3)).unwrap(), None, "three uses, the permit among them");
+    assert_eq!(pep.find(&caller, at(3)).unwrap(), None, "three uses, including the initial permit");
     pep.keep(&caller, &permit(None, None), at(4)).unwrap();
     assert_eq!(pep.uses(&caller, at(4)), 0, "one use by default");
     let pep = Pep::new(&[("GRANT_MAX_USES_DEFAULT", "5")]);
@@ -100,7 +100,7 @@ fn the_permit_that_makes_a_grant_is_its_first_use() {
 }
 
 #[test]
-fn a_grant_ends_with_its_ttl_and_never_after_the_token_counts() {
+fn grant_expires_with_ttl_or_token() {
     let pep = Pep::new(&[("GRANT_TTL_DEFAULT", "300")]);
     let mut caller = caller();
     pep.keep(&caller, &permit(None, Some(9)), at(0)).unwrap();
@@ -109,15 +109,15 @@ fn a_grant_ends_with_its_ttl_and_never_after_the_token_counts() {
     pep.keep(&caller, &permit(Some(10), Some(9)), at(400)).unwrap();
     assert_eq!(pep.find(&caller, at(410)).unwrap(), None);
     pep.keep(&caller, &permit(Some(0), Some(9)), at(500)).unwrap();
-    assert_eq!(pep.find(&caller, at(500)).unwrap(), None, "this one use alone");
+    assert_eq!(pep.find(&caller, at(500)).unwrap(), None, "a TTL of 0 allows only the initial use");
     caller.expires = Some(EPOCH + 620);
     pep.keep(&caller, &permit(Some(1000), Some(9)), at(600)).unwrap();
-    assert!(matches!(pep.find(&caller, at(679)).unwrap(), Some(Verdict::Granted(_))), "for a minute after its end");
+    assert!(matches!(pep.find(&caller, at(679)).unwrap(), Some(Verdict::Granted(_))), "one minute of leeway");
     assert_eq!(pep.find(&caller, at(680)).unwrap(), None);
 }
 
 #[test]
-fn a_clock_that_is_set_back_does_not_lengthen_a_grant() {
+fn clock_rollback_does_not_extend_grant() {
     let pep = Pep::new(&[]);
     pep.keep(&caller(), &permit(Some(60), Some(9)), at(0)).unwrap();
     let set_back = Now { monotonic: Duration::from_secs(60), wall: Duration::from_secs(EPOCH - 3600) };
@@ -125,7 +125,7 @@ fn a_clock_that_is_set_back_does_not_lengthen_a_grant() {
 }
 
 #[test]
-fn a_grant_is_good_for_nothing_that_differs_in_any_part() {
+fn grant_key_depends_on_every_bound_field() {
     let changes: Vec<fn(&mut Caller)> = vec![
         |caller| caller.subject = Some("eve".to_owned()),
         |caller| caller.subject = None,
@@ -164,7 +164,7 @@ fn a_grant_is_good_for_nothing_that_differs_in_any_part() {
 }
 
 #[test]
-fn another_sender_key_is_refused_while_the_grant_lives_and_takes_no_use() {
+fn other_sender_key_is_rejected_without_consuming_grant() {
     for max_uses in [1, 2] {
         let pep = Pep::new(&[]);
         pep.keep(&caller(), &permit(Some(60), Some(max_uses)), at(0)).unwrap();
@@ -178,10 +178,10 @@ fn another_sender_key_is_refused_while_the_grant_lives_and_takes_no_use() {
             other.sender_key = sender_key;
             assert_eq!(pep.find(&other, at(1)).unwrap_err().code(), Code::SenderKeyMismatch);
             let kept = pep.keep(&other, &permit(None, Some(9)), at(1));
-            assert_eq!(kept.unwrap_err().code(), Code::SenderKeyMismatch, "a permit that came in between");
+            assert_eq!(kept.unwrap_err().code(), Code::SenderKeyMismatch, "a concurrent permit is rejected too");
             let denial = Decision { permit: false, ..permit(None, None) };
             assert!(matches!(pep.keep(&other, &denial, at(1)).unwrap(), Verdict::Denied(_)));
-            assert_eq!(pep.find(&other, at(60)).unwrap(), None, "it is over");
+            assert_eq!(pep.find(&other, at(60)).unwrap(), None, "the grant has expired");
             pep.keep(&caller(), &permit(Some(60), Some(max_uses)), at(0)).unwrap();
         }
         assert_eq!(pep.uses(&caller(), at(1)), max_uses as usize - 1);
@@ -189,11 +189,11 @@ fn another_sender_key_is_refused_while_the_grant_lives_and_takes_no_use() {
 }
 
 #[test]
-fn a_denial_is_remembered_for_its_time_and_for_the_same_sender_key() {
+fn denial_is_cached_for_ttl_and_same_sender_key() {
     let denial = Decision { permit: false, ..permit(Some(600), Some(9)) };
     let pep = Pep::new(&[]);
     assert!(matches!(pep.keep(&caller(), &denial, at(0)).unwrap(), Verdict::Denied(basis) if !basis.is_remembered));
-    assert_eq!(pep.find(&caller(), at(0)).unwrap(), None, "not at all by default");
+    assert_eq!(pep.find(&caller(), at(0)).unwrap(), None, "denials aren't cached by default");
     let pep = Pep::new(&[("NEGATIVE_CACHE_TTL_S", "5")]);
     pep.keep(&caller(), &denial, at(0)).unwrap();
     assert_eq!(pep.find(&caller(), at(4)).unwrap(), Some(Verdict::Denied(known())));
@@ -203,11 +203,11 @@ fn a_denial_is_remembered_for_its_time_and_for_the_same_sender_key() {
     assert_eq!(pep.find(&caller(), at(5)).unwrap(), None);
     pep.keep(&caller(), &permit(None, Some(2)), at(6)).unwrap();
     pep.keep(&caller(), &denial, at(6)).unwrap();
-    assert_eq!(pep.find(&caller(), at(6)).unwrap(), Some(Verdict::Denied(known())), "the newer decision counts");
+    assert_eq!(pep.find(&caller(), at(6)).unwrap(), Some(Verdict::Denied(known())), "the newer decision wins");
 }
 
 #[test]
-fn a_proof_is_used_once_in_its_window_and_tokens_only_where_it_is_asked_for() {
+fn proofs_are_always_single_use_and_tokens_only_if_configured() {
     let store = MemoryStore::new();
     let until = at(300).wall;
     let proof =
@@ -237,7 +237,7 @@ fn a_proof_is_used_once_in_its_window_and_tokens_only_where_it_is_asked_for() {
     }
 }
 
-/// The caller of that name.
+/// Returns a caller with the given subject.
 fn named(subject: &str) -> Caller {
     let mut caller = caller();
     caller.subject = Some(subject.to_owned());
@@ -245,10 +245,10 @@ fn named(subject: &str) -> Caller {
 }
 
 #[test]
-fn one_caller_does_not_fill_the_store_for_the_others() {
+fn one_caller_cannot_fill_replay_store() {
     let store = MemoryStore::with_capacity(100);
     let count = |who: &str| {
-        // With a key of its own for each.
+        // Use a different key for each proof.
         let proof =
             |n: usize| now_or_never(check_proof(&store, &named(who), (&n.to_string(), who), at(60).wall, at(0)));
         (0..100).take_while(|n| proof(*n).is_ok()).count()
@@ -257,7 +257,7 @@ fn one_caller_does_not_fill_the_store_for_the_others() {
 }
 
 #[test]
-fn who_was_held_up_does_not_take_a_proof_that_was_swept_for_a_new_one() {
+fn delayed_request_cannot_replay_evicted_proof() {
     let store = MemoryStore::new();
     let proof = |jti: &str, until: u64, now| {
         now_or_never(check_proof(&store, &caller(), ("k", jti), at(until).wall, now)).map_err(|error| error.code())
@@ -265,12 +265,12 @@ fn who_was_held_up_does_not_take_a_proof_that_was_swept_for_a_new_one() {
     assert_eq!((proof("1", 10, at(0)), proof("2", 20, at(11))), (Ok(()), Ok(())));
     assert_eq!(proof("1", 10, at(9)), Err(Code::ProofReplayed));
     let set_back = Now { wall: at(5).wall, ..at(12) };
-    assert_eq!(proof("1", 10, set_back), Err(Code::ProofReplayed), "nor does a clock that was set back");
+    assert_eq!(proof("1", 10, set_back), Err(Code::ProofReplayed), "also after a clock rollback");
     assert_eq!(proof("3", 11, set_back), Ok(()));
 }
 
 #[test]
-fn a_full_store_of_proofs_refuses_and_a_full_store_of_grants_forgets_the_first_to_end() {
+fn full_store_rejects_proofs_and_evicts_soonest_expiring_grant() {
     let store = MemoryStore::with_capacity(2);
     let proof =
         |jti: &str, until: u64, now| now_or_never(check_proof(&store, &named(jti), ("k", jti), at(until).wall, now));
@@ -287,7 +287,7 @@ fn a_full_store_of_proofs_refuses_and_a_full_store_of_grants_forgets_the_first_t
         caller.token_jti = Some(jti.to_owned());
         now_or_never(check_token(&store, &on, &caller, at(10))).map_err(|error| error.code())
     };
-    assert_eq!((token("1"), token("2")), (Ok(()), Ok(())), "full of proofs, not of tokens");
+    assert_eq!((token("1"), token("2")), (Ok(()), Ok(())), "tokens and proofs have separate capacities");
     assert_eq!((token("3"), token("1")), (Err(Code::ReplayStoreFull), Err(Code::TokenReplayed)));
     proof("4", 30, at(20)).unwrap();
 
@@ -301,11 +301,11 @@ fn a_full_store_of_proofs_refuses_and_a_full_store_of_grants_forgets_the_first_t
     let denial = remembered(None, 70);
     now_or_never(store.put(&key("c"), denial.clone(), at(11))).unwrap();
     assert_eq!(take("c"), Taken::Denied(denial));
-    assert!(matches!(take("a"), Taken::Use(_)), "one in the place of another needs no room");
+    assert!(matches!(take("a"), Taken::Use(_)), "replacing an entry evicts nothing");
 }
 
 #[test]
-fn a_token_is_remembered_for_as_long_as_it_counts_and_no_longer() {
+fn used_token_is_remembered_only_while_valid() {
     let (store, settings) = (MemoryStore::with_capacity(2 * 361), settings(&[("ANTI_REPLAY_TTL_S", "86400")]));
     let token = |n: u64, ends: u64, now| {
         let mut caller = caller();
@@ -317,13 +317,13 @@ fn a_token_is_remembered_for_as_long_as_it_counts_and_no_longer() {
         assert_eq!(token(n, n + 300, at(n)), Err(Code::TokenReplayed));
     }
     assert_eq!(token(1999, 2299, at(2358)), Err(Code::TokenReplayed));
-    // The host vouches for one that has ended: it is used once all the same.
+    // An expired token that the host vouches for is still single-use.
     assert_eq!(token(5000, 1, at(3000)), Ok(()));
     assert_eq!(token(5000, 1, at(3001)), Err(Code::TokenReplayed));
 }
 
 #[test]
-fn a_wall_clock_that_is_set_back_or_forward_lets_nobody_use_a_proof_twice() {
+fn wall_clock_jumps_do_not_allow_proof_replay() {
     let store = MemoryStore::new();
     let clocks = |monotonic: u64, wall: u64| Now { monotonic: Duration::from_secs(monotonic), ..at(wall) };
     let proof = |jti: &str, now| {
@@ -340,7 +340,7 @@ fn a_wall_clock_that_is_set_back_or_forward_lets_nobody_use_a_proof_twice() {
 
 const RACERS: usize = 1000;
 
-/// How many of a thousand threads win.
+/// Runs `attempt` on a thousand threads concurrently and returns the number of successes.
 fn race(attempt: impl Fn() -> bool + Send + Sync + 'static) -> usize {
     let (attempt, start, won) = (Arc::new(attempt), Arc::new(Barrier::new(RACERS)), Arc::new(AtomicUsize::new(0)));
     let threads: Vec<_> = (0..RACERS)
@@ -360,7 +360,7 @@ fn race(attempt: impl Fn() -> bool + Send + Sync + 'static) -> usize {
 }
 
 #[test]
-fn of_a_thousand_threads_as_many_win_as_there_are_uses() {
+fn concurrent_threads_get_exactly_granted_uses() {
     for uses in [1, 7] {
         let store = Arc::new(MemoryStore::new());
         let key = Key::of("grant", &[]);
@@ -371,7 +371,7 @@ fn of_a_thousand_threads_as_many_win_as_there_are_uses() {
 }
 
 #[test]
-fn of_a_thousand_threads_with_the_same_proof_one_wins() {
+fn concurrent_uses_of_same_proof_or_token_have_one_winner() {
     let store = Arc::new(MemoryStore::new());
     let shared = store.clone();
     assert_eq!(
@@ -383,7 +383,7 @@ fn of_a_thousand_threads_with_the_same_proof_one_wins() {
 }
 
 #[test]
-fn audience_and_scope_are_checked_where_they_count() {
+fn audience_and_scope_are_checked_when_applicable() {
     let settings_of = |enforce: &str| settings(&[("SECRETS_ENFORCE_SCOPES", enforce)]);
     let mut caller = Caller::anonymous();
     check_audience(&settings_of("true"), &caller).unwrap();
@@ -409,7 +409,7 @@ fn audience_and_scope_are_checked_where_they_count() {
 }
 
 #[test]
-fn the_futures_of_a_store_whose_parts_are_send_are_send() {
+fn store_futures_are_send() {
     fn is_send<T: Send>(_: T) {}
     let (store, grants, caller) = (Arc::new(MemoryStore::new()), Grants::new(&settings(&[])), caller());
     is_send(grants.find(&store, &bound(&caller), at(0)));
@@ -437,9 +437,9 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 }
 
 proptest! {
-    /// Whatever happens in whatever order, a grant is used no more often than permits allow, and by its key alone.
+    /// In any order of operations, a grant is used no more often than permitted, and only by its own sender key.
     #[test]
-    fn no_order_of_steps_gives_more_uses_than_were_permitted(steps in steps()) {
+    fn grant_uses_never_exceed_permits(steps in steps()) {
         let pep = Pep::new(&[("NEGATIVE_CACHE_TTL_S", "3")]);
         let mut left = [0_u32; 2];
         let mut until = [0_u64; 2];

@@ -1,5 +1,5 @@
-//! The store in OpenBao, on virtual time against a server that keeps what it is told: a thousand racers in ten
-//! processes, answers that are lost, both sides of midnight, the policy that it needs, and what is left in the end.
+//! The OpenBao-backed store, on virtual time against the server model: races across ten processes, lost responses,
+//! window boundaries at midnight, the required policy, and cleanup.
 
 use crate::support::{as_root, scenario};
 
@@ -27,39 +27,39 @@ path "pep/metadata/state/*" { capabilities = ["list", "delete"] }
 const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
 
-/// What becomes of a request.
+/// The simulated fate of a request.
 #[derive(Clone, Copy, PartialEq)]
 enum Outcome {
-    Answered,
-    /// Carried out; nobody hears of it.
-    AnswerLost,
-    /// Not carried out.
+    Success,
+    /// Executed, but the response is lost.
+    ResponseLost,
+    /// Never executed.
     RequestLost,
-    /// Carried out after the next request.
+    /// Executed after the next request.
     Late,
     Refused,
 }
 
-type Judge = Box<dyn FnMut(&Seen) -> Outcome>;
+type Injector = Box<dyn FnMut(&Seen) -> Outcome>;
 
 struct Bao {
     world: World,
     model: Rc<RefCell<Model>>,
-    judge: Rc<RefCell<Judge>>,
+    injector: Rc<RefCell<Injector>>,
     token: String,
 }
 
 impl Bao {
     fn new() -> Self {
         let model = Rc::new(RefCell::new(Model::new(7, CANARY_TOKEN)));
-        let judge: Rc<RefCell<Judge>> = Rc::new(RefCell::new(Box::new(|_| Outcome::Answered)));
-        let (server, decide, late) = (model.clone(), judge.clone(), RefCell::new(None::<Seen>));
+        let injector: Rc<RefCell<Injector>> = Rc::new(RefCell::new(Box::new(|_| Outcome::Success)));
+        let (server, decide, late) = (model.clone(), injector.clone(), RefCell::new(None::<Seen>));
         let world = World::new(move |seen| {
             let outcome = (decide.borrow_mut())(seen);
             let before = late.take();
             let reply = match outcome {
-                Outcome::Answered => modelled(&mut server.borrow_mut(), seen),
-                Outcome::AnswerLost => {
+                Outcome::Success => modelled(&mut server.borrow_mut(), seen),
+                Outcome::ResponseLost => {
                     modelled(&mut server.borrow_mut(), seen);
                     Reply::Fail(FailureKind::AfterSend)
                 }
@@ -76,7 +76,7 @@ impl Bao {
             reply
         });
         let world = world.with_mounts();
-        let mut bao = Self { world, model, judge, token: String::new() };
+        let mut bao = Self { world, model, injector, token: String::new() };
         bao.request("POST", "sys/mounts/pep", &json!({"type": "kv", "options": {"version": "2"}}));
         bao.request("POST", "sys/policies/acl/pep", &json!({"policy": POLICY}));
         let answer = bao.request("POST", "auth/token/create", &json!({"policies": ["pep"], "ttl": "720h"}));
@@ -88,17 +88,17 @@ impl Bao {
         as_root(&mut self.model.borrow_mut(), self.world.now().wall, method, target, body).1
     }
 
-    fn judge(&self, judge: impl FnMut(&Seen) -> Outcome + 'static) {
-        *self.judge.borrow_mut() = Box::new(judge);
+    fn inject(&self, injector: impl FnMut(&Seen) -> Outcome + 'static) {
+        *self.injector.borrow_mut() = Box::new(injector);
     }
 
-    /// Gives the next write this outcome, and answers all else.
-    fn judge_first_write(&self, outcome: Outcome) {
+    /// Applies `outcome` to the next write. All other requests succeed.
+    fn inject_on_next_write(&self, outcome: Outcome) {
         let mut next = Some(outcome);
-        self.judge(move |seen| next.take_if(|_| is_write(seen)).unwrap_or(Outcome::Answered));
+        self.inject(move |seen| next.take_if(|_| is_write(seen)).unwrap_or(Outcome::Success));
     }
 
-    /// A process of its own, whose token can do no more than it needs.
+    /// Simulates a separate process with a least-privilege token.
     fn process(&self) -> OpenBaoStore<World> {
         let settings = World::settings(1).credential(Credential::token(self.token.clone()));
         OpenBaoStore::new(Arc::new(self.world.client(settings)), "pep", "state").unwrap()
@@ -117,7 +117,7 @@ impl Bao {
         serde_json::from_value(list["data"]["keys"].clone()).unwrap_or_default()
     }
 
-    /// All documents of a kind.
+    /// Returns the paths of all documents in `folder`.
     fn documents(&self, folder: &str) -> Vec<String> {
         let windows = self.names(&format!("state/{folder}/"));
         let below = windows.iter().flat_map(|window| {
@@ -141,7 +141,7 @@ fn is_write(seen: &Seen) -> bool {
     seen.method == Method::Post && seen.target.contains("/data/")
 }
 
-/// Uses a proof that counts for five minutes.
+/// Records the use of a proof that is valid for five minutes.
 fn prove(bao: &Bao, store: &OpenBaoStore<World>, jti: &str) -> Result<()> {
     let until = bao.now().wall + Duration::from_secs(300);
     bao.world.run(check_proof(store, &Caller::anonymous(), ("canary-jkt", jti), until, bao.now()))
@@ -151,7 +151,7 @@ fn put(bao: &Bao, grant: Remembered) -> bool {
     bao.world.run(bao.process().put(&key(), grant, bao.now())).unwrap()
 }
 
-/// A thousand attempts at once, in ten processes.
+/// Runs a thousand concurrent attempts across ten processes.
 fn race<T>(bao: &Bao, attempt: impl AsyncFn(&OpenBaoStore<World>) -> T) -> Vec<T> {
     let stores = bao.processes(10);
     bao.world.run_all((0..1000).map(|i| attempt(&stores[i % 10])))
@@ -162,7 +162,7 @@ fn uses(results: &[Result<Taken>]) -> usize {
 }
 
 #[test]
-fn of_a_thousand_racers_in_ten_processes_as_many_win_as_there_are_uses() {
+fn concurrent_processes_get_exactly_granted_uses() {
     for count in [1, 7] {
         let bao = Bao::new();
         assert!(put(&bao, grant(&bao, count, 300)));
@@ -174,9 +174,9 @@ fn of_a_thousand_racers_in_ten_processes_as_many_win_as_there_are_uses() {
     }
 }
 
-/// OpenBao on Raft storage stands still for good where hundreds read and write one key at once.
+/// OpenBao on Raft storage stalls permanently if hundreds of clients read and write one key concurrently.
 #[test]
-fn a_process_asks_for_one_document_at_a_time() {
+fn process_sends_one_request_per_document_at_a_time() {
     let bao = Bao::new();
     assert!(put(&bao, grant(&bao, 9, 300)));
     let (store, before) = (bao.process(), bao.world.seen().len());
@@ -184,14 +184,14 @@ fn a_process_asks_for_one_document_at_a_time() {
     let mut takes: Vec<_> = (0..100).map(|_| Box::pin(store.take_use(&key, None, bao.now()))).collect();
     takes.push(Box::pin(store.take_use(&other, None, bao.now())));
     takes.iter_mut().for_each(|take| bao.world.poll_once(take));
-    assert_eq!(bao.world.seen().len() - before, 2, "one for each of the two");
-    // Who is dropped holds up nobody.
+    assert_eq!(bao.world.seen().len() - before, 2, "one request per document");
+    // Cancelling the first caller doesn't block the others.
     drop(takes.remove(0));
     assert!(bao.world.run_all(takes).iter().all(Result::is_ok));
 }
 
 #[test]
-fn of_a_thousand_racers_with_the_same_proof_one_wins() {
+fn concurrent_uses_of_same_proof_have_one_winner() {
     let bao = Bao::new();
     let until = bao.now().wall + Duration::from_secs(300);
     let results =
@@ -201,27 +201,27 @@ fn of_a_thousand_racers_with_the_same_proof_one_wins() {
     assert!(results.iter().filter_map(|result| result.as_ref().err()).all(is_replay));
 }
 
-/// Every request has an outcome by a number that looks random, so that runs differ and can be repeated.
-fn troubled(bao: &Bao, seed: u64) {
+/// Injects pseudo-random faults, reproducible from `seed`.
+fn inject_random_faults(bao: &Bao, seed: u64) {
     let mut state = seed;
-    bao.judge(move |seen| {
+    bao.inject(move |seen| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         match (state >> 33) % 10 {
-            0 | 1 => Outcome::AnswerLost,
+            0 | 1 => Outcome::ResponseLost,
             2 => Outcome::RequestLost,
             3 if is_write(seen) => Outcome::Late,
-            _ => Outcome::Answered,
+            _ => Outcome::Success,
         }
     });
 }
 
 #[test]
-fn where_answers_are_lost_a_use_may_be_lost_and_is_never_given_twice() {
+fn lost_responses_may_waste_uses_but_never_duplicate_them() {
     let mut won = 0;
     for seed in 0..25 {
         let bao = Bao::new();
         assert!(put(&bao, grant(&bao, 3, 300)));
-        troubled(&bao, seed);
+        inject_random_faults(&bao, seed);
         let (stores, name, nobody) = (bao.processes(4), key(), Caller::anonymous());
         let results = bao.world.run_all((0..12).map(|i| stores[i % 4].take_use(&name, None, bao.now())));
         assert!(uses(&results) <= 3, "seed {seed}: {results:?}");
@@ -232,31 +232,31 @@ fn where_answers_are_lost_a_use_may_be_lost_and_is_never_given_twice() {
             bao.world.run_all((0..12).map(|i| check_proof(&stores[i % 4], &nobody, ("k", "1"), until, bao.now())));
         assert!(proofs.iter().filter(|result| result.is_ok()).count() <= 1, "seed {seed}: {proofs:?}");
     }
-    assert!(won > 40, "most go well: {won}");
+    assert!(won > 40, "most uses should succeed: {won}");
 }
 
 #[test]
-fn two_who_take_the_last_use_do_not_take_each_others_write_for_their_own() {
+fn competing_write_is_not_mistaken_for_own_lost_write() {
     let bao = Bao::new();
     assert!(put(&bao, grant(&bao, 1, 300)));
-    // The first write is not carried out and not answered; the other process's is.
-    bao.judge_first_write(Outcome::RequestLost);
+    // The first process's write is lost, and the second one's succeeds.
+    bao.inject_on_next_write(Outcome::RequestLost);
     let (stores, name) = (bao.processes(2), key());
     let results = bao.world.run_all(stores.iter().map(|store| store.take_use(&name, None, bao.now())));
     assert_eq!(uses(&results), 1, "{results:?}");
 }
 
 #[test]
-fn a_use_whose_answer_was_lost_is_the_callers_own() {
+fn use_with_lost_response_is_recovered() {
     let bao = Bao::new();
     assert!(put(&bao, grant(&bao, 1, 300)));
-    bao.judge_first_write(Outcome::AnswerLost);
+    bao.inject_on_next_write(Outcome::ResponseLost);
     let taken = bao.world.run(bao.process().take_use(&key(), None, bao.now())).unwrap();
     assert!(matches!(taken, Taken::Use(Remembered { uses: Some(0), .. })), "{taken:?}");
 }
 
 #[test]
-fn a_grant_is_found_in_the_next_hour_and_ends_within_one() {
+fn grant_survives_hour_boundary_and_expires_within_one_hour() {
     let bao = Bao::new();
     bao.world.pass(HOUR - 60);
     assert!(put(&bao, grant(&bao, 9, DAY)));
@@ -268,7 +268,7 @@ fn a_grant_is_found_in_the_next_hour_and_ends_within_one() {
     let other = bao.world.run(store.take_use(&key(), Some(&sender), bao.now())).unwrap();
     assert_eq!(other, Taken::OtherSender);
     bao.world.pass(HOUR - 120);
-    assert_eq!(bao.world.run(store.take_use(&key(), None, bao.now())).unwrap(), Taken::Nothing, "an hour is over");
+    assert_eq!(bao.world.run(store.take_use(&key(), None, bao.now())).unwrap(), Taken::Nothing, "an hour has passed");
     let until = bao.now().wall + Duration::from_secs(5);
     let denial =
         Remembered { sender: None, uses: None, until, decision_id: None, policy_version: Some("p".to_owned()) };
@@ -279,7 +279,7 @@ fn a_grant_is_found_in_the_next_hour_and_ends_within_one() {
 }
 
 #[test]
-fn a_living_grant_is_not_replaced_by_that_of_another_sender_key() {
+fn live_grant_is_not_replaced_by_other_sender_key() {
     let bao = Bao::new();
     let (ours, theirs) = (Key::of("jkt", &[Some("ours")]), Key::of("jkt", &[Some("theirs")]));
     assert!(put(&bao, Remembered { sender: Some(ours), ..grant(&bao, 0, 60) }));
@@ -290,13 +290,13 @@ fn a_living_grant_is_not_replaced_by_that_of_another_sender_key() {
 }
 
 #[test]
-fn a_token_is_used_once_for_its_time_also_on_both_sides_of_midnight() {
+fn token_is_single_use_across_midnight() {
     let lookup = |key: &str| (key == "ANTI_REPLAY_TTL_S").then(|| "300".to_owned());
     let settings = Settings::from_lookup(lookup).unwrap();
     let mut caller = Caller::anonymous();
     caller.token_jti = Some("canary-jti".to_owned());
     let bao = Bao::new();
-    // Half of the processes have a clock that is two seconds ahead.
+    // One of the two processes has a clock that is two seconds ahead.
     let seconds = bao.now().wall.as_secs();
     bao.world.pass(DAY - seconds % DAY - 1);
     let stores = bao.processes(2);
@@ -310,11 +310,11 @@ fn a_token_is_used_once_for_its_time_also_on_both_sides_of_midnight() {
     bao.world.pass(290);
     assert_eq!(won(bao.world.run_all((0..4).map(attempt))), 0);
     bao.world.pass(20);
-    assert_eq!(won(bao.world.run_all((0..40).map(attempt))), 1, "its time is over");
+    assert_eq!(won(bao.world.run_all((0..40).map(attempt))), 1, "the replay TTL has passed");
 }
 
 #[test]
-fn what_has_ended_is_deleted_with_its_metadata_by_those_who_write_later() {
+fn later_writes_purge_expired_documents() {
     let bao = Bao::new();
     let store = bao.process();
     let mut most = 0;
@@ -326,14 +326,14 @@ fn what_has_ended_is_deleted_with_its_metadata_by_those_who_write_later() {
         bao.world.pass(60);
         most = most.max(bao.documents("used").len());
     }
-    // Ten proofs each window, four windows that count, and what is on its way out.
+    // Ten proofs per window and four live windows, plus those awaiting deletion.
     assert!((30..=60).contains(&most), "{most}");
     assert!((120..=270).contains(&bao.documents("grants").len()), "{}", bao.documents("grants").len());
-    assert_eq!(prove(&bao, &store, "399").unwrap_err().code(), Code::ProofReplayed, "what lives is left alone");
+    assert_eq!(prove(&bao, &store, "399").unwrap_err().code(), Code::ProofReplayed, "live entries are kept");
 }
 
 #[test]
-fn what_could_not_be_deleted_is_tried_again_half_a_minute_later() {
+fn failed_cleanup_is_retried_after_30_seconds() {
     let bao = Bao::new();
     let store = bao.process();
     let write = |names: std::ops::Range<u32>| {
@@ -341,9 +341,9 @@ fn what_could_not_be_deleted_is_tried_again_half_a_minute_later() {
     };
     write(0..9);
     bao.world.pass(50 * 60);
-    bao.judge(|seen| if seen.target.contains("list=true") { Outcome::Refused } else { Outcome::Answered });
+    bao.inject(|seen| if seen.target.contains("list=true") { Outcome::Refused } else { Outcome::Success });
     write(10..11);
-    bao.judge(|_| Outcome::Answered);
+    bao.inject(|_| Outcome::Success);
     write(11..20);
     assert_eq!(bao.documents("used").len(), 19);
     bao.world.pass(31);
@@ -352,7 +352,7 @@ fn what_could_not_be_deleted_is_tried_again_half_a_minute_later() {
 }
 
 #[test]
-fn a_store_whose_mount_has_two_names_finds_it() {
+fn store_resolves_nested_mount() {
     let bao = Bao::new();
     bao.request("POST", "sys/mounts/team/pep", &json!({"type": "kv", "options": {"version": "2"}}));
     let policy = POLICY.replace("pep/", "team/pep/");
@@ -361,7 +361,7 @@ fn a_store_whose_mount_has_two_names_finds_it() {
         let settings = World::settings(1).credential(Credential::token(bao.token.clone()));
         OpenBaoStore::new(Arc::new(bao.world.client(settings)), mount, prefix).unwrap()
     };
-    // The last is what `openbao+kv2://team/pep/state` comes to.
+    // The second pair is how `openbao+kv2://team/pep/state` is parsed.
     for (i, (mount, prefix)) in [("team/pep", "state"), ("team", "pep/state")].into_iter().enumerate() {
         let store = process(mount, prefix);
         for (jti, is_first) in [("one", i == 0), ("another", true), ("another", false)] {
@@ -370,38 +370,38 @@ fn a_store_whose_mount_has_two_names_finds_it() {
         }
     }
     let there = bao.request("GET", "team/pep/metadata/state/used?list=true", &Value::Null);
-    assert_eq!(there["data"]["keys"].as_array().unwrap().len(), 1, "all in one window, at the mount that is there");
+    assert_eq!(there["data"]["keys"].as_array().unwrap().len(), 1, "all in one window, on the actual mount");
 }
 
 #[test]
-fn who_may_not_list_or_delete_is_no_worse_served() {
+fn store_works_without_list_and_delete_capabilities() {
     let bao = Bao::new();
     let policy = r#"path "pep/data/state/*" { capabilities = ["create", "read", "update"] }"#;
     bao.request("POST", "sys/policies/acl/pep", &json!({"policy": policy}));
     let store = bao.process();
     ["1", "2", "3"].iter().for_each(|jti| prove(&bao, &store, jti).unwrap());
     let lists = bao.world.targets().iter().filter(|target| target.contains("list=true")).count();
-    assert_eq!(lists, 2, "once as it is and once with the size that a policy allows, then not for half a minute");
+    assert_eq!(lists, 2, "one attempt, one with the page size that a policy allows, then none for 30 s");
 }
 
 #[test]
-fn a_server_that_does_not_answer_is_an_error() {
+fn unreachable_server_fails_with_store_unreachable() {
     let bao = Bao::new();
     assert!(put(&bao, grant(&bao, 5, 300)));
     for outcome in [Outcome::Refused, Outcome::RequestLost] {
-        bao.judge(move |_| outcome);
+        bao.inject(move |_| outcome);
         let store = bao.process();
         let taken = bao.world.run(store.take_use(&key(), None, bao.now()));
         assert_eq!(taken.unwrap_err().code(), Code::StoreUnreachable);
         assert_eq!(prove(&bao, &store, "1").unwrap_err().code(), Code::StoreUnreachable);
     }
-    // Reads are answered, writes never: one deadline holds for all tries.
-    bao.judge(|seen| if is_write(seen) { Outcome::RequestLost } else { Outcome::Answered });
+    // Reads succeed, but writes are always lost: one deadline covers all retries.
+    bao.inject(|seen| if is_write(seen) { Outcome::RequestLost } else { Outcome::Success });
     let begun = bao.world.elapsed();
     let taken = bao.world.run(bao.process().take_use(&key(), None, bao.now()));
     assert_eq!(taken.unwrap_err().code(), Code::StoreUnreachable);
     assert!(bao.world.elapsed() - begun <= 65 * SECOND, "{:?}", bao.world.elapsed() - begun);
-    bao.judge(|_| Outcome::Answered);
+    bao.inject(|_| Outcome::Success);
     bao.request("POST", "sys/policies/acl/pep", &json!({"policy": r#"path "other/*" { capabilities = ["read"] }"#}));
     let error = bao.world.run(bao.process().take_use(&key(), None, bao.now())).unwrap_err();
     assert_eq!(error.code(), Code::StoreUnreachable);
@@ -409,7 +409,7 @@ fn a_server_that_does_not_answer_is_an_error() {
 }
 
 #[test]
-fn what_is_there_and_not_its_own_is_an_error() {
+fn malformed_documents_and_invalid_paths_are_errors() {
     let bao = Bao::new();
     assert!(put(&bao, grant(&bao, 5, 300)));
     let path = bao.documents("grants").pop().unwrap();
@@ -432,7 +432,7 @@ fn what_is_there_and_not_its_own_is_an_error() {
 }
 
 #[test]
-fn documents_hold_hashes_and_numbers_and_nothing_of_the_caller() {
+fn documents_contain_no_caller_data() {
     let bao = Bao::new();
     assert!(put(&bao, Remembered { sender: Some(Key::of("jkt", &[Some("canary-thumb")])), ..grant(&bao, 2, 300) }));
     prove(&bao, &bao.process(), "canary-jti").unwrap();

@@ -1,7 +1,7 @@
-//! The PDP's client on virtual time, against a PDP that says what the test wants: questions, answers, discovery,
-//! credentials, and everything that must not become a permit.
+//! The PDP client on virtual time against a scripted PDP: requests, responses, discovery, credentials, and everything
+//! that must not result in a permit.
 
-use crate::support::{APP, Ask, Service, caller, lookup, scenario};
+use crate::support::{APP, TestRequest, Service, caller, lookup, scenario};
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ use serde_json::{Value, json as value};
 const URI: &str = "openbao+kv2://secret/app/api#token";
 const PDP: &str = "https://pdp.example:443";
 
-/// The PDP at `https://pdp.example`, unless these settings say another.
+/// Returns a client for the PDP at `https://pdp.example`, with `more` as overrides.
 fn pdp_with(more: &[(&str, &str)]) -> Pdp {
     let usual = [("ENABLE_AUTHORIZATION", "true"), ("PDP_URL", "https://pdp.example")];
     Pdp::new(&Settings::from_lookup(lookup(&[more, &usual].concat())).unwrap().pdp.unwrap())
@@ -29,7 +29,7 @@ fn pdp() -> Pdp {
     pdp_with(&[])
 }
 
-/// A world whose PDP has no metadata, and answers evaluations so.
+/// Simulates a PDP without discovery metadata that responds to evaluations with `answer`.
 fn world(mut answer: impl FnMut(&Seen) -> Reply + 'static) -> World {
     World::new(move |seen| match seen.target.starts_with("/.well-known/") {
         true => raw(404, "text/plain", b"404 page not found".to_vec()),
@@ -52,8 +52,8 @@ fn evaluate(world: &World, pdp: &Pdp) -> Result<Decision> {
     world.run(pdp.evaluate(world, &question(&caller)))
 }
 
-/// What comes of this answer.
-fn answered(body: &str) -> Result<Decision> {
+/// Runs an evaluation against a PDP that responds with `body`.
+fn evaluate_body(body: &str) -> Result<Decision> {
     let body = body.to_owned();
     evaluate(&world(move |_| json(200, body.clone())), &pdp())
 }
@@ -65,7 +65,7 @@ fn reason(result: Result<Decision>) -> String {
 }
 
 #[test]
-fn the_question_has_every_field_that_is_known_and_no_other() {
+fn request_contains_exactly_known_fields() {
     let caller = caller();
     let world = world(|_| json(200, r#"{"decision":true}"#));
     let owner = ResourceAttributes { owner: Some("team-a".to_owned()), ..ResourceAttributes::default() };
@@ -102,7 +102,7 @@ fn the_question_has_every_field_that_is_known_and_no_other() {
 }
 
 #[test]
-fn what_is_not_known_is_left_out_and_the_request_id_is_random_then() {
+fn unknown_fields_are_omitted_and_request_id_is_generated() {
     let world = world(|_| json(200, r#"{"decision":false}"#));
     assert!(!evaluate(&world, &pdp()).unwrap().permit);
     let seen = world.seen().pop().unwrap();
@@ -121,11 +121,11 @@ fn what_is_not_known_is_left_out_and_the_request_id_is_random_then() {
     caller.sender_key = Some(SenderKey::CertificateThumbprint("thumb".to_owned()));
     world.run(pdp().evaluate(&world, &question(&caller))).unwrap();
     let seen = world.seen().pop().unwrap();
-    assert_eq!(seen.header("x-request-id").unwrap().len(), 32, "it can't be sent as a header");
+    assert_eq!(seen.header("x-request-id").unwrap().len(), 32, "the correlation ID isn't a valid header value");
     assert!(seen.body.contains(r#""cnf_binding":{"x5t#S256":"thumb"}"#));
 }
 
-/// What a PDP is told about this URI.
+/// Returns the `resource` object that the PDP receives for `uri`.
 fn described(uri: &str, more: &[(&str, &str)]) -> Value {
     let world = world(|_| json(200, r#"{"decision":true}"#));
     let caller = Caller::anonymous();
@@ -134,7 +134,7 @@ fn described(uri: &str, more: &[(&str, &str)]) -> Value {
 }
 
 #[test]
-fn the_id_is_the_whole_secret_and_key_and_version_are_properties() {
+fn resource_id_is_secret_with_key_and_version_as_properties() {
     let of = |id: &str, properties: Value| value!({"type": "secret", "id": id, "properties": properties});
     let api = "openbao+kv2://secret/app/api";
     for (uri, properties) in [
@@ -158,17 +158,17 @@ fn the_id_is_the_whole_secret_and_key_and_version_are_properties() {
 }
 
 #[test]
-fn the_pdp_gets_those_claims_that_the_settings_name() {
+fn pdp_receives_only_configured_claims() {
     let service = Service::new(&[("PDP_SUBJECT_CLAIMS", "groups, realm_access.roles, absent")]);
     let claims = value!({"groups": ["a"], "realm_access": {"roles": ["admin"]}, "email": "alice@example.com"});
-    service.ask(&Ask::value(APP).bearer(&service.token(claims)));
+    service.send(&TestRequest::value(APP).bearer(&service.token(claims)));
     let told = service.state.borrow().questions[0]["subject"].clone();
     let properties = value!({"groups": ["a"], "realm_access.roles": ["admin"]});
     assert_eq!(told, value!({"type": "user", "id": "alice", "properties": properties}));
 }
 
 #[test]
-fn obligations_are_found_in_their_places_and_the_smallest_holds() {
+fn obligations_are_parsed_in_every_format_and_smallest_wins() {
     let all = [
         r#"{"ttl_seconds":60,"max_uses":3}"#,
         r#"{"ttl_seconds":60.0,"max_uses":3.0,"obligations":null,"constraints":[],"reason_user":{"en":"step-up"}}"#,
@@ -181,23 +181,23 @@ fn obligations_are_found_in_their_places_and_the_smallest_holds() {
         r#"{"ttl_seconds":600,"max_uses":3,"obligations":[{"name":"ttl_seconds","value":60},{"max_uses":30}]}"#,
     ];
     for context in all {
-        let decision = answered(&format!(r#"{{"decision":true,"unknown":1,"context":{context}}}"#)).unwrap();
+        let decision = evaluate_body(&format!(r#"{{"decision":true,"unknown":1,"context":{context}}}"#)).unwrap();
         let expected = (Some(Duration::from_secs(60)), Some(3));
         assert_eq!((decision.ttl, decision.max_uses), expected, "{context}");
     }
     let decision =
-        answered(r#"{"decision":true,"context":{"id":"d-1","policy_version":7,"ttl_seconds":1e300,"max_uses":1e15}}"#);
+        evaluate_body(r#"{"decision":true,"context":{"id":"d-1","policy_version":7,"ttl_seconds":1e300,"max_uses":1e15}}"#);
     let decision = decision.unwrap();
     assert_eq!(decision.decision_id.as_deref(), Some("d-1"));
     assert_eq!(decision.policy_version.as_deref(), Some("7"));
     assert_eq!((decision.ttl, decision.max_uses), (Some(Duration::from_secs(86_400)), Some(1_000_000)));
     let decision =
-        answered(r#"{"decision":true,"context":{"id":"0","decision_id":"d-2","ttl_seconds":null}}"#).unwrap();
+        evaluate_body(r#"{"decision":true,"context":{"id":"0","decision_id":"d-2","ttl_seconds":null}}"#).unwrap();
     assert_eq!((decision.decision_id.as_deref(), decision.ttl), (Some("d-2"), None));
 }
 
 #[test]
-fn a_permit_with_an_obligation_that_can_not_be_fulfilled_is_none() {
+fn permit_with_unsupported_obligation_is_rejected() {
     let step_up = r#"{"id":"obl-1","type":"step-up","properties":{"acr_value":"urn:loa:3","ttl_seconds":60}}"#;
     let all = [
         (format!(r#""context":{{"obligations":[{step_up}]}}"#), "step-up"),
@@ -226,16 +226,16 @@ fn a_permit_with_an_obligation_that_can_not_be_fulfilled_is_none() {
         (r#""context":{"obligations":[null]}"#.to_owned(), "unknown"),
     ];
     for (answer, name) in all {
-        let error = answered(&format!(r#"{{"decision":true,{answer}}}"#)).unwrap_err();
+        let error = evaluate_body(&format!(r#"{{"decision":true,{answer}}}"#)).unwrap_err();
         assert_eq!((error.code(), error.code().status()), (Code::ObligationNotSupported, 403), "{answer}");
         assert!(error.to_string().contains(&format!("\"{name}\"")), "{error}: {answer}");
-        let denied = answered(&format!(r#"{{"decision":false,{answer}}}"#)).unwrap();
+        let denied = evaluate_body(&format!(r#"{{"decision":false,{answer}}}"#)).unwrap();
         assert!(!denied.permit, "a denial has no obligations");
     }
 }
 
 #[test]
-fn what_is_no_decision_is_an_error() {
+fn malformed_decision_is_error() {
     let bad = [
         "",
         "null",
@@ -264,15 +264,15 @@ fn what_is_no_decision_is_an_error() {
         r#"{"decision":true,"context":"step-up"}"#,
     ];
     for body in bad {
-        assert_eq!(answered(body).unwrap_err().code(), Code::PdpUnreachable, "{body}");
+        assert_eq!(evaluate_body(body).unwrap_err().code(), Code::PdpUnreachable, "{body}");
     }
-    assert!(!answered(r#"{"decision":false,"context":{"max_uses":0}}"#).unwrap().permit, "a denial has no obligations");
-    let text = reason(answered(r#"{"decision":"canary"}"#));
+    assert!(!evaluate_body(r#"{"decision":false,"context":{"max_uses":0}}"#).unwrap().permit, "a denial has no obligations");
+    let text = reason(evaluate_body(r#"{"decision":"canary"}"#));
     assert!(!text.contains("canary"), "{text}");
 }
 
 #[test]
-fn an_answer_that_is_not_200_and_json_is_an_error_and_a_redirect_is_not_followed() {
+fn unexpected_response_is_error_and_redirect_is_not_followed() {
     let permit = || r#"{"decision":true}"#;
     type Case = (fn() -> Reply, &'static str);
     let cases: Vec<Case> = vec![
@@ -302,7 +302,7 @@ fn an_answer_that_is_not_200_and_json_is_an_error_and_a_redirect_is_not_followed
 }
 
 #[test]
-fn a_pdp_that_hangs_is_left_after_five_seconds_and_one_that_is_restarted_is_tried_once_more() {
+fn hung_pdp_times_out_and_connection_failure_is_retried_once() {
     let hanging = world(|_| Reply::Never);
     assert!(reason(evaluate(&hanging, &pdp())).contains("5 s"));
     assert_eq!(hanging.elapsed(), Duration::from_secs(5));
@@ -312,10 +312,10 @@ fn a_pdp_that_hangs_is_left_after_five_seconds_and_one_that_is_restarted_is_trie
         if tries == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, r#"{"decision":true}"#) }
     });
     assert!(evaluate(&restarted, &pdp()).unwrap().permit);
-    assert_eq!(restarted.seen().len(), 3, "discovery, and two tries");
+    assert_eq!(restarted.seen().len(), 3, "discovery and two attempts");
     let gone = world(|_| Reply::Fail(FailureKind::Connect));
     assert!(reason(evaluate(&gone, &pdp())).contains("can't be reached"));
-    assert_eq!(gone.seen().len(), 3, "discovery, and two tries");
+    assert_eq!(gone.seen().len(), 3, "discovery and two attempts");
 }
 
 fn metadata(point: &str, one: &str, many: Option<&str>) -> Value {
@@ -326,7 +326,7 @@ fn metadata(point: &str, one: &str, many: Option<&str>) -> Value {
     all
 }
 
-/// A PDP at this URL with this metadata, and what became of two evaluations of it.
+/// Runs two evaluations against a PDP at `url` that publishes `metadata`.
 fn discovered(url: &str, metadata: Value) -> (World, Result<Decision>) {
     let text = metadata.to_string();
     let world = World::new(move |seen| match seen.method {
@@ -339,7 +339,7 @@ fn discovered(url: &str, metadata: Value) -> (World, Result<Decision>) {
 }
 
 #[test]
-fn discovery_finds_the_end_points_once_and_only_at_home() {
+fn discovery_runs_once_and_accepts_only_same_origin_endpoints() {
     let home = metadata("https://pdp.example", "https://pdp.example/authz/one", None);
     let (world, result) = discovered("https://pdp.example", home);
     assert!(result.unwrap().permit);
@@ -352,7 +352,7 @@ fn discovery_finds_the_end_points_once_and_only_at_home() {
     let (world, result) = discovered("https://pdp.example", root);
     assert!(result.unwrap().permit);
     assert_eq!(world.targets()[1..], ["/", "/"], "a target is never empty");
-    // Metadata of another PDP say nothing of this one. Cerbos calls itself http:// also where it speaks TLS.
+    // Metadata for a different PDP is ignored. Cerbos advertises http:// even when it serves TLS.
     for point in ["https://other.example", "https://pdp.example/t1", "http://pdp.example", "nonsense"] {
         let (world, result) = discovered("https://pdp.example", metadata(point, "https://other.example/one", None));
         assert!(result.unwrap().permit);
@@ -373,12 +373,12 @@ fn discovery_finds_the_end_points_once_and_only_at_home() {
     for metadata in refused {
         let (world, result) = discovered("https://pdp.example", metadata.clone());
         reason(result);
-        assert_eq!(world.seen().len(), 1, "{metadata}: nothing is asked, and nobody else");
+        assert_eq!(world.seen().len(), 1, "{metadata}: only the discovery request is sent");
     }
 }
 
 #[test]
-fn without_metadata_the_paths_of_the_standard_are_used() {
+fn standard_paths_are_used_without_metadata() {
     let bare = || {
         World::new(|seen| match seen.method {
             Method::Get => raw(404, "text/plain", b"404 page not found".to_vec()),
@@ -397,7 +397,7 @@ fn without_metadata_the_paths_of_the_standard_are_used() {
             Method::Get => json(status, "{}"),
             _ => json(200, r#"{"decision":true}"#),
         });
-        assert!(evaluate(&world, &pdp()).unwrap().permit, "a gateway lets questions pass and nothing else: {status}");
+        assert!(evaluate(&world, &pdp()).unwrap().permit, "a gateway may forward only evaluations: {status}");
     }
     let login = World::new(|seen| match seen.method {
         Method::Get => raw(200, "text/html", b"<html>log in</html>".to_vec()),
@@ -407,7 +407,7 @@ fn without_metadata_the_paths_of_the_standard_are_used() {
 }
 
 #[test]
-fn an_end_point_that_is_gone_is_looked_up_anew() {
+fn missing_endpoint_triggers_rediscovery() {
     let mut asked = 0;
     let world = world(move |_| {
         asked += 1;
@@ -420,7 +420,7 @@ fn an_end_point_that_is_gone_is_looked_up_anew() {
 }
 
 #[test]
-fn a_batch_keeps_the_order_and_a_missing_entry_is_a_denial() {
+fn batch_preserves_order_and_missing_entry_is_denial() {
     let world = world(|seen| {
         let body: Value = serde_json::from_str(&seen.body).unwrap();
         let count = body["evaluations"].as_array().unwrap().len();
@@ -441,7 +441,7 @@ fn a_batch_keeps_the_order_and_a_missing_entry_is_a_denial() {
 }
 
 #[test]
-fn two_questions_of_one_resource_with_different_attributes_are_asked_apart() {
+fn same_resource_with_different_attributes_is_not_batched() {
     let world = world(|seen| json(200, value!({"decision": !seen.body.contains("team-b")}).to_string()));
     let caller = Caller::anonymous();
     let of = |owner: &str| {
@@ -451,7 +451,7 @@ fn two_questions_of_one_resource_with_different_attributes_are_asked_apart() {
     let decisions = world.run(pdp().evaluate_all(&world, &[of("team-a"), of("team-b")])).unwrap();
     assert_eq!(decisions.iter().map(|decision| decision.permit).collect::<Vec<_>>(), [true, false]);
     assert_eq!(world.targets()[1..], ["/access/v1/evaluation", "/access/v1/evaluation"]);
-    // So are two keys of one secret: they have one id.
+    // The same applies to two keys of one secret, which share a resource ID.
     world.forget();
     let key = Question { resource: "openbao+kv2://secret/app/api#other", ..question(&caller) };
     let decisions = world.run(pdp().evaluate_all(&world, &[question(&caller), key])).unwrap();
@@ -460,7 +460,7 @@ fn two_questions_of_one_resource_with_different_attributes_are_asked_apart() {
 }
 
 #[test]
-fn a_batch_has_a_denial_for_a_permit_with_an_obligation_that_can_not_be_fulfilled() {
+fn batch_turns_unsupported_obligation_into_denial() {
     let step_up = r#"{"decision":true,"context":{"obligations":[{"id":"1","type":"step-up","properties":{}}]}}"#;
     let world = world(move |_| json(200, format!(r#"{{"evaluations":[{step_up},{{"decision":true}}]}}"#)));
     let caller = Caller::anonymous();
@@ -469,7 +469,7 @@ fn a_batch_has_a_denial_for_a_permit_with_an_obligation_that_can_not_be_fulfille
 }
 
 #[test]
-fn a_batch_that_is_too_long_or_has_an_entry_that_is_no_decision_is_an_error() {
+fn overlong_or_malformed_batch_response_is_error() {
     for body in [
         r#"{"evaluations":[{"decision":true},{"decision":true},{"decision":true}]}"#,
         r#"{"evaluations":[{"decision":true},{}]}"#,
@@ -493,11 +493,11 @@ fn a_batch_that_is_too_long_or_has_an_entry_that_is_no_decision_is_an_error() {
     let caller = Caller::anonymous();
     let decisions = world.run(pdp().evaluate_all(&world, &[question(&caller), question(&caller)])).unwrap();
     assert!(decisions.iter().all(|decision| decision.permit));
-    assert_eq!(world.targets()[1..], ["/one", "/one"], "it takes no batches");
+    assert_eq!(world.targets()[1..], ["/one", "/one"], "this PDP has no batch endpoint");
 }
 
 #[test]
-fn a_token_is_shown_to_the_pdp_and_to_nobody_else() {
+fn token_is_sent_only_with_evaluations() {
     let world = world(|seen| match seen.header("authorization") {
         Some("Bearer canary-pdp") => json(200, r#"{"decision":true}"#),
         _ => json(401, "{}"),
@@ -507,7 +507,7 @@ fn a_token_is_shown_to_the_pdp_and_to_nobody_else() {
     assert_eq!(world.seen()[0].header("authorization"), None, "discovery needs none");
     assert!(!format!("{good:?}").contains("canary"));
     let whole = pdp_with(&[("PDP_TOKEN", "Bearer canary-pdp")]);
-    assert!(evaluate(&world, &whole).unwrap().permit, "the whole header");
+    assert!(evaluate(&world, &whole).unwrap().permit, "PDP_TOKEN may be a full header value");
     let text = reason(evaluate(&world, &pdp_with(&[("PDP_TOKEN", "canary-bad")])));
     assert!(text.contains("PDP_TOKEN") && !text.contains("canary"), "{text}");
 }
@@ -520,19 +520,19 @@ fn client() -> Pdp {
     ])
 }
 
-/// The answer of a token's end point.
+/// Returns a token endpoint response.
 fn token(number: u32) -> Reply {
     let token = format!("t{number}");
     json(200, value!({"access_token": token, "token_type": "Bearer", "expires_in": 300}).to_string())
 }
 
-/// How often a token was asked for.
+/// Returns the number of token requests.
 fn fetches(world: &World) -> usize {
     world.targets().iter().filter(|target| *target == "/token").count()
 }
 
 #[test]
-fn client_credentials_give_a_token_that_is_kept_until_shortly_before_its_end() {
+fn client_credentials_token_is_cached_until_shortly_before_expiry() {
     let mut given = 0;
     let world = world(move |seen| {
         if seen.target == "/token" {
@@ -546,7 +546,7 @@ fn client_credentials_give_a_token_that_is_kept_until_shortly_before_its_end() {
             given += 1;
             return token(given);
         }
-        // The second is revoked early.
+        // The second token is revoked early.
         match seen.header("authorization") {
             Some("Bearer t2") if seen.at > Duration::from_secs(280) => json(401, "{}"),
             Some(_) => json(200, r#"{"decision":true}"#),
@@ -554,19 +554,19 @@ fn client_credentials_give_a_token_that_is_kept_until_shortly_before_its_end() {
         }
     });
     let pdp = client();
-    let ask = |wait: u64, tokens: usize| {
+    let check = |wait: u64, tokens: usize| {
         world.run(world.sleep(Duration::from_secs(wait)));
         assert!(evaluate(&world, &pdp).unwrap().permit);
         assert_eq!(fetches(&world), tokens);
     };
-    ask(0, 1);
-    ask(260, 1);
-    ask(15, 2);
-    ask(20, 3);
+    check(0, 1);
+    check(260, 1);
+    check(15, 2);
+    check(20, 3);
 }
 
 #[test]
-fn one_of_many_requests_fetches_the_token_for_all_and_a_late_refusal_does_not_throw_away_the_next_one() {
+fn concurrent_requests_share_token_and_late_401_keeps_new_one() {
     let (mut given, mut refusals) = (0, 0);
     let world = World::slow(move |seen| {
         let usual = Duration::from_millis(10);
@@ -598,7 +598,7 @@ fn one_of_many_requests_fetches_the_token_for_all_and_a_late_refusal_does_not_th
 }
 
 #[test]
-fn a_crowd_hears_of_a_failing_token_end_point_at_once_and_a_second_later_it_is_tried_again() {
+fn token_endpoint_failure_is_shared_and_retried_later() {
     let world = World::slow(move |seen| {
         let status = if seen.target == "/token" { 503 } else { 404 };
         (Duration::from_millis(100), json(status, "{}"))
@@ -616,7 +616,7 @@ fn a_crowd_hears_of_a_failing_token_end_point_at_once_and_a_second_later_it_is_t
 }
 
 #[test]
-fn a_token_end_point_that_hangs_costs_the_next_request_nothing() {
+fn hung_token_endpoint_does_not_delay_next_request() {
     let world = world(|seen| if seen.target == "/token" { Reply::Never } else { json(200, r#"{"decision":true}"#) });
     let pdp = client();
     assert!(reason(evaluate(&world, &pdp)).contains("3 s"));
@@ -626,7 +626,7 @@ fn a_token_end_point_that_hangs_costs_the_next_request_nothing() {
 }
 
 #[test]
-fn a_token_end_point_that_gives_no_bearer_token_is_an_error_that_names_the_credential() {
+fn token_endpoint_errors_name_cause_without_leaking_credentials() {
     let cases: [(u16, &str, &str); 6] = [
         (401, "{}", "PDP_CLIENT_ID"),
         (400, r#"{"error":"invalid_client"}"#, "PDP_CLIENT_ID"),
@@ -649,14 +649,14 @@ fn a_token_end_point_that_gives_no_bearer_token_is_an_error_that_names_the_crede
         _ => json(401, "{}"),
     });
     assert!(reason(evaluate(&refusing, &client())).contains("PDP_CLIENT_ID"));
-    assert_eq!(refusing.seen().len(), 3, "a new token is not asked for again");
+    assert_eq!(refusing.seen().len(), 3, "a rejected fresh token is not fetched again");
 }
 
 proptest! {
     #[test]
-    fn no_answer_but_a_true_decision_is_a_permit(body in r#"\{?("decision"|"context"|"evaluations"|[:,{}\[\]]|true|false|null|1| ){0,9}\}?"#) {
+    fn only_true_decision_is_permit(body in r#"\{?("decision"|"context"|"evaluations"|[:,{}\[\]]|true|false|null|1| ){0,9}\}?"#) {
         let parsed = serde_json::from_str::<Value>(&body).ok();
-        let is_permit = answered(&body).is_ok_and(|decision| decision.permit);
+        let is_permit = evaluate_body(&body).is_ok_and(|decision| decision.permit);
         prop_assert!(!is_permit || parsed.is_some_and(|parsed| parsed["decision"] == true));
     }
 }

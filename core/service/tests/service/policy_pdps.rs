@@ -1,5 +1,5 @@
-//! The table of PDPs in `docs/access.md`: each row's settings work with the rules of that PDP. Cerbos and OPA run
-//! themselves in other tests; the others answer here as their documentation has it.
+//! Checks the table of PDPs in `docs/access.md`: each row's settings work with that PDP. Other tests run the real
+//! Cerbos and OPA; the rest are mocked here according to their documentation.
 
 use crate::support::{caller, lookup, scenario};
 
@@ -14,7 +14,7 @@ use serde_json::{Value, json as value};
 const URI: &str = "openbao+kv2://secret/app/api#token";
 const SECRET: &str = "openbao+kv2://secret/app/api";
 
-/// Whether alice may read and may rotate the secret, by the PDP with these settings.
+/// Returns whether the PDP permits alice to read the secret and to rotate it.
 fn decisions(world: &World, settings: &[(&str, &str)]) -> [Result<bool, Code>; 2] {
     let settings = Settings::from_lookup(lookup(&[settings, &[("ENABLE_AUTHORIZATION", "true")]].concat())).unwrap();
     let (pdp, caller) = (Pdp::new(&settings.pdp.unwrap()), caller());
@@ -39,12 +39,12 @@ fn body(seen: &Seen) -> Value {
     serde_json::from_str(&seen.body).unwrap()
 }
 
-/// The type and the id of the subject or the resource.
+/// Formats the subject or resource as `type:id`.
 fn name(question: &Value, of: &str) -> String {
     format!("{}:{}", question[of]["type"].as_str().unwrap(), question[of]["id"].as_str().unwrap())
 }
 
-/// OpenFGA checks `user:ID` and `secret:ID` as those of its tuples: with one colon, and no `#` or space.
+/// OpenFGA validates `user:ID` and `secret:ID` like the IDs in its tuples: exactly one colon, and no `#` or space.
 #[test]
 fn openfga_needs_opaque_ids() {
     const STORE: &str = "/stores/01ARZ3NDEKTSV4RRFFQ69G5FAV";
@@ -69,13 +69,13 @@ fn openfga_needs_opaque_ids() {
     let url = format!("https://pdp.example{STORE}");
     let settings = [("PDP_URL", url.as_str()), ("PDP_TOKEN", "preshared"), ("PDP_RESOURCE_ID", "sha256")];
     assert_eq!(decisions(&world, &settings), MAY_READ);
-    assert_eq!(decisions(&world, &settings[..2]), [Err(Code::PdpUnreachable); 2], "it refuses a URI");
+    assert_eq!(decisions(&world, &settings[..2]), [Err(Code::PdpUnreachable); 2], "OpenFGA rejects a URI as an ID");
 }
 
-/// Topaz looks for a relation between two objects of its directory. Its API keys have the scheme `basic`, and no name
-/// before them.
+/// Topaz checks for a relation between two objects in its directory. Its API keys use the `basic` scheme, without a
+/// user name.
 #[test]
-fn topaz_needs_the_whole_header() {
+fn topaz_needs_full_authorization_header() {
     let world = World::new(|seen| match (seen.target.as_str(), seen.header("authorization")) {
         ("/access/v1/evaluation", Some("basic topaz-key")) => {
             let question = body(seen);
@@ -91,14 +91,15 @@ fn topaz_needs_the_whole_header() {
     assert_eq!(decisions(&world, &[url, ("PDP_TOKEN", "topaz-key")]), [Err(Code::PdpUnreachable); 2]);
 }
 
-/// Keycloak has its metadata below the realm. The token must be that of a service account whose client has the resources.
+/// Keycloak serves its metadata under the realm. The token must belong to the service account of the client that owns
+/// the resources.
 #[test]
-fn keycloak_needs_a_token_of_its_client() {
+fn keycloak_needs_service_account_token() {
     const REALM: &str = "https://pdp.example/realms/main";
     let world = World::new(|seen| match (seen.method, seen.target.as_str()) {
         (Method::Get, "/realms/main/.well-known/authzen-configuration") => {
-            let end_point = format!("{REALM}/authzen/access/v1/evaluation");
-            json(200, value!({"policy_decision_point": REALM, "access_evaluation_endpoint": end_point}).to_string())
+            let endpoint = format!("{REALM}/authzen/access/v1/evaluation");
+            json(200, value!({"policy_decision_point": REALM, "access_evaluation_endpoint": endpoint}).to_string())
         }
         (Method::Post, "/realms/main/protocol/openid-connect/token") => {
             // secrets-api:canary

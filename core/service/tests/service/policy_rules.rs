@@ -1,13 +1,13 @@
-//! The rules of `SECRETS_POLICY`: whom they let do what, and which of them are refused at the start.
+//! `SECRETS_POLICY` rules: what they permit, and which are rejected at startup.
 
 use crate::support;
 
 use baokit_core::Code;
 use serde_json::{Value, json};
-use support::{APP, Ask, OPEN, Party, Service};
+use support::{APP, TestRequest, OPEN, Upstream, Service};
 
-/// A service with these rules, and what else is set.
-fn ruled(more: &[(&str, &str)], rules: &Value) -> Service {
+/// Returns a service with `rules` and the additional settings in `more`.
+fn with_rules(more: &[(&str, &str)], rules: &Value) -> Service {
     let service = Service::with(&[more, &[("SECRETS_POLICY", "rules.yaml")]].concat(), |enforcer, _| {
         enforcer.rules(rules).unwrap()
     });
@@ -20,7 +20,7 @@ fn ruled(more: &[(&str, &str)], rules: &Value) -> Service {
 const NO_PDP: &[(&str, &str)] = &[("ENABLE_AUTHORIZATION", "false")];
 
 #[test]
-fn whoever_is_named_may_do_what_is_listed_below_the_prefix_and_nothing_else() {
+fn rule_permits_only_its_principal_prefix_and_purposes() {
     let rules = json!([
         {"subject": "alice", "prefix": "openbao+kv2://secret/app/", "purposes": ["execute", "read_metadata"]},
         {"client": "billing", "role": "vault-writer", "prefix": "openbao+kv2://secret/billing/db", "purposes": ["write"]},
@@ -28,43 +28,43 @@ fn whoever_is_named_may_do_what_is_listed_below_the_prefix_and_nothing_else() {
         {"issuer": support::ISSUER, "subject": "carol", "prefix": "openbao+kv2://secret/app", "purposes": ["execute"]},
         {"subject": "auditor", "prefix": "tenant:dev", "purposes": ["read_metadata"]},
     ]);
-    let service = ruled(NO_PDP, &rules);
-    let status = |claims: &Value, ask: Ask| service.ask(&ask.bearer(&service.token(claims.clone()))).status;
+    let service = with_rules(NO_PDP, &rules);
+    let status = |claims: &Value, req: TestRequest| service.send(&req.bearer(&service.token(claims.clone()))).status;
     let (alice, below) = (json!({}), "openbao+kv2://secret/app/api");
     for permitted in
-        [Ask::value(below), Ask::value(&format!("{below}#token")), Ask::value(&format!("{below}?version=1"))]
+        [TestRequest::value(below), TestRequest::value(&format!("{below}#token")), TestRequest::value(&format!("{below}?version=1"))]
     {
         assert_eq!(status(&alice, permitted), 200);
     }
-    assert_eq!(status(&alice, Ask::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/app")), 200);
+    assert_eq!(status(&alice, TestRequest::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/app")), 200);
     let denied = [
-        Ask::value(APP),
-        Ask::value("openbao+kv2://secret/application"),
-        Ask::value("openbao+kv2://secret/billing/db"),
-        Ask::write(below, json!({"a": 1})),
-        Ask::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/"),
-        Ask::get("/api/secrets/events"),
+        TestRequest::value(APP),
+        TestRequest::value("openbao+kv2://secret/application"),
+        TestRequest::value("openbao+kv2://secret/billing/db"),
+        TestRequest::write(below, json!({"a": 1})),
+        TestRequest::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/"),
+        TestRequest::get("/api/secrets/events"),
     ];
-    for ask in denied {
-        assert_eq!(status(&alice, ask.clone()), 403, "{ask:?}");
+    for req in denied {
+        assert_eq!(status(&alice, req.clone()), 403, "{req:?}");
     }
     let scope = format!("{} vault-writer", support::SCOPES);
-    let write = || Ask::write("openbao+kv2://secret/billing/db#token", json!("canary-value"));
+    let write = || TestRequest::write("openbao+kv2://secret/billing/db#token", json!("canary-value"));
     let billing = |more: Value| support::keys::with(json!({"sub": "x", "client_id": "billing", "scope": scope}), more);
     assert_eq!(status(&billing(json!({})), write()), 200);
     assert_eq!(status(&billing(json!({"scope": support::SCOPES})), write()), 403, "without the role");
     assert_eq!(status(&billing(json!({"client_id": "other"})), write()), 403, "as another client");
-    assert_eq!(status(&json!({"sub": "bob"}), Ask::value(APP)), 403, "of another issuer");
-    let carol = |uri: &str| status(&json!({"sub": "carol"}), Ask::value(uri));
+    assert_eq!(status(&json!({"sub": "bob"}), TestRequest::value(APP)), 403, "the rule is for another issuer");
+    let carol = |uri: &str| status(&json!({"sub": "carol"}), TestRequest::value(uri));
     assert_eq!([APP, below, "openbao+kv2://secret/application"].map(carol), [200, 403, 403], "one secret");
-    assert_eq!(status(&json!({"sub": "auditor"}), Ask::get("/api/secrets/events")), 200);
+    assert_eq!(status(&json!({"sub": "auditor"}), TestRequest::get("/api/secrets/events")), 200);
 }
 
 #[test]
-fn a_denial_names_the_callers_rule_that_lacks_its_final_slash() {
-    let service = ruled(NO_PDP, &json!([{"subject": "alice", "prefix": APP, "purposes": ["execute"]}]));
+fn denial_points_to_callers_rule_without_trailing_slash() {
+    let service = with_rules(NO_PDP, &json!([{"subject": "alice", "prefix": APP, "purposes": ["execute"]}]));
     let message = |subject: &str, uri: &str| {
-        let denied = service.ask(&Ask::value(uri).bearer(&service.token(json!({"sub": subject}))));
+        let denied = service.send(&TestRequest::value(uri).bearer(&service.token(json!({"sub": subject}))));
         assert_eq!(denied.status, 403);
         denied.body["message"].as_str().unwrap().to_owned()
     };
@@ -74,29 +74,29 @@ fn a_denial_names_the_callers_rule_that_lacks_its_final_slash() {
 }
 
 #[test]
-fn scopes_and_a_pdp_must_permit_too() {
+fn scopes_and_pdp_must_also_permit() {
     let rules = json!([{"subject": "alice", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]);
-    let service = ruled(&[], &rules);
-    assert_eq!(service.alice(&Ask::value(APP)).status, 200);
+    let service = with_rules(&[], &rules);
+    assert_eq!(service.alice(&TestRequest::value(APP)).status, 200);
     let weak = service.token(json!({"scope": "secrets.write"}));
-    assert_eq!(service.ask(&Ask::value(APP).bearer(&weak)).body["error"], "insufficient_scope");
-    service.judge(|_| json!({"decision": false}));
-    assert_eq!(service.alice(&Ask::value(APP)).body["error"], "access_denied");
+    assert_eq!(service.send(&TestRequest::value(APP).bearer(&weak)).body["error"], "insufficient_scope");
+    service.decide(|_| json!({"decision": false}));
+    assert_eq!(service.alice(&TestRequest::value(APP)).body["error"], "access_denied");
     service.forget();
-    let denied = service.alice(&Ask::write(APP, json!({"a": 1}))).body;
+    let denied = service.alice(&TestRequest::write(APP, json!({"a": 1}))).body;
     assert_eq!(denied["error"], "access_denied");
     assert!(denied["message"].as_str().unwrap().contains("SECRETS_POLICY has no rule"), "{denied}");
-    assert_eq!(service.asked(Party::Pdp).len() + service.asked(Party::Bao).len(), 0, "no rule permits it");
+    assert_eq!(service.requests_to(Upstream::Pdp).len() + service.requests_to(Upstream::Bao).len(), 0, "no rule permits it");
 }
 
 #[test]
-fn nobody_may_do_anything_before_the_rules_are_read() {
+fn all_requests_are_denied_until_rules_are_loaded() {
     let service = Service::new(&[&[("SECRETS_POLICY", "rules.yaml")], OPEN].concat());
-    assert_eq!(service.ask(&Ask::value(APP)).refusal(), (403, "SECRET_AUTHZ_FAILED"));
+    assert_eq!(service.send(&TestRequest::value(APP)).error(), (403, "SECRET_AUTHZ_FAILED"));
 }
 
 #[test]
-fn a_rule_that_is_wrong_is_refused_at_the_start_and_the_error_names_it() {
+fn invalid_rule_fails_startup_and_is_named_in_error() {
     let good = json!({"subject": "alice", "prefix": "openbao+kv2://secret/app/", "purposes": ["execute"]});
     let with = |more: Value| support::keys::with(good.clone(), more);
     let cases = [

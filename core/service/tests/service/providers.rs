@@ -1,7 +1,7 @@
-//! What a host registers: names, who is found for a reference, and which files may be served.
+//! Custom providers: registration, lookup by reference, and the file allowlist.
 
 use crate::support::provider::{FakeProvider, providers};
-use crate::support::{Ask, OPEN, Service, client_settings};
+use crate::support::{TestRequest, OPEN, Service, client_settings};
 
 use std::future::ready;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use baokit_service::{Caller, Code, Result};
 use serde_json::json;
 
 #[test]
-fn a_strategy_is_found_by_the_first_word_of_a_canonical_reference() {
+fn strategy_is_found_by_scheme_of_canonical_reference() {
     let providers = providers(&["azure", "db"], &FakeProvider::default());
     assert_eq!(providers.names().collect::<Vec<_>>(), ["azure", "db"]);
     assert_eq!(format!("{providers:?}"), r#"{"azure", "db"}"#);
@@ -37,7 +37,7 @@ fn a_strategy_is_found_by_the_first_word_of_a_canonical_reference() {
 }
 
 #[test]
-fn a_name_that_could_never_be_met_or_is_the_clients_is_refused() {
+fn invalid_or_reserved_provider_name_is_rejected() {
     for name in ["", "Azure", "azure+kv", "a:b", "a b", "ä", "openbao", "hashicorp", &"a".repeat(33)] {
         let error = Providers::default().with(name, Arc::new(FakeProvider::default())).unwrap_err();
         assert_eq!(error.code(), baokit_core::Code::InvalidSetting, "{name}");
@@ -45,7 +45,7 @@ fn a_name_that_could_never_be_met_or_is_the_clients_is_refused() {
 }
 
 #[test]
-fn the_newest_version_is_the_last() {
+fn current_version_is_last_entry() {
     let list = VersionList::new(vec![VersionEntry::new(1), VersionEntry::new(2)]);
     assert_eq!(list.current_version, Some(2));
     assert_eq!(VersionList::new(Vec::new()).current_version, None);
@@ -75,7 +75,7 @@ fn only_listed_files_are_admitted() {
     }
 }
 
-/// The rows of everybody, or of one caller of one tenant.
+/// A provider of database rows, optionally scoped to one tenant and caller.
 struct Rows(Option<String>);
 
 impl Strategy for Rows {
@@ -90,24 +90,24 @@ impl Strategy for Rows {
 }
 
 #[test]
-fn a_strategy_learns_for_whom_it_reads() {
+fn strategy_receives_tenant_and_caller() {
     let service = Service::with(&[], |enforcer, _| {
         enforcer.providers(Providers::default().with("db", Arc::new(Rows(None))).unwrap())
     });
-    let row = Ask::value("db:credentials:3f2504e0-4f89-11d3-9a0c-0305e82c3301");
+    let row = TestRequest::value("db:credentials:3f2504e0-4f89-11d3-9a0c-0305e82c3301");
     assert_eq!(service.alice(&row).ok()["value"], "dev/alice");
-    assert_eq!(service.ask(&row.bearer(&service.token(json!({"sub": "bob"})))).ok()["value"], "dev/bob");
+    assert_eq!(service.send(&row.bearer(&service.token(json!({"sub": "bob"})))).ok()["value"], "dev/bob");
 }
 
 #[test]
-fn the_mounts_of_a_provider_are_those_that_its_client_allows() {
+fn each_provider_uses_allowed_mounts_of_its_client() {
     let service = Service::with(OPEN, |enforcer, world| {
         let settings =
             client_settings(baokit_core::Settings::builder(Provider::HashiCorp).urls(["http://127.0.0.1:2"]));
         let settings = settings.allowed_mounts(["spare"]).build().unwrap();
         enforcer.client(Arc::new(Client::new(world.clone(), settings)))
     });
-    let code = |uri: &str| service.ask(&Ask::value(uri)).body["code"].clone();
+    let code = |uri: &str| service.send(&TestRequest::value(uri)).body["code"].clone();
     for refused in ["openbao+kv2://spare/app", "hashicorp+kv2://secret/app", "hashicorp+kv2://old/app"] {
         assert_eq!(code(refused), "TENANT_MOUNT_MISMATCH", "{refused}");
     }

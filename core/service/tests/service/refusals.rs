@@ -1,55 +1,55 @@
-//! What a policy doesn't permit, on every end point: obligations that nobody fulfils, each effect of an operation, the keys
-//! and versions of a secret, and what no rule names.
+//! Policy denials on every endpoint: unsupported obligations, each purpose of an operation, a secret's keys and
+//! versions, and callers that match no rule.
 
-use crate::api_gates::{EndPoint, Gated, end_points};
+use crate::api_gates::{Endpoint, Fixture, endpoints};
 use crate::support::provider::{FakeProvider, providers};
-use crate::support::{self, APP, Ask, Service};
+use crate::support::{self, APP, TestRequest, Service};
 
 use serde_json::{Value, json};
 
-/// What the PDP is asked about this end point, as its description says.
-fn purposes(what: &EndPoint) -> Vec<String> {
+/// Returns the purposes that the PDP evaluates for an endpoint, according to the OpenAPI description.
+fn purposes(endpoint: &Endpoint) -> Vec<String> {
     let service = Service::open();
-    let told = service.document()["paths"][&what.path][what.method.to_lowercase()]["x-purposes"][0].clone();
+    let told = service.document()["paths"][&endpoint.path][endpoint.method.to_lowercase()]["x-purposes"][0].clone();
     let told: Vec<String> = serde_json::from_value(told).unwrap();
     if told.is_empty() { vec!["write".to_owned()] } else { told }
 }
 
 #[test]
-fn a_permit_with_an_obligation_that_nobody_fulfils_is_refused_with_its_own_code() {
-    for what in end_points() {
-        let gated = Gated::new(&[]);
-        gated.service.judge(|_| {
+fn unsupported_obligation_is_rejected_with_own_code() {
+    for endpoint in endpoints() {
+        let fixture = Fixture::new(&[]);
+        fixture.service.decide(|_| {
             let obligation = json!({"id": "1", "type": "step-up", "properties": {"acr_value": "mfa"}});
             json!({"decision": true, "context": {"id": "d-1", "obligations": [obligation]}})
         });
-        what.expect(&gated.service.alice(&what.ask()), 403, "OBLIGATION_NOT_SUPPORTED", "access_denied");
-        gated.untouched(usize::from(what.has_secret()), &what);
-        let event = gated.service.event();
+        endpoint.expect(&fixture.service.alice(&endpoint.request()), 403, "OBLIGATION_NOT_SUPPORTED", "access_denied");
+        fixture.assert_untouched(usize::from(endpoint.has_secret()), &endpoint);
+        let event = fixture.service.event();
         let told = [&event["event"], &event["code"], &event["decision_id"]];
         assert_eq!(told, [&json!("SECRET_DENY"), &json!("OBLIGATION_NOT_SUPPORTED"), &json!("d-1")]);
     }
 }
 
 #[test]
-fn each_effect_of_an_operation_needs_a_permit_for_its_purpose() {
-    for what in end_points() {
-        let purposes = purposes(&what);
-        assert_eq!(purposes.contains(&"delete".to_owned()), what.method == "DELETE" || what.path.ends_with("/move"));
+fn each_purpose_of_operation_needs_permit() {
+    for endpoint in endpoints() {
+        let purposes = purposes(&endpoint);
+        assert_eq!(purposes.contains(&"delete".to_owned()), endpoint.method == "DELETE" || endpoint.path.ends_with("/move"));
         for denied in purposes {
-            let gated = Gated::new(&[]);
+            let fixture = Fixture::new(&[]);
             let purpose = denied.clone();
-            gated.service.judge(move |question| json!({"decision": question["action"]["name"] != purpose.as_str()}));
-            what.expect(&gated.service.alice(&what.ask()), 403, "SECRET_AUTHZ_FAILED", "access_denied");
-            assert_eq!(gated.service.bao("GET", "secret/metadata/app", &Value::Null).1["data"]["current_version"], 1);
-            assert_eq!(gated.service.bao("GET", "secret/data/app", &Value::Null).0, 200, "{denied}");
-            assert_eq!(gated.service.bao("GET", "secret/metadata/app-copy", &Value::Null).0, 404, "{denied}");
+            fixture.service.decide(move |question| json!({"decision": question["action"]["name"] != purpose.as_str()}));
+            endpoint.expect(&fixture.service.alice(&endpoint.request()), 403, "SECRET_AUTHZ_FAILED", "access_denied");
+            assert_eq!(fixture.service.bao("GET", "secret/metadata/app", &Value::Null).1["data"]["current_version"], 1);
+            assert_eq!(fixture.service.bao("GET", "secret/data/app", &Value::Null).0, 200, "{denied}");
+            assert_eq!(fixture.service.bao("GET", "secret/metadata/app-copy", &Value::Null).0, 404, "{denied}");
         }
     }
 }
 
 #[test]
-fn a_secret_that_is_moved_keeps_its_owner() {
+fn moved_secret_keeps_its_owner() {
     let service = Service::new(&[]);
     let marks = json!({"created_by": "bob", "created_at": "2026-01-01T00:00:00Z", "owner": "team-a"});
     let of = |path: &str| service.bao("GET", &format!("secret/metadata/{path}"), &Value::Null).1["data"].clone();
@@ -57,7 +57,7 @@ fn a_secret_that_is_moved_keeps_its_owner() {
         let uri = |path: &str| format!("openbao+kv2://secret/{path}");
         service.put(from, json!({"token": "canary-value"}));
         let body = json!({"fromUri": uri(from), "toUri": uri(to), "overwrite": true});
-        service.alice(&Ask::post("/api/secrets/move", body)).ok();
+        service.alice(&TestRequest::post("/api/secrets/move", body)).ok();
         of(to)["custom_metadata"].clone()
     };
     for path in ["owned", "other"] {
@@ -65,33 +65,33 @@ fn a_secret_that_is_moved_keeps_its_owner() {
         assert_eq!(service.bao("POST", &format!("secret/metadata/{path}"), &metadata).0, 204);
     }
     assert_eq!(moved("owned", "new"), marks);
-    assert_eq!(moved("nobodys", "free"), Value::Null, "and nobody's stays nobody's");
-    // What is overwritten stays whose it was: to write there is no right to give it away.
-    service.alice(&Ask::write("openbao+kv2://secret/mine", json!({"token": "canary-value"}))).ok();
+    assert_eq!(moved("nobodys", "free"), Value::Null, "an unowned secret stays unowned");
+    // An overwritten secret keeps its owner: write access doesn't allow transferring ownership.
+    service.alice(&TestRequest::write("openbao+kv2://secret/mine", json!({"token": "canary-value"}))).ok();
     assert_eq!(moved("other", "mine")["owner"], "alice");
 }
 
 #[test]
-fn who_may_not_have_a_secret_may_have_none_of_its_keys_and_versions() {
-    for what in end_points().iter().filter(|what| what.has_secret()) {
+fn denial_of_secret_covers_its_keys_and_versions() {
+    for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_secret()) {
         for part in ["secret/app#token", "secret/app?version=1", "secret/app#token?version=1"] {
-            // The name of a copy has something behind it, which no version has.
-            let part = if what.is_transfer() { "secret/app#token" } else { part };
-            let gated = Gated::new(&[]);
-            gated.service.judge(|question| {
+            // The destination URI is the source plus a suffix, which would be invalid after a version.
+            let part = if endpoint.is_transfer() { "secret/app#token" } else { part };
+            let fixture = Fixture::new(&[]);
+            fixture.service.decide(|question| {
                 let id = question["resource"]["id"].as_str().unwrap();
                 json!({"decision": !id.ends_with("://secret/app")})
             });
-            what.expect(&gated.service.alice(&what.about(part)), 403, "SECRET_AUTHZ_FAILED", "access_denied");
-            gated.untouched(1, what);
+            endpoint.expect(&fixture.service.alice(&endpoint.about(part)), 403, "SECRET_AUTHZ_FAILED", "access_denied");
+            fixture.assert_untouched(1, endpoint);
         }
     }
 }
 
 #[test]
-fn whom_no_rule_names_may_do_nothing_and_each_rule_is_for_its_purposes() {
-    for what in end_points() {
-        let purposes = purposes(&what);
+fn rules_permit_only_named_subjects_and_listed_purposes() {
+    for endpoint in endpoints() {
+        let purposes = purposes(&endpoint);
         let rule =
             |purposes: &[&String], prefix: &str| json!({"subject": "alice", "prefix": prefix, "purposes": purposes});
         let prefixes = ["openbao+kv2://secret/", "yaml://secret/", "tenant:dev"];
@@ -107,9 +107,9 @@ fn whom_no_rule_names_may_do_nothing_and_each_rule_is_for_its_purposes() {
         };
         let all: Vec<_> = purposes.iter().collect();
         let service = ruled(&all);
-        assert_eq!(service.alice(&what.ask()).status, 200, "{} {}", what.method, what.path);
+        assert_eq!(service.alice(&endpoint.request()).status, 200, "{} {}", endpoint.method, endpoint.path);
         let other = service.token(json!({"sub": "mallory"}));
-        what.expect(&service.ask(&what.ask().bearer(&other)), 403, "SECRET_AUTHZ_FAILED", "access_denied");
+        endpoint.expect(&service.send(&endpoint.request().bearer(&other)), 403, "SECRET_AUTHZ_FAILED", "access_denied");
         for missing in &purposes {
             let mut rest: Vec<_> = purposes.iter().filter(|purpose| *purpose != missing).collect();
             let undelete = "undelete".to_owned();
@@ -120,42 +120,42 @@ fn whom_no_rule_names_may_do_nothing_and_each_rule_is_for_its_purposes() {
                 continue;
             }
             let service = ruled(&rest);
-            what.expect(&service.alice(&what.ask()), 403, "SECRET_AUTHZ_FAILED", "access_denied");
+            endpoint.expect(&service.alice(&endpoint.request()), 403, "SECRET_AUTHZ_FAILED", "access_denied");
         }
     }
 }
 
 #[test]
-fn a_mount_is_allowed_for_one_provider_and_rows_must_be_allowed_too() {
+fn allowed_mounts_are_per_provider_and_cover_database_rows() {
     let world = Service::open();
     let providers = || providers(&["azure", "db"], &FakeProvider::default());
     let client = support::client().allowed_mounts(["secret", "azure:vault"]);
     let enforcer = support::enforcer(&world.world, client, support::OPEN).providers(providers());
     let api = baokit_service::SecretsApi::new(std::sync::Arc::new(enforcer));
-    let refused = |ask: &Ask| {
-        let answer = world.world.run(api.handle(ask.request()));
+    let refused = |req: &TestRequest| {
+        let answer = world.world.run(api.handle(req.request()));
         let baokit_service::api::Body::Bytes(body) = answer.body else { panic!("no body") };
         String::from_utf8(body.to_vec()).unwrap().contains("TENANT_MOUNT_MISMATCH")
     };
     let rows = "db:credentials:3f2504e0-4f89-11d3-9a0c-0305e82c3301";
-    for what in end_points().iter().filter(|what| what.has_uri()) {
-        let about = |uri: &str| what.about_uri(uri);
+    for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_uri()) {
+        let about = |uri: &str| endpoint.about_uri(uri);
         for (uri, is_refused) in [
             ("azure://secret/app", true),
             ("azure://vault/app", false),
             ("openbao+kv2://vault/app", true),
             (APP, false),
         ] {
-            assert_eq!(refused(&about(uri)), is_refused, "{} {}: {uri}", what.method, what.path);
+            assert_eq!(refused(&about(uri)), is_refused, "{} {}: {uri}", endpoint.method, endpoint.path);
         }
-        if what.has_secret() {
-            assert!(refused(&about(rows)), "{} {}", what.method, what.path);
+        if endpoint.has_secret() {
+            assert!(refused(&about(rows)), "{} {}", endpoint.method, endpoint.path);
         }
     }
 }
 
 #[test]
-fn keys_roles_and_leases_of_other_engines_need_the_same_permits() {
+fn other_engines_need_same_permits() {
     let (role, key, issuer) =
         ("openbao+database://database/app", "openbao+transit://transit/app", "openbao+pki://pki/app");
     let lease = json!({"lease_id": "database/creds/app/abc"});
@@ -170,7 +170,7 @@ fn keys_roles_and_leases_of_other_engines_need_the_same_permits() {
         ("issue", "issue", issuer, json!({"common_name": "a.example"})),
     ] {
         let service = Service::new(&[]);
-        service.judge(|_| json!({"decision": true, "context": {"obligations": [{"type": "step-up"}]}}));
+        service.decide(|_| json!({"decision": true, "context": {"obligations": [{"type": "step-up"}]}}));
         let refused = |more: &[(&str, &str)], rules: Option<Value>, uri: &str| {
             let mounts = ["openbao+database:database", "openbao+transit:transit", "openbao+pki:pki"];
             let mut enforcer = support::enforcer(&service.world, support::client().allowed_mounts(mounts), more);
@@ -178,9 +178,9 @@ fn keys_roles_and_leases_of_other_engines_need_the_same_permits() {
                 enforcer = enforcer.rules(&rules).unwrap();
             }
             let api = baokit_service::SecretsApi::new(std::sync::Arc::new(enforcer));
-            let ask =
-                Ask::post(&format!("/api/secrets/{path}"), support::keys::with(body.clone(), json!({"uri": uri})));
-            let mut request = ask.request();
+            let req =
+                TestRequest::post(&format!("/api/secrets/{path}"), support::keys::with(body.clone(), json!({"uri": uri})));
+            let mut request = req.request();
             let mut caller = support::caller();
             caller
                 .scopes
@@ -198,7 +198,7 @@ fn keys_roles_and_leases_of_other_engines_need_the_same_permits() {
         assert_eq!(refused(&ruled, rule("read"), uri), "SECRET_AUTHZ_FAILED", "{path}");
         let elsewhere = uri.replace("://", "://secret/");
         assert_eq!(refused(&[], None, &elsewhere), "TENANT_MOUNT_MISMATCH", "{path}");
-        let asked = service.asked(crate::support::Party::Bao);
+        let asked = service.requests_to(crate::support::Upstream::Bao);
         assert!(asked.iter().all(|seen| seen.target.starts_with("/v1/sys/internal/ui/mounts/")), "{path}: {asked:?}");
         assert_ne!(refused(&ruled, rule(purpose), uri), "SECRET_AUTHZ_FAILED", "{path}: the server has no such mount");
     }

@@ -1,5 +1,5 @@
-//! The client that asks a Secrets API instead of OpenBao: the same program gives the same results, and what may be repeated is
-//! repeated.
+//! The client in Secrets API mode: it returns the same results as with direct access to OpenBao, and retries only when
+//! that is safe.
 
 use crate::support;
 
@@ -17,21 +17,21 @@ use baokit_service::api::{self, Body};
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use support::keys::{Key, encode};
-use support::{APP, PUBLIC, Party, Service};
+use support::{APP, PUBLIC, Upstream, Service};
 
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 
-/// What happens to a request on its way.
+/// A fault injected into a request.
 enum Fault {
-    /// The service answers with this status and code, and a `Retry-After` of 7 seconds.
+    /// The service responds with this status and code, and a `Retry-After` of 7 seconds.
     Refused(u16, &'static str),
-    /// The answer is lost.
+    /// The response is lost.
     Lost,
 }
 
-/// The web between a program and the service.
+/// A host that routes the client's requests to an in-process service.
 #[derive(Clone)]
-struct Web {
+struct ApiHost {
     service: Rc<Service>,
     key: Option<Key>,
     /// How long a signature takes.
@@ -41,13 +41,13 @@ struct Web {
     sent: Rc<RefCell<Vec<String>>>,
 }
 
-impl Web {
+impl ApiHost {
     fn new(settings: &[(&str, &str)]) -> Self {
         let (faults, sent) = Default::default();
         Self { service: Rc::new(Service::new(settings)), key: None, signing: Duration::ZERO, faults, sent }
     }
 
-    /// A client, and how often its function for tokens was called. The last token is returned again and again.
+    /// Returns a client whose token callback yields `tokens` in order and then repeats the last one.
     fn client(&self, tokens: &[String], more: impl FnOnce(SettingsBuilder) -> SettingsBuilder) -> Client<Self> {
         let tokens = Arc::new(Mutex::new(tokens.iter().rev().cloned().collect::<Vec<_>>()));
         let next = move || {
@@ -72,7 +72,7 @@ impl Web {
     }
 }
 
-impl Host for Web {
+impl Host for ApiHost {
     fn now(&self) -> Now {
         self.service.world.now()
     }
@@ -91,7 +91,7 @@ impl Host for Web {
         assert_eq!(request.node().as_str(), "https://secrets.example:443");
         let mut asked = api::Request::new(request.method().as_str(), path, query);
         asked.headers = request.headers().iter().map(|header| (header.name(), header.expose())).collect();
-        assert!(!asked.headers.iter().any(|(name, _)| name.starts_with("x-vault")), "those are OpenBao's");
+        assert!(!asked.headers.iter().any(|(name, _)| name.starts_with("x-vault")), "OpenBao headers must not be sent");
         asked.body = request.body().map_or_else(Vec::new, |body| body.as_ref().to_vec()).into();
         let fault = self.faults.borrow_mut().pop_front();
         if let Some(Fault::Refused(status, code)) = fault {
@@ -101,7 +101,7 @@ impl Host for Web {
         // Unboxed, the service's future would be part of every future of the client, and nearly fill a test's stack.
         let answer = Box::pin(self.service.api.handle(asked)).await;
         if fault.is_some() {
-            return Err(Failure::new(FailureKind::AfterSend, "as the test wants"));
+            return Err(Failure::new(FailureKind::AfterSend, "injected fault"));
         }
         let Body::Bytes(body) = answer.body else { panic!("a stream") };
         let response = Response::new(answer.status, body);
@@ -113,14 +113,14 @@ impl Host for Web {
     }
 
     async fn sign(&self, text: &str) -> std::result::Result<String, Failure> {
-        let Some(Key::Ec(key)) = &self.key else { panic!("it was not asked for a key first") };
+        let Some(Key::Ec(key)) = &self.key else { panic!("sign was called without a DPoP key") };
         self.sleep(self.signing).await;
         let signature: p256::ecdsa::Signature = key.sign(text.as_bytes());
         Ok(encode(&signature.to_bytes()))
     }
 }
 
-/// The versions without their times, which differ.
+/// Summarizes the versions without their exact timestamps, which differ between runs.
 fn states(versions: &Versions) -> Vec<Value> {
     let state = |version: &Version| {
         let (day, is_deleted) = (&version.created_time()[..10], version.deletion_time().is_some());
@@ -129,8 +129,8 @@ fn states(versions: &Versions) -> Vec<Value> {
     versions.versions().iter().map(state).collect()
 }
 
-/// What a program does with its secrets, and what it gets.
-async fn program<H: Host>(client: &Client<H>, folder: &str) -> Vec<Value> {
+/// Runs a fixed sequence of operations under `folder` and returns their results.
+async fn run_operations<H: Host>(client: &Client<H>, folder: &str) -> Vec<Value> {
     let uri = |rest: &str| format!("openbao+kv2://secret/{folder}/{rest}");
     let (app, key, spare) = (uri("app"), uri("app#token"), uri("deep/spare"));
     let mut told = Vec::new();
@@ -188,11 +188,11 @@ async fn program<H: Host>(client: &Client<H>, folder: &str) -> Vec<Value> {
 }
 
 #[test]
-fn the_same_program_gives_the_same_results_with_and_without_a_service_between() {
-    let web = Web::new(&[]);
+fn results_match_direct_access() {
+    let web = ApiHost::new(&[]);
     let direct = web.service.world.client(support::client());
-    let expected = web.run(program(&direct, "direct"));
-    let told = web.run(program(&web.alice(), "remote"));
+    let expected = web.run(run_operations(&direct, "direct"));
+    let told = web.run(run_operations(&web.alice(), "remote"));
     for (place, (told, expected)) in told.iter().zip(&expected).enumerate() {
         assert_eq!(told, expected, "step {place}");
     }
@@ -201,8 +201,8 @@ fn the_same_program_gives_the_same_results_with_and_without_a_service_between() 
 }
 
 #[test]
-fn one_caller_gets_the_token_for_all_and_again_when_the_service_rejects_it() {
-    let web = Web::new(&[]);
+fn token_fetch_is_shared_and_repeated_after_rejection() {
+    let web = ApiHost::new(&[]);
     web.service.put("app", json!({"token": "canary-value"}));
     let expired = web.service.token(json!({"exp": web.service.wall() - 100}));
     let client = web.client(&[expired, web.service.token(json!({}))], |settings| settings);
@@ -210,7 +210,7 @@ fn one_caller_gets_the_token_for_all_and_again_when_the_service_rejects_it() {
     assert!(reads.iter().all(|read| read.as_ref().unwrap().expose_str().unwrap() == "canary-value"));
     let refused = web.sent().len() - 20;
     assert!((1..=20).contains(&refused), "{refused}");
-    // A token without the scope is no dead token.
+    // A missing scope doesn't trigger a token refresh.
     let poor = web.client(&[web.service.token(json!({"scope": "secrets.write"}))], |settings| settings);
     let error = web.run(poor.read(TOKEN)).unwrap_err();
     assert_eq!((error.code(), web.sent().len()), (Code::PermissionDenied, 1));
@@ -221,8 +221,8 @@ fn one_caller_gets_the_token_for_all_and_again_when_the_service_rejects_it() {
 }
 
 #[test]
-fn each_try_proves_that_the_caller_has_the_key_of_its_token() {
-    let mut web = Web::new(&[("INBOUND_AUTH_MODE", "dpop")]);
+fn each_attempt_sends_fresh_dpop_proof() {
+    let mut web = ApiHost::new(&[("INBOUND_AUTH_MODE", "dpop")]);
     web.service.put("app", json!({"token": "canary-value"}));
     let bound = web.service.token(json!({"cnf": {"jkt": Key::ec(7).thumbprint()}}));
     web.key = Some(Key::ec(7));
@@ -230,15 +230,15 @@ fn each_try_proves_that_the_caller_has_the_key_of_its_token() {
     web.faults.borrow_mut().push_back(Fault::Lost);
     assert_eq!(web.run(client.read(TOKEN)).unwrap().version(), 1);
     assert_eq!(web.run(client.rotate(TOKEN, "canary-value")).unwrap().new_version, 2);
-    assert_eq!(web.sent().len(), 3, "a proof that was used is refused");
+    assert_eq!(web.sent().len(), 3, "a reused proof would be rejected");
     web.key = Some(Key::ec(8));
     let thief = web.client(&[bound], |settings| settings);
     assert_eq!(web.run(thief.read(TOKEN)).unwrap_err().code(), Code::AuthenticationFailed);
 }
 
 #[test]
-fn a_signature_may_take_until_the_deadline_and_without_one_nothing_is_sent() {
-    let mut web = Web::new(&[("INBOUND_AUTH_MODE", "dpop")]);
+fn signing_may_take_until_deadline_and_timeout_sends_nothing() {
+    let mut web = ApiHost::new(&[("INBOUND_AUTH_MODE", "dpop")]);
     let bound = web.service.token(json!({"cnf": {"jkt": Key::ec(7).thumbprint()}}));
     web.key = Some(Key::ec(7));
     for (seconds, written) in [(20, None), (40, Some(Code::LocalIo))] {
@@ -250,8 +250,8 @@ fn a_signature_may_take_until_the_deadline_and_without_one_nothing_is_sent() {
 }
 
 #[test]
-fn only_what_can_t_happen_twice_is_sent_again() {
-    let web = Web::new(&[]);
+fn only_safe_requests_are_retried() {
+    let web = ApiHost::new(&[]);
     web.service.put("app", json!({"token": "canary-value"}));
     let client = web.alice();
     let with = |fault| web.faults.borrow_mut().push_back(fault);
@@ -263,7 +263,7 @@ fn only_what_can_t_happen_twice_is_sent_again() {
     with(Fault::Lost);
     web.run(client.destroy(APP, &[1])).unwrap();
     assert_eq!(web.sent().len(), 2);
-    // Whoever is too busy has done nothing, and says when to come back.
+    // An overloaded service hasn't executed the request, so it is retried after `Retry-After`.
     with(Fault::Refused(503, "OVERLOADED"));
     let began = web.now().monotonic;
     assert_eq!(web.run(client.write(TOKEN, "canary-value")).unwrap().new_version, 3);
@@ -272,7 +272,7 @@ fn only_what_can_t_happen_twice_is_sent_again() {
     let moved = web.run(client.move_to(APP, "openbao+kv2://secret/new", false));
     assert_eq!(moved.unwrap_err().code(), Code::Indeterminate);
     web.sent();
-    // A gateway says so, and the service may have written.
+    // A 504 comes from a gateway, so the write may have been applied.
     with(Fault::Refused(504, "IDLE_TIMEOUT"));
     assert_eq!(web.run(client.write(TOKEN, "canary-value")).unwrap_err().code(), Code::Indeterminate);
     assert_eq!(web.sent().len(), 1);
@@ -284,8 +284,8 @@ fn only_what_can_t_happen_twice_is_sent_again() {
 }
 
 #[test]
-fn a_read_is_no_older_than_what_the_client_has_seen_unless_the_secret_was_made_anew() {
-    let web = Web::new(&[]);
+fn reads_are_monotonic_unless_secret_is_recreated() {
+    let web = ApiHost::new(&[]);
     let client = web.alice();
     for _ in 0..3 {
         web.run(client.write(TOKEN, "canary-value")).unwrap();
@@ -295,7 +295,7 @@ fn a_read_is_no_older_than_what_the_client_has_seen_unless_the_secret_was_made_a
     assert!(web.sent()[0].ends_with("&minVersion=3"));
     web.service.bao("DELETE", "secret/metadata/app", &Value::Null);
     web.service.put("app", json!({"token": "canary-value"}));
-    // The service may say so without a leader: then an older version proves nothing.
+    // A stale read may only mean that there is no leader, so it doesn't prove that the secret was recreated.
     web.faults.borrow_mut().extend([Fault::Refused(503, "STALE_READ"), Fault::Refused(503, "STALE_READ")]);
     assert_eq!(web.run(client.read(TOKEN)).unwrap_err().code(), Code::StaleRead);
     assert_eq!(web.run(client.read(TOKEN)).unwrap().version(), 1);
@@ -307,8 +307,8 @@ fn a_read_is_no_older_than_what_the_client_has_seen_unless_the_secret_was_made_a
 }
 
 #[test]
-fn a_list_goes_on_after_the_last_name_of_each_page() {
-    let web = Web::new(&[]);
+fn list_continues_after_last_name_of_each_page() {
+    let web = ApiHost::new(&[]);
     for number in 0..25 {
         web.service.put(&format!("many/name%20{number:02}"), json!({"token": "canary-value"}));
     }
@@ -325,7 +325,7 @@ fn a_list_goes_on_after_the_last_name_of_each_page() {
     let sent = web.sent();
     assert_eq!(sent.len(), 3);
     assert!(sent[1].contains("after=name%2009&"), "{sent:?}");
-    // The end of a list that can't be complete.
+    // A listing that ends without being complete.
     let mut pages = client.list("openbao+kv2://secret/many/").unwrap().limit(10);
     assert_eq!(web.run(pages.next(&client)).unwrap().unwrap().len(), 10);
     web.faults.borrow_mut().push_back(Fault::Refused(404, "NOT_FOUND"));
@@ -334,8 +334,8 @@ fn a_list_goes_on_after_the_last_name_of_each_page() {
 }
 
 #[test]
-fn what_the_api_does_not_offer_is_not_supported_and_nothing_is_sent() {
-    let web = Web::new(&[]);
+fn unsupported_operations_fail_without_sending_requests() {
+    let web = ApiHost::new(&[]);
     let client = web.alice();
     let refused = Cell::new(0);
     let expect = |code: Option<Code>| {
@@ -358,11 +358,11 @@ fn what_the_api_does_not_offer_is_not_supported_and_nothing_is_sent() {
         expect(client.sys().seal_status().await.err().map(|error| error.code()));
         expect(client.request("GET", "sys/mounts", None).await.err().map(|error| error.code()));
     });
-    assert!(web.sent().is_empty() && web.service.asked(Party::Bao).is_empty());
+    assert!(web.sent().is_empty() && web.service.requests_to(Upstream::Bao).is_empty());
 }
 
 #[test]
-fn an_access_token_goes_only_to_a_service_with_tls_or_on_this_machine() {
+fn access_token_is_sent_only_over_tls_or_to_localhost() {
     let settings = |url: &str| Settings::builder(Provider::OpenBao).secrets_api(url);
     let code = |settings: SettingsBuilder| settings.build().err().map(|error| (error.code(), error.to_string()));
     for url in ["https://crud.example/below", "http://127.0.0.1:8000", "http://localhost:8000"] {
@@ -370,9 +370,9 @@ fn an_access_token_goes_only_to_a_service_with_tls_or_on_this_machine() {
     }
     let (plain, text) = code(settings("http://crud.example").token("x")).unwrap();
     assert!(plain == Code::InvalidSetting && text.contains("use https"), "{text}");
-    let log_in = settings("https://crud.example").app_role("role", "secret");
-    assert_eq!(code(log_in).unwrap().0, Code::InvalidSetting);
-    // The token of the cluster, which an environment may have, is for nobody else.
+    let login = settings("https://crud.example").app_role("role", "secret");
+    assert_eq!(code(login).unwrap().0, Code::InvalidSetting);
+    // An OpenBao token from the environment must never be sent to the service.
     let lookup = |key: &str| (key == "OPENBAO_TOKEN").then(|| "hvs.canary".to_owned());
     let environment = SettingsBuilder::from_lookup(Provider::OpenBao, lookup).secrets_api("https://crud.example");
     assert_eq!(code(environment).unwrap().0, Code::MissingSetting);

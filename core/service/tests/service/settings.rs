@@ -1,4 +1,4 @@
-//! Settings that would be unsafe, or idle, together: refused, or warned of by name.
+//! Unsafe or ineffective combinations of settings, which cause an error or a warning that names them.
 
 use crate::support::lookup;
 
@@ -11,7 +11,7 @@ fn settings(pairs: &[(&str, &str)]) -> baokit_core::Result<Settings> {
 }
 
 #[test]
-fn what_is_set_and_has_no_effect_or_a_wider_one_is_warned_of_by_name() {
+fn ineffective_or_overly_broad_settings_cause_warnings() {
     let warned = |pairs: &[(&str, &str)], names: [&str; 2]| {
         let warnings = settings(pairs).unwrap().warnings();
         warnings.iter().any(|warning| names.iter().all(|name| warning.contains(name)))
@@ -31,7 +31,7 @@ fn what_is_set_and_has_no_effect_or_a_wider_one_is_warned_of_by_name() {
 }
 
 #[test]
-fn values_are_read_as_people_write_them_and_salts_as_they_are() {
+fn quotes_and_line_breaks_are_stripped_except_from_salt() {
     use secrecy::ExposeSecret;
     let settings = settings(&[
         ("ENVIRONMENT", "'production'"),
@@ -46,7 +46,7 @@ fn values_are_read_as_people_write_them_and_salts_as_they_are() {
 }
 
 #[test]
-fn who_asks_for_proofs_says_which_address_they_name() {
+fn dpop_mode_requires_public_url() {
     let all = [
         ("INBOUND_AUTH_MODE", "dpop"),
         ("SECRETS_API_REQUIRE_AUTH", "true"),
@@ -60,7 +60,7 @@ fn who_asks_for_proofs_says_which_address_they_name() {
 }
 
 #[test]
-fn outside_development_scopes_or_a_pdp_decide() {
+fn production_requires_scopes_pdp_or_rules() {
     let usual = [("ENVIRONMENT", "production"), ("TENANT_SALT", "0123456789abcdef")];
     let auth = [("SECRETS_API_REQUIRE_AUTH", "true"), ("OIDC_ISSUER", "https://issuer.example")];
     let with = |more: &[(&str, &str)]| settings(&[more, &usual].concat());
@@ -75,7 +75,7 @@ fn outside_development_scopes_or_a_pdp_decide() {
 }
 
 #[test]
-fn plain_http_to_other_machines_is_for_whoever_asks_for_it() {
+fn plain_http_to_remote_hosts_is_opt_in() {
     let http = [
         ("OIDC_ISSUER", "http://keycloak:8080/realms/x"),
         ("ENABLE_AUTHORIZATION", "1"),
@@ -95,13 +95,13 @@ fn plain_http_to_other_machines_is_for_whoever_asks_for_it() {
         assert_eq!(read.is_ok(), fits, "{more:?}");
         let is_told = |settings: Settings| settings.warnings().iter().any(|warning| warning.contains("without TLS"));
         assert!(read.is_ok_and(is_told) || !fits);
-        // The service's own address is for others to call.
+        // The public URL is used by clients, so it always requires TLS.
         assert!(settings(&[more, &[("SECRETS_PUBLIC_URL", "http://secrets.example")]].concat()).is_err());
     }
 }
 
 #[test]
-fn other_names_of_scopes_stand_for_those_that_there_are() {
+fn scope_map_issuers_and_jwks_ttl_are_validated() {
     let map = |text: &str| settings(&[("SECRETS_SCOPE_MAP", text)]).map(|settings| settings.scope_map);
     let pair = |name: &str, scope: &str| (name.to_owned(), scope.to_owned());
     assert_eq!(
@@ -118,7 +118,7 @@ fn other_names_of_scopes_stand_for_those_that_there_are() {
 }
 
 #[test]
-fn a_variable_one_or_two_edits_from_a_setting_is_reported() {
+fn variable_within_two_edits_of_setting_is_reported() {
     for (typo, setting) in [
         ("SECRET_POLICY", "SECRETS_POLICY"),
         ("SECRET_POLICIY", "SECRETS_POLICY"),
@@ -139,7 +139,7 @@ fn a_variable_one_or_two_edits_from_a_setting_is_reported() {
 }
 
 #[test]
-fn variables_of_shells_containers_and_the_bao_cli_are_not_reported() {
+fn shell_container_and_bao_cli_variables_are_not_reported() {
     let ordinary = "_ PATH HOME PWD OLDPWD SHELL SHLVL TERM USER LOGNAME LANG TZ ENV HOSTNAME NO_COLOR RUST_LOG BIN BINDIR \
         KIND PORT HTTP_PROXY https_proxy SSL_CERT_DIR SSL_CERT SSL_KEY CURL_CA_BUNDLE NODE_ENV PHP_URL APP_URL IDP_URL \
         IDP_CLIENT_ID BASE_URL BOT_TOKEN APP_TOKEN NPM_TOKEN POD_NAMESPACE KUBERNETES_PORT OPENBAO_PORT VAULT_PORT \
@@ -152,8 +152,8 @@ fn variables_of_shells_containers_and_the_bao_cli_are_not_reported() {
 }
 
 #[test]
-fn each_documented_setting_is_known_to_the_spelling_check() {
-    let page = include_str!("../../../../docs/settings.md").split("### The program `secrets-api`").next().unwrap();
+fn spelling_check_knows_every_documented_setting() {
+    let page = include_str!("../../../../docs/settings.md").split("### The `secrets-api` binary").next().unwrap();
     let names = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
     let is_variable = |name: &&str| name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_');
     let warning_codes = page.split("<!-- table: warnings -->").nth(1).unwrap().split("<!--").next().unwrap();

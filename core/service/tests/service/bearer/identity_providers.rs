@@ -1,5 +1,5 @@
-//! The table of identity providers in `docs/access.md`: with the settings of each row, tokens of the shape that the provider
-//! documents are accepted.
+//! Checks the table of identity providers in `docs/access.md`: each row's settings accept tokens in the format that the
+//! provider documents.
 
 use crate::bearer::world::{START, World, settings};
 use crate::support::keys::{Key, with};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 const PAGE: &str = include_str!("../../../../../docs/access.md");
 
-/// Each provider of the table, with its settings.
+/// Returns each provider in the table, with its settings.
 fn rows() -> Vec<(&'static str, Vec<(&'static str, &'static str)>)> {
     let (_, table) = PAGE.split_once("| identity provider | settings |").unwrap();
     let row = |line: &'static str| {
@@ -22,7 +22,7 @@ fn rows() -> Vec<(&'static str, Vec<(&'static str, &'static str)>)> {
     table.lines().skip(2).map_while(row).collect()
 }
 
-/// Tokens that may read, without issuer and times.
+/// Returns the claims of sample tokens with read access, without the issuer and timestamps.
 fn tokens(provider: &str) -> Vec<Value> {
     match provider {
         "Keycloak" => vec![
@@ -84,12 +84,12 @@ fn tokens(provider: &str) -> Vec<Value> {
         "Ory Hydra" => [json!(["crud.secrets"]), json!([])]
             .map(|audience| json!({"aud": audience, "client_id": "c", "ext": {}, "jti": "j", "scp": ["secrets.read"], "sub": "c"}))
             .to_vec(),
-        other => panic!("{other} has no tokens here"),
+        other => panic!("no sample tokens for {other}"),
     }
 }
 
 #[test]
-fn with_the_settings_of_the_table_the_tokens_of_each_provider_are_accepted() {
+fn documented_settings_accept_tokens_of_each_provider() {
     let rows = rows();
     assert_eq!(rows.len(), 8);
     for (provider, mut pairs) in rows {

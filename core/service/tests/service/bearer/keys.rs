@@ -1,4 +1,4 @@
-//! Test keys of every kind, and the tokens and proofs that they sign. None of them is used anywhere else.
+//! Test-only keys of each type, and helpers that sign tokens and proofs with them.
 
 use base64ct::{Base64UrlUnpadded, Encoding};
 use ed25519_dalek::Signer as _;
@@ -25,7 +25,7 @@ pub enum Key {
     Ed(ed25519_dalek::SigningKey),
 }
 
-/// A source that is anything but random: good enough for the salt of a test.
+/// A deterministic stand-in for an RNG, good enough for PSS salts in tests.
 struct Counter(u8);
 
 impl TryRng for Counter {
@@ -62,7 +62,7 @@ impl Key {
         Self::Rsa(Box::new(key.unwrap()))
     }
 
-    /// One of many.
+    /// Derives a P-256 key from `number`.
     pub fn ec(number: u8) -> Self {
         Self::Ec(EcKey::from_slice(&[number; 32]).unwrap())
     }
@@ -71,7 +71,7 @@ impl Key {
         Self::Ed(ed25519_dalek::SigningKey::from_bytes(&[number; 32]))
     }
 
-    /// The public key without id and algorithm.
+    /// Returns the public JWK, without `kid` or `alg`.
     pub fn jwk(&self) -> Value {
         match self {
             Self::Rsa(key) => {
@@ -86,12 +86,12 @@ impl Key {
         }
     }
 
-    /// The public key with members more.
+    /// Returns the public JWK with `members` added.
     pub fn jwk_with(&self, members: Value) -> Value {
         with(self.jwk(), members)
     }
 
-    /// The algorithm that it is usually used with.
+    /// Returns the default algorithm for this key type.
     pub fn alg(&self) -> &'static str {
         match self {
             Self::Rsa(_) => "RS256",
@@ -101,11 +101,11 @@ impl Key {
     }
 
     pub fn thumbprint(&self) -> String {
-        // serde_json's maps are sorted by name, as RFC 7638 asks.
+        // serde_json sorts map keys, as RFC 7638 requires.
         hash(self.jwk().to_string().as_bytes())
     }
 
-    /// Signs whatever header and payload say.
+    /// Signs a JWT without validating its header or payload.
     pub fn sign(&self, header: &Value, payload: &Value) -> String {
         self.sign_texts(&header.to_string(), &payload.to_string())
     }
@@ -130,15 +130,15 @@ impl Key {
         format!("{input}.{}", encode(&signature))
     }
 
-    /// An access token with a plain header.
+    /// Signs an access token with a standard header.
     pub fn token(&self, kid: &str, claims: &Value) -> String {
         self.sign(&json!({"alg": self.alg(), "typ": "at+jwt", "kid": kid}), claims)
     }
 }
 
-/// One object with the members of another, which win.
+/// Merges `members` into `object`, overwriting existing values.
 pub fn with(mut object: Value, members: Value) -> Value {
-    let Value::Object(members) = members else { panic!("no object") };
+    let Value::Object(members) = members else { panic!("not an object") };
     object.as_object_mut().unwrap().extend(members);
     object
 }
@@ -152,7 +152,7 @@ pub fn encode(bytes: &[u8]) -> String {
     Base64UrlUnpadded::encode_string(bytes)
 }
 
-/// SHA-256 in base64url.
+/// Returns the base64url-encoded SHA-256 hash.
 pub fn hash(bytes: &[u8]) -> String {
     encode(&Sha256::digest(bytes))
 }

@@ -1,5 +1,4 @@
-//! An issuer on virtual time: discovery, a key set that the test changes, delays and failures, and how often it was
-//! asked.
+//! A mock issuer on virtual time, with discovery, a mutable key set, injected delays and failures, and a request log.
 
 use crate::support::lookup;
 use crate::support::scenario::{self, Reply, Seen, json as reply, raw};
@@ -16,11 +15,11 @@ use baokit_service::{Code, Result};
 use serde_json::{Value, json};
 
 pub const ISSUER: &str = "https://issuer.example";
-/// When a world begins, in seconds since 1970.
+/// The initial virtual time, as a Unix timestamp.
 pub const START: u64 = scenario::START.as_secs();
 const DOCUMENT: &str = "https://issuer.example:443/.well-known/openid-configuration";
 
-/// A world whose server is the issuer.
+/// A simulated environment whose only server is the issuer.
 pub struct World {
     pub host: scenario::World,
     state: Rc<RefCell<State>>,
@@ -28,25 +27,25 @@ pub struct World {
 
 #[derive(Default)]
 pub struct State {
-    /// What the issuer says of itself.
+    /// The discovery document.
     pub document: Value,
     pub keys: Vec<Value>,
-    /// The keys at another address.
+    /// The key set served at `/moved`.
     pub moved: Vec<Value>,
-    /// How long an answer takes.
+    /// The response latency.
     pub delay: Duration,
-    /// The status of its answers.
+    /// The response status.
     pub status: u16,
-    /// Whether nobody can connect.
+    /// Whether connections are refused.
     pub down: bool,
-    /// Other issuers than the usual one, each with its key.
+    /// Additional issuers, each with its key.
     pub issuers: Vec<(&'static str, Value)>,
-    /// A body in place of the key set.
+    /// Overrides the body of the key set response.
     pub body: Option<String>,
 }
 
 impl State {
-    fn answer(&self, seen: &Seen) -> Reply {
+    fn respond(&self, seen: &Seen) -> Reply {
         assert!(seen.body.is_empty());
         if self.down {
             return Reply::Fail(FailureKind::Connect);
@@ -97,7 +96,7 @@ impl World {
             ..State::default()
         }));
         let server = state.clone();
-        let host = scenario::World::slow(move |seen| (server.borrow().delay, server.borrow().answer(seen)));
+        let host = scenario::World::slow(move |seen| (server.borrow().delay, server.borrow().respond(seen)));
         Self { host, state }
     }
 
@@ -105,24 +104,24 @@ impl World {
         self.state.borrow_mut()
     }
 
-    /// How often the key set was fetched.
+    /// Returns how many times the key set was fetched.
     pub fn fetches(&self) -> usize {
-        self.asked().iter().filter(|url| *url != DOCUMENT).count()
+        self.requested_urls().iter().filter(|url| *url != DOCUMENT).count()
     }
 
-    /// Every address that was asked for.
-    pub fn asked(&self) -> Vec<String> {
+    /// Returns all requested URLs.
+    pub fn requested_urls(&self) -> Vec<String> {
         self.seen().iter().map(address).collect()
     }
 
-    /// Authenticates a request with these headers.
-    pub fn show(&self, bearer: &Bearer, authorization: &[&str]) -> Result<Authenticated> {
+    /// Authenticates a request with the given `Authorization` headers.
+    pub fn authenticate_headers(&self, bearer: &Bearer, authorization: &[&str]) -> Result<Authenticated> {
         let mut presented = Presented::new("GET", "/api/secrets/value");
         presented.authorization = authorization;
         self.run(bearer.authenticate(&self.host, &presented))
     }
 
-    /// Authenticates a request with this token, when the future is run.
+    /// Returns a future that authenticates a request with `token`.
     pub async fn authenticate(&self, bearer: &Bearer, token: &str) -> Result<Authenticated> {
         let header = format!("Bearer {token}");
         let headers = [header.as_str()];
@@ -131,13 +130,13 @@ impl World {
         bearer.authenticate(&self.host, &presented).await
     }
 
-    /// Authenticates a request with this token.
+    /// Runs `authenticate` to completion.
     pub fn bearer(&self, bearer: &Bearer, token: &str) -> Result<Authenticated> {
         self.run(self.authenticate(bearer, token))
     }
 }
 
-/// Settings of these keys, beside the issuer.
+/// Returns settings that require tokens from the mock issuer, with `more` as overrides.
 pub fn settings(more: &[(&str, &str)]) -> Settings {
     let usual = [("OIDC_ISSUER", ISSUER), ("SECRETS_API_REQUIRE_AUTH", "true")];
     Settings::from_lookup(lookup(&[more, &usual].concat())).unwrap()
@@ -147,7 +146,7 @@ pub fn service() -> Bearer {
     Bearer::new(&settings(&[]))
 }
 
-/// The claims of a usual token.
+/// Returns the claims of a valid token.
 pub fn claims() -> Value {
     json!({
         "iss": ISSUER, "sub": "alice", "aud": "crud.secrets", "client_id": "cli", "scope": "secrets.read secrets.write",
@@ -155,9 +154,9 @@ pub fn claims() -> Value {
     })
 }
 
-/// The code and the text of a refusal.
+/// Returns the code and message of an expected error.
 #[track_caller]
-pub fn refusal<T: std::fmt::Debug>(result: Result<T>) -> (Code, String) {
-    let error = result.expect_err("it was accepted");
+pub fn rejection<T: std::fmt::Debug>(result: Result<T>) -> (Code, String) {
+    let error = result.expect_err("expected a rejection");
     (error.code(), error.to_string())
 }

@@ -1,8 +1,8 @@
-//! The Secrets API on virtual time, with everybody that it speaks with: OpenBao (the dev server's model), the issuer
-//! and its keys, and a PDP that says what the test wants. Each can be down, and what was asked of each is counted.
+//! Runs the Secrets API on virtual time with simulated upstreams: OpenBao (the dev server's model), the issuer and a
+//! scripted PDP. Each can be taken down, and all requests to them are recorded.
 //!
-//! Every answer is held against the API's own description, and nothing that is secret may be in any of them, nor in the
-//! audit or the metrics: whatever a test is about, it tests that too.
+//! In every test, each response is validated against the OpenAPI description, and responses, audit events and metrics
+//! are checked for leaked secrets.
 
 #![allow(dead_code)]
 
@@ -38,82 +38,82 @@ pub const PUBLIC: &str = "https://secrets.example";
 pub const PDP_TOKEN: &str = "canary-pdp-token";
 pub const SCOPES: &str = "secrets.read secrets.write secrets.rotate secrets.delete secrets.destroy secrets.read_metadata \
                           secrets.set_owner";
-/// A secret of the tenant's mount.
+/// A secret on the tenant's mount.
 pub const APP: &str = "openbao+kv2://secret/app";
 
-/// Whom the service speaks with.
+/// A server that the service sends requests to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Party {
+pub enum Upstream {
     Bao,
-    /// A second server, of the provider `hashicorp`.
+    /// A second server, for the `hashicorp` provider.
     Spare,
     Issuer,
     Pdp,
 }
 
-impl Party {
+impl Upstream {
     fn of(node: &str) -> Self {
         match node {
             "http://127.0.0.1:1" => Self::Bao,
             "http://127.0.0.1:2" => Self::Spare,
             "https://issuer.example:443" => Self::Issuer,
             "https://pdp.example:443" => Self::Pdp,
-            other => panic!("nobody may be asked at {other}"),
+            other => panic!("unexpected request to {other}"),
         }
     }
 }
 
-type Judge = Box<dyn FnMut(&Value) -> Value>;
+type Decide = Box<dyn FnMut(&Value) -> Value>;
 
 pub struct State {
     pub bao: Model,
     pub spare: Model,
-    pub down: Vec<Party>,
-    /// Who takes a request and never answers.
-    pub hung: Vec<Party>,
-    /// Whom a proxy stands before that can't reach them.
-    pub cut_off: Vec<Party>,
-    /// What the client's token has no right to, by the beginning of the target.
+    pub down: Vec<Upstream>,
+    /// Servers that accept requests but never respond.
+    pub hung: Vec<Upstream>,
+    /// Servers behind a proxy that returns 502.
+    pub bad_gateway: Vec<Upstream>,
+    /// Request target prefixes that return 403.
     pub forbidden: Vec<&'static str>,
     /// The issuer's key set.
     pub keys: Vec<Value>,
-    /// What the PDP says to an evaluation.
-    pub judge: Judge,
-    /// What the PDP was asked.
+    /// Computes the PDP's response to an evaluation.
+    pub decide: Decide,
+    /// The requests that the PDP has received.
     pub questions: Vec<Value>,
 }
 
 impl State {
-    fn answer(&mut self, seen: &Seen) -> Reply {
-        let party = Party::of(&seen.node);
-        if self.down.contains(&party) {
+    fn respond(&mut self, seen: &Seen) -> Reply {
+        let upstream = Upstream::of(&seen.node);
+        if self.down.contains(&upstream) {
             return Reply::Fail(FailureKind::Connect);
         }
-        if self.hung.contains(&party) {
+        if self.hung.contains(&upstream) {
             return Reply::Never;
         }
-        if self.cut_off.contains(&party) {
+        if self.bad_gateway.contains(&upstream) {
             return scenario::raw(502, "text/html", b"<html>Bad Gateway</html>".to_vec());
         }
         if self.forbidden.iter().any(|start| seen.target.starts_with(start)) {
             return reply(403, r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#);
         }
-        match (party, seen.target.as_str()) {
-            (Party::Bao, _) => modelled(&mut self.bao, seen),
-            (Party::Spare, _) => modelled(&mut self.spare, seen),
-            (Party::Issuer, "/.well-known/openid-configuration") => {
+        match (upstream, seen.target.as_str()) {
+            (Upstream::Bao, _) => modelled(&mut self.bao, seen),
+            (Upstream::Spare, _) => modelled(&mut self.spare, seen),
+            (Upstream::Issuer, "/.well-known/openid-configuration") => {
                 reply(200, json!({"issuer": ISSUER, "jwks_uri": format!("{ISSUER}/jwks")}).to_string())
             }
-            (Party::Issuer, "/token") => {
+            (Upstream::Issuer, "/token") => {
                 reply(200, json!({"access_token": PDP_TOKEN, "token_type": "Bearer", "expires_in": 300}).to_string())
             }
-            (Party::Issuer, "/jwks") => reply(200, json!({"keys": self.keys}).to_string()),
-            (Party::Pdp, "/access/v1/evaluation" | "/access/v1/evaluations") => {
+            (Upstream::Issuer, "/jwks") => reply(200, json!({"keys": self.keys}).to_string()),
+            (Upstream::Pdp, "/access/v1/evaluation" | "/access/v1/evaluations") => {
                 assert_eq!(seen.header("authorization"), Some(format!("Bearer {PDP_TOKEN}").as_str()));
                 let body: Value = serde_json::from_str(&seen.body).unwrap();
                 let answer = match body["evaluations"].as_array() {
-                    Some(batch) => json!({"evaluations": batch.iter().map(&mut self.judge).collect::<Vec<_>>()}),
-                    None => (self.judge)(&body),
+                    Some(batch) => json!({"evaluations": batch.iter().map(&mut self.decide).collect::<Vec<_>>()}),
+                    None => (self.decide)(&body),
                 };
                 self.questions.push(body);
                 reply(200, answer.to_string())
@@ -123,10 +123,10 @@ impl State {
     }
 }
 
-/// A host of a server with threads: nobody answers.
-pub struct Threaded;
+/// A `Send + Sync` host on which every connection fails.
+pub struct ThreadedHost;
 
-impl Host for Threaded {
+impl Host for ThreadedHost {
     fn now(&self) -> Now {
         Now { monotonic: Duration::ZERO, wall: START }
     }
@@ -136,24 +136,24 @@ impl Host for Threaded {
     }
 
     async fn send(&self, _: baokit_core::http::Request) -> Result<Response, Failure> {
-        Err(Failure::new(FailureKind::Connect, "nobody answers"))
+        Err(Failure::new(FailureKind::Connect, "connection refused"))
     }
 
     async fn sleep(&self, _: Duration) {}
 }
 
-/// A service, and its world.
+/// A service and its simulated environment.
 pub struct Service {
     pub world: World,
     pub state: Rc<RefCell<State>>,
     pub api: SecretsApi<World>,
     document: Value,
     tokens: Cell<u64>,
-    /// What no answer, event or metric may hold.
+    /// Strings that must not appear in any response, event or metric.
     secrets: RefCell<Vec<String>>,
 }
 
-/// Everything on: authentication, scopes, the PDP, proofs.
+/// Enables everything: authentication, scopes, the PDP and DPoP.
 const SETTINGS: &[(&str, &str)] = &[
     ("OIDC_ISSUER", ISSUER),
     ("SECRETS_API_REQUIRE_AUTH", "true"),
@@ -165,7 +165,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("TENANT_SALT", "0123456789abcdef"),
 ];
 
-/// Nothing on but the tenant guard.
+/// Disables everything except the tenant guard.
 pub const OPEN: &[(&str, &str)] =
     &[("SECRETS_API_REQUIRE_AUTH", "0"), ("SECRETS_ENFORCE_SCOPES", "0"), ("ENABLE_AUTHORIZATION", "0")];
 
@@ -173,7 +173,7 @@ pub fn settings(more: &[(&str, &str)]) -> Settings {
     Settings::from_lookup(lookup(&[more, SETTINGS].concat())).unwrap()
 }
 
-/// A caller of whom everything is known but the end of its token.
+/// Returns a caller with its identity and context filled in, and no token expiry.
 pub fn caller() -> Caller {
     let text = |text: &str| Some(text.to_owned());
     let mut caller = Caller::anonymous();
@@ -189,25 +189,25 @@ pub fn caller() -> Caller {
     caller
 }
 
-/// A source of settings, in which the first value of a key counts.
+/// Returns a settings lookup over `pairs`. The first value for a key wins.
 pub fn lookup<'a>(pairs: &'a [(&str, &str)]) -> impl Fn(&str) -> Option<String> + 'a {
     |key| pairs.iter().find(|(known, _)| *known == key).map(|(_, value)| (*value).to_owned())
 }
 
 impl Service {
-    /// A service with everything on, except what these settings say.
+    /// Creates a service with all checks enabled, and `more` as overrides.
     pub fn new(more: &[(&str, &str)]) -> Self {
         Self::with(more, |enforcer, _| enforcer)
     }
 
-    /// One that enforces nothing but the tenant guard.
+    /// Creates a service that enforces only the tenant guard.
     pub fn open() -> Self {
         Self::new(OPEN)
     }
 
     pub fn with(more: &[(&str, &str)], host: impl FnOnce(Enforcer<World>, &World) -> Enforcer<World>) -> Self {
         let mut bao = Model::new(7, CANARY_TOKEN);
-        // A mount of the tenant's that is of KVv1, and one that is not the tenant's.
+        // A KV v1 mount that belongs to the tenant, and a KV v2 mount that doesn't.
         for (mount, version) in [("old", "1"), ("other", "2")] {
             let body = json!({"type": "kv", "options": {"version": version}});
             assert_eq!(as_root(&mut bao, START, "POST", &format!("sys/mounts/{mount}"), &body).0, 204);
@@ -217,14 +217,14 @@ impl Service {
             spare: Model::new(8, CANARY_TOKEN),
             down: Vec::new(),
             hung: Vec::new(),
-            cut_off: Vec::new(),
+            bad_gateway: Vec::new(),
             forbidden: Vec::new(),
             keys: vec![issuer_key().jwk_with(json!({"kid": "k1"}))],
-            judge: Box::new(|_| json!({"decision": true})),
+            decide: Box::new(|_| json!({"decision": true})),
             questions: Vec::new(),
         }));
         let server = state.clone();
-        let world = World::new(move |seen| server.borrow_mut().answer(seen)).with_mounts();
+        let world = World::new(move |seen| server.borrow_mut().respond(seen)).with_mounts();
         let enforcer = host(enforcer(&world, client(), more), &world);
         let api = SecretsApi::new(Arc::new(enforcer));
         let description = world.run(api.handle(Request::new("GET", "/openapi.json", "")));
@@ -251,30 +251,30 @@ impl Service {
         self.world.pass(seconds);
     }
 
-    pub fn down(&self, party: Party) {
-        self.state.borrow_mut().down.push(party);
+    pub fn down(&self, upstream: Upstream) {
+        self.state.borrow_mut().down.push(upstream);
     }
 
-    pub fn judge(&self, judge: impl FnMut(&Value) -> Value + 'static) {
-        self.state.borrow_mut().judge = Box::new(judge);
+    pub fn decide(&self, decide: impl FnMut(&Value) -> Value + 'static) {
+        self.state.borrow_mut().decide = Box::new(decide);
     }
 
-    /// Forgets what was asked by now.
+    /// Clears the request log.
     pub fn forget(&self) {
         self.world.forget();
     }
 
-    /// What a party was asked since.
-    pub fn asked(&self, party: Party) -> Vec<Seen> {
-        self.world.seen().into_iter().filter(|seen| Party::of(&seen.node) == party).collect()
+    /// Returns the logged requests to `upstream`.
+    pub fn requests_to(&self, upstream: Upstream) -> Vec<Seen> {
+        self.world.seen().into_iter().filter(|seen| Upstream::of(&seen.node) == upstream).collect()
     }
 
-    /// Asks the server itself, as its root.
+    /// Calls OpenBao directly with the root token.
     pub fn bao(&self, method: &str, target: &str, body: &Value) -> (u16, Value) {
         as_root(&mut self.state.borrow_mut().bao, self.world.now().wall, method, target, body)
     }
 
-    /// Writes a secret past the service.
+    /// Writes a secret directly to OpenBao, bypassing the service.
     pub fn put(&self, path: &str, data: Value) {
         assert_eq!(self.bao("POST", &format!("secret/data/{path}"), &json!({"data": data})).0, 200);
     }
@@ -288,23 +288,23 @@ impl Service {
         })
     }
 
-    /// A token with these claims in place of the usual ones.
+    /// Issues a token. `claims` overrides the defaults.
     pub fn token(&self, claims: Value) -> String {
         let token = issuer_key().token("k1", &with(self.claims(), claims));
         self.secrets.borrow_mut().push(token.clone());
         token
     }
 
-    /// What no answer may hold from now on.
-    pub fn keep_secret(&self, text: &str) {
+    /// Fails the test if `text` appears in any later response, or in the audit log or metrics.
+    pub fn forbid_in_output(&self, text: &str) {
         self.secrets.borrow_mut().push(text.to_owned());
     }
 
-    /// A proof for this request by this key.
-    pub fn proof(&self, key: &Key, ask: &Ask, token: &str, jti: &str) -> String {
+    /// Creates a DPoP proof for a request, signed with `key`.
+    pub fn proof(&self, key: &Key, req: &TestRequest, token: &str, jti: &str) -> String {
         let header = json!({"typ": "dpop+jwt", "alg": key.alg(), "jwk": key.jwk()});
         let claims = json!({
-            "jti": jti, "htm": ask.method, "htu": format!("{PUBLIC}{}", ask.path), "iat": self.wall(),
+            "jti": jti, "htm": req.method, "htu": format!("{PUBLIC}{}", req.path), "iat": self.wall(),
             "ath": hash(token.as_bytes()),
         });
         let proof = key.sign(&header, &claims);
@@ -313,22 +313,22 @@ impl Service {
     }
 
     /// Sends a request.
-    pub fn ask(&self, ask: &Ask) -> Answer {
-        self.told(ask, self.world.run(self.api.handle(ask.request())))
+    pub fn send(&self, req: &TestRequest) -> TestResponse {
+        self.validate(req, self.world.run(self.api.handle(req.request())))
     }
 
-    /// Sends a request as alice, who may do everything.
-    pub fn alice(&self, ask: &Ask) -> Answer {
-        self.ask(&ask.clone().bearer(&self.token(json!({}))))
+    /// Sends a request as alice, with a token that has all of `SCOPES`.
+    pub fn alice(&self, req: &TestRequest) -> TestResponse {
+        self.send(&req.clone().bearer(&self.token(json!({}))))
     }
 
-    /// Sends many at once.
-    pub fn ask_all(&self, asks: &[Ask]) -> Vec<Answer> {
-        let answers = self.world.run_all(asks.iter().map(|ask| self.api.handle(ask.request())));
-        answers.into_iter().zip(asks).map(|(answer, ask)| self.told(ask, answer)).collect()
+    /// Sends requests concurrently.
+    pub fn send_all(&self, reqs: &[TestRequest]) -> Vec<TestResponse> {
+        let answers = self.world.run_all(reqs.iter().map(|req| self.api.handle(req.request())));
+        answers.into_iter().zip(reqs).map(|(answer, req)| self.validate(req, answer)).collect()
     }
 
-    fn told(&self, ask: &Ask, response: baokit_service::api::Response) -> Answer {
+    fn validate(&self, req: &TestRequest, response: baokit_service::api::Response) -> TestResponse {
         let shown = format!("{response:?}");
         let mut headers = response.headers;
         headers.sort();
@@ -337,29 +337,29 @@ impl Service {
         let (text, events) = match response.body {
             Body::Bytes(bytes) => (String::from_utf8(bytes.to_vec()).unwrap(), None),
             Body::Events(events) => (String::new(), Some(events)),
-            _ => panic!("another body"),
+            _ => panic!("unexpected body type"),
         };
-        self.refuse_secrets(&format!("{shown} {headers:?}"), false);
+        self.assert_no_secrets(&format!("{shown} {headers:?}"), false);
         let shows_value = response.status == 200
-            && ask.method != "POST"
-            && (ask.path == "/api/secrets" || ask.path == "/api/secrets/value");
-        self.refuse_secrets(&text, shows_value);
+            && req.method != "POST"
+            && (req.path == "/api/secrets" || req.path == "/api/secrets/value");
+        self.assert_no_secrets(&text, shows_value);
         for node in ["127.0.0.1", "(node ", "issuer.example", "pdp.example"] {
             assert!(!text.contains(node) && !format!("{headers:?}").contains(node), "{node} is in {text}");
         }
         let body = serde_json::from_str(&text).unwrap_or(Value::String(text));
-        let answer = Answer { status: response.status, headers, body, events };
-        schema::check_answer(&self.document, ask, &answer);
+        let answer = TestResponse { status: response.status, headers, body, events };
+        schema::check_response(&self.document, req, &answer);
         answer
     }
 
-    fn refuse_secrets(&self, text: &str, is_value: bool) {
+    fn assert_no_secrets(&self, text: &str, is_value: bool) {
         for secret in self.secrets.borrow().iter().filter(|secret| !is_value || *secret != CANARY_VALUE) {
             assert!(!text.contains(secret.as_str()), "{secret} is in {text}");
         }
     }
 
-    /// The events on record, the oldest first.
+    /// Returns the audit events, oldest first.
     pub fn events(&self) -> Vec<Value> {
         let page = serde_json::to_value(self.api.enforcer().audit().recent(None, 0, 1000)).unwrap();
         let mut events = page["items"].as_array().unwrap().clone();
@@ -367,7 +367,7 @@ impl Service {
         events
     }
 
-    /// The newest event.
+    /// Returns the latest audit event.
     pub fn event(&self) -> Value {
         self.events().pop().unwrap()
     }
@@ -376,7 +376,7 @@ impl Service {
         self.api.enforcer().audit().metrics().render()
     }
 
-    /// The value of one line of the metrics.
+    /// Returns the value of one metric series.
     pub fn metric(&self, series: &str) -> f64 {
         let text = self.metrics();
         let line = text.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));
@@ -387,12 +387,12 @@ impl Service {
 impl Drop for Service {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.refuse_secrets(&format!("{:?} {} {:?}", self.events(), self.metrics(), self.world.notices()), false);
+            self.assert_no_secrets(&format!("{:?} {} {:?}", self.events(), self.metrics(), self.world.notices()), false);
         }
     }
 }
 
-/// Asks a server itself, as its root.
+/// Calls the server model directly with the root token.
 pub fn as_root(model: &mut Model, now: Duration, method: &str, target: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let request = model::Request::new(method, format!("/v1/{target}")).token(CANARY_TOKEN).body(body);
@@ -400,12 +400,12 @@ pub fn as_root(model: &mut Model, now: Duration, method: &str, target: &str, bod
     (answer.status, serde_json::from_str(&answer.text()).unwrap_or_default())
 }
 
-/// An enforcer for a client with these settings, in any world.
+/// Builds an enforcer in `world` from client settings and service overrides.
 pub fn enforcer(world: &World, client: SettingsBuilder, more: &[(&str, &str)]) -> Enforcer<World> {
     Enforcer::new(Arc::new(world.client(client)), world.clone(), settings(more))
 }
 
-/// The usual settings of a client.
+/// Returns the default client settings.
 pub fn client() -> SettingsBuilder {
     client_settings(World::settings(1))
 }
@@ -420,24 +420,24 @@ pub fn client_settings(settings: SettingsBuilder) -> SettingsBuilder {
     ])
 }
 
-/// What the issuer signs with.
+/// Returns the issuer's signing key.
 pub fn issuer_key() -> Key {
     Key::ed(1)
 }
 
-/// A request, as a test spells it.
+/// A builder for test requests.
 #[derive(Clone, Debug, Default)]
-pub struct Ask {
+pub struct TestRequest {
     pub method: &'static str,
     pub path: String,
     pub query: String,
     pub headers: Vec<(&'static str, String)>,
     pub body: String,
-    /// Who connects.
+    /// The peer address.
     pub peer: Option<IpAddr>,
 }
 
-impl Ask {
+impl TestRequest {
     fn new(method: &'static str, path: &str) -> Self {
         Self { method, path: path.to_owned(), ..Self::default() }
     }
@@ -454,7 +454,7 @@ impl Ask {
         Self { body: body.to_string(), ..Self::new("POST", path) }.header("content-type", "application/json")
     }
 
-    /// The value of a secret.
+    /// Builds a request that reads a secret's value.
     pub fn value(uri: &str) -> Self {
         Self::get("/api/secrets/value").query("uri", uri)
     }
@@ -467,7 +467,7 @@ impl Ask {
         Self { method, ..self }
     }
 
-    /// One key of the query, escaped.
+    /// Appends a percent-encoded query parameter.
     pub fn query(mut self, key: &str, value: &str) -> Self {
         let escaped: String = value
             .bytes()
@@ -478,7 +478,7 @@ impl Ask {
         self
     }
 
-    /// The query as it is.
+    /// Sets the query string verbatim.
     pub fn raw(self, query: &str) -> Self {
         Self { query: query.to_owned(), ..self }
     }
@@ -497,7 +497,7 @@ impl Ask {
         self.header("authorization", &format!("DPoP {token}")).header("dpop", proof)
     }
 
-    /// Through the proxy at this address.
+    /// Sets the peer address.
     pub fn from(self, peer: &str) -> Self {
         Self { peer: Some(peer.parse().unwrap()), ..self }
     }
@@ -511,26 +511,26 @@ impl Ask {
     }
 }
 
-/// What came back.
-pub struct Answer {
+/// A parsed response.
+pub struct TestResponse {
     pub status: u16,
-    /// In the order of their names.
+    /// Sorted by name.
     pub headers: Vec<(&'static str, String)>,
     pub body: Value,
     pub events: Option<Subscription>,
 }
 
-impl Answer {
+impl TestResponse {
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| value.as_str())
     }
 
-    /// Status and code.
-    pub fn refusal(&self) -> (u16, &str) {
+    /// Returns the status and the error code.
+    pub fn error(&self) -> (u16, &str) {
         (self.status, self.body["code"].as_str().unwrap_or("no code"))
     }
 
-    /// The body of a success.
+    /// Asserts that the status is 200 and returns the body.
     #[track_caller]
     pub fn ok(self) -> Value {
         assert_eq!(self.status, 200, "{}", self.body);
@@ -538,7 +538,7 @@ impl Answer {
     }
 }
 
-/// Whether a request to OpenBao looks at a secret's metadata and at nothing else.
-pub fn is_look_at_metadata(seen: &Seen, path: &str) -> bool {
+/// Returns `true` if `seen` reads the metadata of the secret at `path`.
+pub fn is_metadata_read(seen: &Seen, path: &str) -> bool {
     seen.method == Method::Get && seen.target == format!("/v1/secret/metadata/{path}")
 }

@@ -1,4 +1,4 @@
-//! A provider of the host's own, for tests of what is not OpenBao's.
+//! A fake custom provider, for testing backends other than OpenBao.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::scenario::CANARY_VALUE;
 
-/// A provider that has one value, counts how often it is read, and lists what it was asked for.
+/// A provider that returns a fixed value, counts its reads, and echoes the prefix when listing.
 #[derive(Clone, Default)]
 pub struct FakeProvider {
     reads: Arc<AtomicUsize>,
@@ -33,7 +33,7 @@ impl FakeProvider {
         self.reads.load(Ordering::SeqCst)
     }
 
-    fn answer<'a, T: Send + 'a>(&self, answer: Result<T>) -> BoxFuture<'a, Result<T>> {
+    fn respond<'a, T: Send + 'a>(&self, answer: Result<T>) -> BoxFuture<'a, Result<T>> {
         match self.fault {
             None => Box::pin(ready(answer)),
             Some(Fault::Fails) => Box::pin(ready(Err(Error::new(Code::ProviderFailed).because("its disk is full")))),
@@ -45,19 +45,19 @@ impl FakeProvider {
 impl Strategy for FakeProvider {
     fn read<'a>(&'a self, reference: &'a str, version: Option<&'a str>) -> BoxFuture<'a, Result<Found>> {
         self.reads.fetch_add(1, Ordering::SeqCst);
-        self.answer(Ok(Found::new(json!({"reference": reference, "version": version, "token": CANARY_VALUE}))))
+        self.respond(Ok(Found::new(json!({"reference": reference, "version": version, "token": CANARY_VALUE}))))
     }
 
     fn write<'a>(&'a self, _: &'a str, _: SecretValue) -> BoxFuture<'a, Result<Changed>> {
-        self.answer(Err(Error::new(Code::OperationNotSupported)))
+        self.respond(Err(Error::new(Code::OperationNotSupported)))
     }
 
     fn list<'a>(&'a self, prefix: &'a str, _: usize, _: usize) -> BoxFuture<'a, Result<Listed>> {
-        self.answer(Ok(Listed::new(vec![prefix.to_owned()], 1)))
+        self.respond(Ok(Listed::new(vec![prefix.to_owned()], 1)))
     }
 }
 
-/// This provider behind each of these names.
+/// Registers `provider` under each of `names`.
 pub fn providers(names: &[&str], provider: &FakeProvider) -> Providers {
     let with = |providers: Providers, name: &&str| providers.with(name, Arc::new(provider.clone())).unwrap();
     names.iter().fold(Providers::default(), with)

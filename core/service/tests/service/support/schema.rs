@@ -1,30 +1,29 @@
-//! A checker of JSON Schema, as far as the API's description uses it: what it does not know is an error of the
-//! description.
+//! A JSON Schema validator for the subset that the OpenAPI description uses. Unknown keywords cause a panic.
 
 use serde_json::Value;
 
-use super::{Answer, Ask};
+use super::{TestResponse, TestRequest};
 
-/// Holds an answer against what the description says of it.
-pub fn check_answer(document: &Value, ask: &Ask, answer: &Answer) {
-    let method = if ask.method == "HEAD" { "GET" } else { ask.method };
-    let operation = &document["paths"][ask.path.as_str()][method.to_lowercase().as_str()];
+/// Validates a response against the OpenAPI description.
+pub fn check_response(document: &Value, req: &TestRequest, answer: &TestResponse) {
+    let method = if req.method == "HEAD" { "GET" } else { req.method };
+    let operation = &document["paths"][req.path.as_str()][method.to_lowercase().as_str()];
     let kind = answer.header("content-type").unwrap().split(';').next().unwrap();
     let schema = match (operation, answer.status) {
         (Value::Null, status) => {
-            assert!(matches!(status, 404 | 405), "{} {} is not described", ask.method, ask.path);
+            assert!(matches!(status, 404 | 405), "{} {} is not described", req.method, req.path);
             &serde_json::json!({"$ref": "#/components/schemas/Error"})
         }
         (_, 200) => &operation["responses"]["200"]["content"][kind]["schema"],
         _ => &operation["responses"]["default"]["content"][kind]["schema"],
     };
-    assert!(!schema.is_null(), "{kind} is not described for {} {}", ask.method, ask.path);
+    assert!(!schema.is_null(), "{kind} is not described for {} {}", req.method, req.path);
     if let Err(reason) = check(document, schema, &answer.body) {
-        panic!("{} {}: {reason}: {}", ask.method, ask.path, answer.body);
+        panic!("{} {}: {reason}: {}", req.method, req.path, answer.body);
     }
 }
 
-/// Says why a value does not fit a schema.
+/// Validates `value` against `schema`. The error describes the mismatch.
 pub fn check(document: &Value, schema: &Value, value: &Value) -> Result<(), String> {
     for (keyword, rule) in schema.as_object().ok_or("a schema is an object")? {
         let fits = match keyword.as_str() {
@@ -73,13 +72,13 @@ pub fn check(document: &Value, schema: &Value, value: &Value) -> Result<(), Stri
                 true
             }
             "format" => rule != "date-time" || value.as_str().is_some_and(|text| text.ends_with('Z')),
-            // Schemathesis checks those: see docs/development.md.
+            // Schemathesis checks patterns: see docs/development.md.
             "pattern" => value.is_string(),
             "description" | "examples" | "default" | "if" => true,
-            other => panic!("the checker does not know {other}"),
+            other => panic!("unsupported schema keyword {other}"),
         };
         if !fits {
-            return Err(format!("{keyword} {rule} does not fit {value}"));
+            return Err(format!("{value} does not satisfy {keyword} {rule}"));
         }
     }
     Ok(())
@@ -87,7 +86,7 @@ pub fn check(document: &Value, schema: &Value, value: &Value) -> Result<(), Stri
 
 pub fn resolve<'a>(document: &'a Value, reference: &Value) -> &'a Value {
     let pointer = reference.as_str().and_then(|text| text.strip_prefix('#')).unwrap();
-    document.pointer(pointer).unwrap_or_else(|| panic!("{reference} leads nowhere"))
+    document.pointer(pointer).unwrap_or_else(|| panic!("unresolved reference {reference}"))
 }
 
 fn is_of(value: &Value, kind: &Value) -> bool {
@@ -99,6 +98,6 @@ fn is_of(value: &Value, kind: &Value) -> bool {
         "object" => value.is_object(),
         "array" => value.is_array(),
         "null" => value.is_null(),
-        other => panic!("the checker does not know the type {other}"),
+        other => panic!("unsupported schema type {other}"),
     }
 }
