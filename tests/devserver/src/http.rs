@@ -1,7 +1,7 @@
-//! The model over HTTP/1.1 on 127.0.0.1: sockets, the clock and a log of the requests.
+//! Serves the model over HTTP/1.1 on 127.0.0.1, adding a clock and a request log.
 //!
-//! Each server runs on a thread of its own, so it answers whatever the caller's runtime is doing, and
-//! synchronous tests need no runtime at all.
+//! Each server runs on its own thread, so it responds even if the caller's runtime is blocked, and
+//! synchronous tests need no runtime.
 
 use crate::model::{Model, Request, Response};
 use http_body_util::{BodyExt, Full};
@@ -16,38 +16,38 @@ use std::time::{Duration, SystemTime};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-/// How much of a body is read: one byte more than the model takes, so that it can tell.
+/// Maximum body bytes to read: one more than the model's limit, so that it can detect an oversized body.
 const BODY_READ: usize = (32 << 20) + 1;
-/// The log keeps this many requests, the newest.
+/// Capacity of the request log. The oldest entries are dropped first.
 const LOG_LENGTH: usize = 100_000;
 
 type Clock = Box<dyn Fn() -> Duration + Send + Sync>;
 type Setup = Box<dyn FnOnce(&mut Model) + Send>;
 
-/// A request that reached the server.
+/// An entry in the request log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Logged {
-    /// The method.
+    /// The HTTP method.
     pub method: String,
-    /// Path and query, byte for byte as they came over the wire.
+    /// The path and query, exactly as received.
     pub target: String,
-    /// The names of the headers, in lower case. Their values are not kept, nor is the body: both may
-    /// hold secrets.
+    /// The header names, in lowercase. Header values and the body aren't logged, because they may
+    /// contain secrets.
     pub headers: Vec<String>,
-    /// The status of the answer.
+    /// The response's status code.
     pub status: u16,
 }
 
-/// A running server. Dropping it stops it.
+/// A running dev server. The server stops when this is dropped.
 ///
 /// ```
 /// use baokit_devserver::DevServer;
 /// use std::time::Duration;
 ///
 /// let server = DevServer::start_blocking()?;
-/// // Point the program under test to it…
+/// // Point the application under test at the server.
 /// let _settings = [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token())];
-/// // …let its tokens grow old, seal it, and see what was asked of it.
+/// // Advance the clock, seal the server and inspect the request log.
 /// server.advance(Duration::from_secs(3600));
 /// server.with_model(|model| model.seal());
 /// assert!(server.requests().is_empty());
@@ -75,7 +75,7 @@ struct State {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        // A panic in a caller's closure leaves the model whole enough to go on with.
+        // The model is still usable after a panic in a caller's closure.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -97,7 +97,7 @@ impl Shared {
     }
 }
 
-/// Settings of a [`DevServer`].
+/// A builder for a [`DevServer`].
 pub struct Builder {
     root_token: String,
     seed: u64,
@@ -119,43 +119,43 @@ impl std::fmt::Debug for DevServer {
 }
 
 impl Builder {
-    /// The root token; `root` where nothing is said.
+    /// Sets the root token. Defaults to `root`.
     pub fn root_token(mut self, token: impl Into<String>) -> Builder {
         self.root_token = token.into();
         self
     }
 
-    /// The seed of all ids; fixed where nothing is said, so that runs are alike.
+    /// Sets the seed for generated IDs. Defaults to a fixed value, so runs are reproducible.
     pub fn seed(mut self, seed: u64) -> Builder {
         self.seed = seed;
         self
     }
 
-    /// The port; a free one where nothing is said.
+    /// Sets the port. Defaults to any free port.
     pub fn port(mut self, port: u16) -> Builder {
         self.port = port;
         self
     }
 
-    /// The clock: the time since 1970. The system's where nothing is said.
+    /// Sets the clock, which returns the time since the Unix epoch. Defaults to the system clock.
     pub fn clock(mut self, clock: impl Fn() -> Duration + Send + Sync + 'static) -> Builder {
         self.clock = Box::new(clock);
         self
     }
 
-    /// Something to do to the model before the first request.
+    /// Adds a function that configures the model before the first request.
     pub fn setup(mut self, setup: impl FnOnce(&mut Model) + Send + 'static) -> Builder {
         self.setup.push(Box::new(setup));
         self
     }
 
-    /// Starts the server, from asynchronous code.
+    /// Starts the server from async code.
     pub async fn start(self) -> io::Result<DevServer> {
-        // Nothing here waits: the socket is bound at once, the thread takes over.
+        // This doesn't block: it only binds the socket and spawns the server thread.
         self.start_blocking()
     }
 
-    /// Starts the server. It accepts connections when this returns.
+    /// Starts the server. It is ready to accept connections when this returns.
     pub fn start_blocking(self) -> io::Result<DevServer> {
         let mut model = Model::new(self.seed, &self.root_token);
         for setup in self.setup {
@@ -190,7 +190,7 @@ impl Builder {
 }
 
 impl DevServer {
-    /// Settings to start from.
+    /// Returns a builder with the default settings.
     pub fn builder() -> Builder {
         Builder {
             root_token: "root".into(),
@@ -206,43 +206,43 @@ impl DevServer {
         Self::builder().start().await
     }
 
-    /// The same from synchronous code.
+    /// The synchronous version of [`DevServer::start`].
     pub fn start_blocking() -> io::Result<DevServer> {
         Self::builder().start_blocking()
     }
 
-    /// Where it is, as `http://127.0.0.1:port`.
+    /// Returns the server's URL, `http://127.0.0.1:port`.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// The socket that it listens on.
+    /// Returns the address that the server listens on.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The root token.
+    /// Returns the root token.
     pub fn root_token(&self) -> &str {
         &self.root_token
     }
 
-    /// Moves the clock on: tokens and secret ids expire as if that time had passed.
+    /// Advances the clock. Tokens and secret IDs expire as if that time had passed.
     pub fn advance(&self, by: Duration) {
         let mut state = self.shared.lock();
         state.advanced = state.advanced.saturating_add(by);
     }
 
-    /// Looks into the model, or changes it. Requests wait meanwhile.
-    pub fn with_model<T>(&self, look: impl FnOnce(&mut Model) -> T) -> T {
-        look(&mut self.shared.lock().model)
+    /// Calls `f` to inspect or modify the model. Requests block until it returns.
+    pub fn with_model<T>(&self, f: impl FnOnce(&mut Model) -> T) -> T {
+        f(&mut self.shared.lock().model)
     }
 
-    /// The requests so far, in the order of their answers.
+    /// Returns the logged requests, in the order they were handled.
     pub fn requests(&self) -> Vec<Logged> {
         self.shared.lock().log.iter().cloned().collect()
     }
 
-    /// Empties the log of requests.
+    /// Clears the request log.
     pub fn clear_requests(&self) {
         self.shared.lock().log.clear();
     }
@@ -254,7 +254,7 @@ impl Drop for DevServer {
             let _ = stop.send(());
         }
         if let Some(thread) = self.thread.take() {
-            // Nothing blocks in the thread: it drops its connections and ends.
+            // The join is quick: the thread only has to drop its connections.
             let _ = thread.join();
         }
     }
@@ -263,23 +263,23 @@ impl Drop for DevServer {
 async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // Out of file descriptors, most likely; it passes.
+            // Most likely out of file descriptors, which is transient.
             tokio::time::sleep(Duration::from_millis(10)).await;
             continue;
         };
         let shared = shared.clone();
         tokio::spawn(async move {
-            let service = service_fn(move |request| answer(shared.clone(), request));
+            let service = service_fn(move |request| respond(shared.clone(), request));
             let connection = hyper::server::conn::http1::Builder::new()
                 .timer(TokioTimer::new())
                 .serve_connection(TokioIo::new(stream), service);
-            // A connection that breaks is the client's business.
+            // Connection errors are for the client to handle.
             let _ = connection.await;
         });
     }
 }
 
-async fn answer(
+async fn respond(
     shared: Arc<Shared>,
     request: hyper::Request<Incoming>,
 ) -> Result<hyper::Response<Full<Bytes>>, hyper::Error> {
@@ -299,16 +299,16 @@ async fn answer(
         .map(|(name, value)| (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned()))
         .collect();
     let response = shared.handle(&Request { method: head.method.to_string(), target, headers, body });
-    let mut answer = hyper::Response::new(Full::new(Bytes::from(response.body)));
+    let mut outgoing = hyper::Response::new(Full::new(Bytes::from(response.body)));
     if let Ok(status) = hyper::StatusCode::from_u16(response.status) {
-        *answer.status_mut() = status;
+        *outgoing.status_mut() = status;
     }
     for (name, value) in response.headers {
         let name = hyper::header::HeaderName::from_bytes(name.as_bytes());
         let value = hyper::header::HeaderValue::from_bytes(value.as_bytes());
         if let (Ok(name), Ok(value)) = (name, value) {
-            answer.headers_mut().append(name, value);
+            outgoing.headers_mut().append(name, value);
         }
     }
-    Ok(answer)
+    Ok(outgoing)
 }

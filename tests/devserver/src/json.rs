@@ -1,6 +1,6 @@
-//! JSON as the real server reads and writes it: numbers keep their text, objects keep the order they
-//! were built in (parsed ones are sorted), and text is escaped the way Go escapes it.
-//! A general JSON library normalises all three, and then the bytes on the wire would differ.
+//! JSON as OpenBao reads and writes it: numbers keep their source form, objects keep insertion order
+//! (parsed objects are sorted), and strings are escaped as in Go.
+//! A general-purpose JSON library would normalise all three and change the bytes on the wire.
 
 mod parse;
 
@@ -16,50 +16,50 @@ pub enum Json {
     Null,
     /// `true` or `false`
     Bool(bool),
-    /// A number, as its text.
+    /// A number, in its source form.
     Number(String),
     /// A string.
     Text(String),
     /// An array.
     List(Vec<Json>),
-    /// An object: pairs in the order in which they are written out.
+    /// An object, with its entries in serialisation order.
     Object(Vec<(String, Json)>),
 }
 
 impl Json {
-    /// An object with its keys in the given order.
+    /// Creates an object with its keys in the given order.
     pub fn object<K: Into<String>>(pairs: impl IntoIterator<Item = (K, Json)>) -> Json {
         Json::Object(pairs.into_iter().map(|(k, v)| (k.into(), v)).collect())
     }
 
-    /// An object with its keys sorted, as Go writes a map.
+    /// Creates an object with sorted keys, as Go serialises a map.
     pub fn map<K: Into<String>>(pairs: impl IntoIterator<Item = (K, Json)>) -> Json {
         let mut pairs: Vec<(String, Json)> = pairs.into_iter().map(|(k, v)| (k.into(), v)).collect();
         pairs.sort_by(|a, b| a.0.cmp(&b.0));
         Json::Object(pairs)
     }
 
-    /// A string.
+    /// Creates a string.
     pub fn text(value: impl Into<String>) -> Json {
         Json::Text(value.into())
     }
 
-    /// A whole number.
+    /// Creates an integer.
     pub fn int(value: impl Into<i128>) -> Json {
         Json::Number(value.into().to_string())
     }
 
-    /// A list of strings.
-    pub fn texts<S: Into<String>>(values: impl IntoIterator<Item = S>) -> Json {
+    /// Creates an array of strings.
+    pub fn strings<S: Into<String>>(values: impl IntoIterator<Item = S>) -> Json {
         Json::List(values.into_iter().map(Json::text).collect())
     }
 
-    /// An object of strings, its keys sorted.
+    /// Creates an object with string values and sorted keys.
     pub fn pairs(pairs: &BTreeMap<String, String>) -> Json {
         Json::object(pairs.iter().map(|(key, value)| (key.as_str(), Json::text(value))))
     }
 
-    /// The value under a key of an object.
+    /// Returns the value for `key`, if this is an object.
     pub fn get(&self, key: &str) -> Option<&Json> {
         match self {
             Json::Object(pairs) => pairs.iter().find(|(k, _)| k == key).map(|(_, v)| v),
@@ -67,7 +67,7 @@ impl Json {
         }
     }
 
-    /// The text of a string.
+    /// Returns the contents, if this is a string.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Json::Text(text) => Some(text),
@@ -75,7 +75,7 @@ impl Json {
         }
     }
 
-    /// The value, every number rewritten as Go writes the nearest float64.
+    /// Rounds every number to the nearest float64 and formats it as Go does.
     pub fn with_float_numbers(self) -> Json {
         match self {
             Json::Number(text) => Json::Number(text.parse::<f64>().map_or(text, go_float)),
@@ -85,7 +85,7 @@ impl Json {
         }
     }
 
-    /// The value as compact text.
+    /// Serialises the value as compact JSON.
     pub fn write(&self) -> String {
         let mut out = String::with_capacity(1024);
         self.write_to(&mut out);
@@ -127,8 +127,8 @@ impl Json {
 
 fn write_text(text: &str, out: &mut String) {
     out.push('"');
-    let stands_for_itself = |byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\' | b'<' | b'>' | b'&');
-    if text.bytes().all(stands_for_itself) {
+    let needs_no_escape = |byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\' | b'<' | b'>' | b'&');
+    if text.bytes().all(needs_no_escape) {
         out.push_str(text);
         out.push('"');
         return;
@@ -142,7 +142,7 @@ fn write_text(text: &str, out: &mut String) {
             '\t' => out.push_str("\\t"),
             '\u{8}' => out.push_str("\\b"),
             '\u{c}' => out.push_str("\\f"),
-            // Go guards text that may end up inside HTML or JavaScript.
+            // Go escapes these so that the output is safe to embed in HTML or JavaScript.
             '<' | '>' | '&' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => {
                 out.push_str(&format!("\\u{:04x}", u32::from(c)));
             }
@@ -152,7 +152,7 @@ fn write_text(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// A float64 as Go's JSON encoder writes it: plain between 1e-6 and 1e21, else with a signed exponent.
+/// Formats a float64 like Go's JSON encoder: decimal from 1e-6 to 1e21, otherwise with a signed exponent.
 fn go_float(value: f64) -> String {
     let size = value.abs();
     if size != 0.0 && !(1e-6..1e21).contains(&size) {
@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_written_as_go_writes_float64() {
+    fn number_format_matches_go_float64() {
         for (from, to) in [
             ("1.0", "1"),
             ("1e3", "1000"),
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_escaped_as_go_escapes_it() {
+    fn string_escaping_matches_go() {
         assert_eq!(Json::text("<&>\u{2028}\u{1}\t\"é").write(), r#""\u003c\u0026\u003e\u2028\u0001\t\"é""#);
     }
 }

@@ -1,10 +1,10 @@
-//! An OpenBao-compatible server in memory, to test your own programs with.
+//! An in-memory OpenBao-compatible server for testing your applications.
 //!
-//! `DevServer` listens on 127.0.0.1 and a free port and answers as `bao server -dev` does: KV version
-//! 2 at `secret/` with versions, check-and-set, soft deletion, custom metadata and lists; tokens and
-//! AppRole with times to live on a clock that tests can move; path policies, so that a 403 is real;
-//! response wrapping; health, seal, mounts and policies. It starts in a millisecond and needs no files.
-//! The same requests are run against it and against the real server, and the answers are compared; see
+//! `DevServer` listens on a free port on 127.0.0.1 and behaves like `bao server -dev`. It supports KV
+//! version 2 at `secret/` (versions, check-and-set, soft deletion, custom metadata and listing); tokens and
+//! AppRole, with TTLs on a clock that tests can advance; enforced path policies; response wrapping; and the
+//! health, seal, mount and policy endpoints. It starts in a millisecond and needs no files.
+//! Conformance tests send the same requests to it and to a real server and compare the responses; see
 //! `tests/openbao` in the repository.
 //!
 //! ```
@@ -17,9 +17,9 @@
 //! let mut socket = std::net::TcpStream::connect(server.address())?;
 //! write!(socket, "LIST /v1/secret/metadata/app HTTP/1.1\r\nHost: dev\r\nConnection: close\r\n")?;
 //! write!(socket, "X-Vault-Token: {}\r\n\r\n", server.root_token())?;
-//! let mut answer = String::new();
-//! socket.read_to_string(&mut answer)?;
-//! assert!(answer.starts_with("HTTP/1.1 404 Not Found"), "there is nothing yet");
+//! let mut response = String::new();
+//! socket.read_to_string(&mut response)?;
+//! assert!(response.starts_with("HTTP/1.1 404 Not Found"), "the mount is empty");
 //! assert_eq!(server.requests()[0].target, "/v1/secret/metadata/app");
 //! # Ok(())
 //! # }
@@ -28,22 +28,22 @@
 //! ```
 //!
 //! # Without sockets
-//! [`model`] is the server as a pure value: requests and the time go in, answers come out. It does no
-//! input or output and compiles for wasm; build it alone with `default-features = false`.
+//! [`model`] is the server as a sans-IO state machine: it takes a request and the current time and returns
+//! a response. It compiles for wasm. To build only the model, set `default-features = false`.
 //!
-//! # What it does not model
-//! - Namespaces: there is only the root; any other is answered as one that does not exist.
-//! - Clusters: one active node, no Raft, no `X-Vault-Index`.
-//! - Other engines and auth methods, identity, leases, audit, quotas, batch tokens, token roles, address
-//!   bindings, the end points for single settings of an AppRole, parameter constraints in policies, an
-//!   upgrade from KV 1 to 2, the keys of the seal.
-//! - Storage limits, until [`model::Model::limit_entry`] sets one: Raft has 1 MiB, `bao server -dev` none.
+//! # Limitations
+//! - Only the root namespace exists. Any other is reported as not found.
+//! - There is one active node, without Raft or `X-Vault-Index`.
+//! - Not modelled: other secrets engines and auth methods, identity, leases, audit, quotas, batch tokens,
+//!   token roles, CIDR bindings, AppRole's per-setting endpoints, parameter constraints in policies,
+//!   upgrading KV 1 to 2, and unseal keys.
+//! - Entry size is unlimited, as in `bao server -dev`, unless you call [`model::Model::limit_entry`]. Raft
+//!   storage allows 1 MiB.
 //!
-//! What it does not know it answers as OpenBao answers an unknown route or plugin. Where it knows an end
-//! point and not a parameter that would change what happens, the answer is a 400 that says so: never a
-//! success that did nothing.
+//! Unsupported endpoints get OpenBao's response for an unknown route or plugin. An unsupported parameter
+//! that would change an endpoint's behaviour gets a 400 with an explanation; it is never silently ignored.
 //!
-//! It protects nothing: ids come from a seed, values lie in memory in the clear.
+//! The server is not secure: IDs are derived from a seed, and values are kept in memory unencrypted.
 
 mod json;
 pub mod model;

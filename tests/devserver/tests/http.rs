@@ -1,11 +1,11 @@
-//! The dev server over a socket: its clock, its log, its end; and the model as a pure value.
+//! Tests for the HTTP server (clock, request log and shutdown) and for the sans-IO model.
 
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
-    reason = "the helpers of tests fail by panicking, as tests do"
+    reason = "test helpers report failure by panicking"
 )]
 
 use baokit_devserver::DevServer;
@@ -17,9 +17,9 @@ use std::time::Duration;
 fn send(to: SocketAddr, request: &str) -> String {
     let mut socket = TcpStream::connect(to).unwrap();
     socket.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    socket.read_to_string(&mut response).unwrap();
+    response
 }
 
 fn get(server: &DevServer, target: &str, token: &str) -> String {
@@ -27,13 +27,13 @@ fn get(server: &DevServer, target: &str, token: &str) -> String {
     send(server.address(), &request)
 }
 
-fn text_of(answer: &str, key: &str) -> String {
-    let (_, rest) = answer.split_once(&format!("\"{key}\":\"")).unwrap();
+fn string_field(response: &str, key: &str) -> String {
+    let (_, rest) = response.split_once(&format!("\"{key}\":\"")).unwrap();
     rest.split('"').next().unwrap().to_owned()
 }
 
 #[test]
-fn the_log_holds_each_target_byte_for_byte_and_no_header_values() {
+fn log_records_exact_targets_without_header_values() {
     let server = DevServer::start_blocking().unwrap();
     let targets = ["/v1/secret/data/%2e%2E/a%20b?version=1&x=%C3%a9", "/v1//a/../b", "/v1/secret/data/é\\"];
     for target in targets {
@@ -50,26 +50,26 @@ fn the_log_holds_each_target_byte_for_byte_and_no_header_values() {
 }
 
 #[test]
-fn a_token_expires_when_the_clock_is_moved_on() {
+fn advancing_clock_expires_token() {
     let server = DevServer::start_blocking().unwrap();
     let body = r#"{"policies":["default"],"ttl":"1h"}"#;
-    let answer = send(
+    let response = send(
         server.address(),
         &format!(
             "POST /v1/auth/token/create HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-Vault-Token: root\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
         ),
     );
-    let token = text_of(&answer, "client_token");
+    let token = string_field(&response, "client_token");
     server.advance(Duration::from_secs(3590));
     assert!(get(&server, "/v1/auth/token/lookup-self", &token).starts_with("HTTP/1.1 200"));
     server.advance(Duration::from_secs(11));
-    let answer = get(&server, "/v1/auth/token/lookup-self", &token);
-    assert!(answer.starts_with("HTTP/1.1 403") && answer.contains(r#"{"errors":["permission denied"]}"#));
+    let response = get(&server, "/v1/auth/token/lookup-self", &token);
+    assert!(response.starts_with("HTTP/1.1 403") && response.contains(r#"{"errors":["permission denied"]}"#));
 }
 
 #[test]
-fn the_builder_sets_root_token_clock_and_model() {
+fn builder_sets_root_token_clock_and_model() {
     let server = DevServer::builder()
         .root_token("s3cret")
         .clock(|| Duration::from_secs(1_700_000_000))
@@ -77,15 +77,15 @@ fn the_builder_sets_root_token_clock_and_model() {
         .start_blocking()
         .unwrap();
     assert_eq!(server.root_token(), "s3cret");
-    let answer = get(&server, "/v1/sys/health", "");
-    assert!(answer.starts_with("HTTP/1.1 503") && answer.contains("1700000000"), "{answer}");
+    let response = get(&server, "/v1/sys/health", "");
+    assert!(response.starts_with("HTTP/1.1 503") && response.contains("1700000000"), "{response}");
     server.with_model(Model::unseal);
     assert!(get(&server, "/v1/secret/config", "s3cret").starts_with("HTTP/1.1 200"));
     assert!(get(&server, "/v1/secret/config", "root").starts_with("HTTP/1.1 403"));
 }
 
 #[test]
-fn a_dropped_server_is_gone_and_open_connections_do_not_hold_it() {
+fn drop_stops_server_despite_open_connections() {
     let server = DevServer::start_blocking().unwrap();
     let address = server.address();
     let mut idle = TcpStream::connect(address).unwrap();
@@ -96,7 +96,7 @@ fn a_dropped_server_is_gone_and_open_connections_do_not_hold_it() {
 }
 
 #[test]
-fn a_body_beyond_the_limit_is_refused_without_being_kept() {
+fn oversized_body_is_rejected() {
     let server = DevServer::start_blocking().unwrap();
     let mut socket = TcpStream::connect(server.address()).unwrap();
     let size = (32 << 20) + 1;
@@ -106,20 +106,20 @@ fn a_body_beyond_the_limit_is_refused_without_being_kept() {
         socket.write_all(&block).unwrap();
     }
     socket.write_all(b" ").unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 413"), "{answer}");
+    let mut response = String::new();
+    socket.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 413"), "{response}");
 }
 
 #[tokio::test]
-async fn it_starts_from_asynchronous_code_and_answers_while_that_code_blocks() {
+async fn server_responds_while_caller_runtime_is_blocked() {
     let server = DevServer::start().await.unwrap();
     // This blocks the only thread of the test's runtime; the server has its own.
     assert!(get(&server, "/v1/sys/health", "").starts_with("HTTP/1.1 200"));
 }
 
 #[test]
-fn two_servers_do_not_share_anything() {
+fn servers_are_independent() {
     let (one, two) = (DevServer::start_blocking().unwrap(), DevServer::start_blocking().unwrap());
     one.with_model(Model::seal);
     assert!(get(&two, "/v1/secret/config", "root").starts_with("HTTP/1.1 200"));
@@ -131,7 +131,7 @@ fn write(value: &str) -> Request {
 }
 
 #[test]
-fn the_same_seed_times_and_requests_give_the_same_bytes() {
+fn model_is_deterministic() {
     let run = |seed| {
         let mut model = Model::new(seed, "root");
         let mut out = String::new();
@@ -146,7 +146,7 @@ fn the_same_seed_times_and_requests_give_the_same_bytes() {
 }
 
 #[test]
-fn a_clone_of_the_model_goes_its_own_way() {
+fn cloned_model_is_independent() {
     let at = Duration::from_secs(1_800_000_000);
     let mut model = Model::new(1, "root");
     model.handle(at, &write("1"));
@@ -158,7 +158,7 @@ fn a_clone_of_the_model_goes_its_own_way() {
 }
 
 #[test]
-fn a_limited_entry_is_refused_for_good_and_leaves_no_version() {
+fn oversized_entry_is_rejected_and_creates_no_version() {
     let at = Duration::from_secs(1_800_000_000);
     let mut model = Model::new(1, "root");
     model.limit_entry(Some(1 << 20));
@@ -169,7 +169,7 @@ fn a_limited_entry_is_refused_for_good_and_leaves_no_version() {
 }
 
 #[test]
-fn no_request_makes_the_model_panic() {
+fn malformed_requests_do_not_panic() {
     let at = Duration::from_secs(1_800_000_000);
     let mut model = Model::new(1, "root");
     let paths = [

@@ -1,18 +1,18 @@
-//! The dev server as a program: it serves until it is stopped, or as long as the command that it was given.
+//! The dev server binary. It runs until it is killed or, if given a command, until that command exits.
 
 use baokit_devserver::DevServer;
 use std::process::{Command, ExitCode};
 
 const HELP: &str = "\
-An OpenBao-compatible server in memory, for tests. It protects nothing.
+An in-memory OpenBao-compatible server for tests. Not secure: never store real secrets in it.
 
 usage: baokit-devserver [--port N] [--root-token TOKEN] [COMMAND...]
 
-  --port N             the port on 127.0.0.1; a free one if not given
-  --root-token TOKEN   the root token; `root` if not given
-  --help               this text
-  COMMAND              runs this program with OPENBAO_URL, OPENBAO_TOKEN and TENANT_ALLOWED_MOUNTS set for the
-                       server, and ends with it";
+  --port N             port to listen on at 127.0.0.1 (default: any free port)
+  --root-token TOKEN   root token (default: `root`)
+  --help               print this help
+  COMMAND              run this command with OPENBAO_URL, OPENBAO_TOKEN and TENANT_ALLOWED_MOUNTS set for the
+                       server, and exit with its status";
 
 fn main() -> ExitCode {
     let mut builder = DevServer::builder();
@@ -27,13 +27,13 @@ fn main() -> ExitCode {
             }
             "--port" => match value().and_then(|port| port.parse().ok()) {
                 Some(port) => builder.port(port),
-                None => return wrong("--port needs a number from 0 to 65535"),
+                None => return fail("--port needs a number from 0 to 65535"),
             },
             "--root-token" => match value() {
                 Some(token) => builder.root_token(token),
-                None => return wrong("--root-token needs a value"),
+                None => return fail("--root-token needs a value"),
             },
-            other if other.starts_with('-') => return wrong(&format!("unknown argument {other:?}")),
+            other if other.starts_with('-') => return fail(&format!("unknown argument {other:?}")),
             program => {
                 command = Some(Command::new(program));
                 break;
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     }
     let server = match builder.start_blocking() {
         Ok(server) => server,
-        Err(error) => return wrong(&format!("can't listen: {error}")),
+        Err(error) => return fail(&format!("can't listen: {error}")),
     };
     if let Some(mut command) = command {
         return run(command.args(arguments), &server);
@@ -53,11 +53,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the command, and ends as it does.
+/// Runs `command` against `server` and returns its exit code.
 fn run(command: &mut Command, server: &DevServer) -> ExitCode {
     let settings =
         [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];
-    // Nothing of another server, such as its namespace or private CA.
+    // Don't inherit settings meant for another server, such as its namespace or private CA.
     for (key, _) in std::env::vars_os() {
         if ["OPENBAO_", "BAO_", "VAULT_"].iter().any(|prefix| key.to_string_lossy().starts_with(prefix)) {
             command.env_remove(key);
@@ -65,11 +65,11 @@ fn run(command: &mut Command, server: &DevServer) -> ExitCode {
     }
     match command.envs(settings).status() {
         Ok(status) => ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1)),
-        Err(error) => wrong(&format!("can't run {:?}: {error}", command.get_program())),
+        Err(error) => fail(&format!("can't run {:?}: {error}", command.get_program())),
     }
 }
 
-fn wrong(text: &str) -> ExitCode {
+fn fail(text: &str) -> ExitCode {
     eprintln!("baokit-devserver: {text}");
     ExitCode::from(2)
 }

@@ -1,25 +1,25 @@
-//! Reading JSON: the accepted grammar, the limits and the error texts of the real server.
+//! A JSON parser with OpenBao's grammar, limits and error messages.
 
 use super::Json;
 
-/// The server refuses a body with more strings than this, keys among them.
+/// OpenBao rejects a body with more strings than this, including keys.
 const MAX_STRINGS: usize = 1000;
-/// The real server allows 10,000 levels. Values are walked recursively here, so the limit is lower.
+/// OpenBao allows 10,000 levels. The limit is lower here because values are traversed recursively.
 const MAX_DEPTH: usize = 512;
 
-/// Reads the first value of a body. An empty body is `None`; values after the first are checked and
-/// dropped, as the server does.
+/// Parses the first value in `body`, or returns `None` if it is empty. As in OpenBao, any further values
+/// are validated and discarded.
 pub fn parse(body: &[u8]) -> Result<Option<Json>, String> {
     let mut parser = Parser { body, at: 0, strings: 0, depth: 0 };
-    parser.spaces();
+    parser.skip_whitespace();
     if parser.peek().is_none() {
         return Ok(None);
     }
     let first = parser.value()?;
-    parser.spaces();
+    parser.skip_whitespace();
     while parser.peek().is_some() {
         parser.value()?;
-        parser.spaces();
+        parser.skip_whitespace();
     }
     Ok(Some(first))
 }
@@ -37,19 +37,19 @@ impl Parser<'_> {
     }
 
     fn next(&mut self) -> Result<u8, String> {
-        let byte = self.peek().ok_or_else(end)?;
+        let byte = self.peek().ok_or_else(eof_error)?;
         self.at += 1;
         Ok(byte)
     }
 
-    fn spaces(&mut self) {
+    fn skip_whitespace(&mut self) {
         while matches!(self.peek(), Some(b' ' | b'\t' | b'\n' | b'\r')) {
             self.at += 1;
         }
     }
 
     fn value(&mut self) -> Result<Json, String> {
-        match self.peek().ok_or_else(end)? {
+        match self.peek().ok_or_else(eof_error)? {
             b'{' => self.nested(Self::object),
             b'[' => self.nested(Self::list),
             b'"' => {
@@ -77,28 +77,28 @@ impl Parser<'_> {
 
     fn object(&mut self) -> Result<Json, String> {
         let mut pairs = std::collections::BTreeMap::new();
-        self.spaces();
+        self.skip_whitespace();
         if self.peek() == Some(b'}') {
             self.at += 1;
             return Ok(Json::Object(Vec::new()));
         }
         loop {
-            self.spaces();
+            self.skip_whitespace();
             match self.next()? {
                 b'"' => {}
                 other => return Err(unexpected(other, "looking for beginning of value")),
             }
             let key = self.text()?;
-            self.spaces();
+            self.skip_whitespace();
             match self.next()? {
                 b':' => {}
                 other => return Err(unexpected(other, "after object key")),
             }
-            self.spaces();
+            self.skip_whitespace();
             let value = self.value()?;
-            // The last of several equal keys wins.
+            // For duplicate keys, the last value wins.
             pairs.insert(key, value);
-            self.spaces();
+            self.skip_whitespace();
             match self.next()? {
                 b'}' => return Ok(Json::Object(pairs.into_iter().collect())),
                 b',' => self.no_trailing_comma(b'}')?,
@@ -109,15 +109,15 @@ impl Parser<'_> {
 
     fn list(&mut self) -> Result<Json, String> {
         let mut items = Vec::new();
-        self.spaces();
+        self.skip_whitespace();
         if self.peek() == Some(b']') {
             self.at += 1;
             return Ok(Json::List(items));
         }
         loop {
-            self.spaces();
+            self.skip_whitespace();
             items.push(self.value()?);
-            self.spaces();
+            self.skip_whitespace();
             match self.next()? {
                 b']' => return Ok(Json::List(items)),
                 b',' => self.no_trailing_comma(b']')?,
@@ -126,9 +126,9 @@ impl Parser<'_> {
         }
     }
 
-    /// A comma before the closing bracket is the comma's fault in the server's words.
+    /// Rejects a trailing comma. OpenBao's error names the comma, not the closing bracket.
     fn no_trailing_comma(&mut self, close: u8) -> Result<(), String> {
-        self.spaces();
+        self.skip_whitespace();
         if self.peek() == Some(close) {
             return Err(unexpected(b',', "looking for beginning of value"));
         }
@@ -139,8 +139,8 @@ impl Parser<'_> {
         for expected in word.bytes() {
             let found = self.next()?;
             if found != expected {
-                let place = format!("in literal {word} (expecting '{}')", char::from(expected));
-                return Err(unexpected(found, &place));
+                let context = format!("in literal {word} (expecting '{}')", char::from(expected));
+                return Err(unexpected(found, &context));
             }
         }
         Ok(value)
@@ -151,7 +151,7 @@ impl Parser<'_> {
         if self.peek() == Some(b'-') {
             self.at += 1;
         }
-        // A leading zero stands alone.
+        // A leading zero can't be followed by more digits.
         if self.peek() == Some(b'0') {
             self.at += 1;
         } else {
@@ -187,7 +187,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// The rest of a string whose opening quote has been read.
+    /// Parses a string after its opening quote.
     fn text(&mut self) -> Result<String, String> {
         self.strings += 1;
         if self.strings > MAX_STRINGS {
@@ -196,7 +196,7 @@ impl Parser<'_> {
         let mut out: Vec<u8> = Vec::new();
         loop {
             match self.next()? {
-                // Bytes that are not UTF-8 become the replacement character.
+                // Invalid UTF-8 becomes U+FFFD.
                 b'"' => return Ok(String::from_utf8_lossy(&out).into_owned()),
                 b'\\' => {
                     let c = self.escape()?;
@@ -231,7 +231,7 @@ impl Parser<'_> {
                     }
                     self.at = back;
                 }
-                // A lone surrogate is no character.
+                // A lone surrogate becomes U+FFFD.
                 char::from_u32(high).unwrap_or('\u{fffd}')
             }
             other => {
@@ -241,7 +241,7 @@ impl Parser<'_> {
     }
 
     fn hex4(&mut self) -> Result<u32, String> {
-        let digits = self.body.get(self.at..self.at + 4).ok_or_else(end)?;
+        let digits = self.body.get(self.at..self.at + 4).ok_or_else(eof_error)?;
         let digits = String::from_utf8_lossy(digits).into_owned();
         self.at += 4;
         match u32::from_str_radix(&digits, 16) {
@@ -251,17 +251,17 @@ impl Parser<'_> {
     }
 }
 
-fn end() -> String {
+fn eof_error() -> String {
     "unexpected EOF".into()
 }
 
-fn unexpected(byte: u8, place: &str) -> String {
+fn unexpected(byte: u8, context: &str) -> String {
     let shown = match byte {
         b'\'' => "\\'".to_owned(),
         b'"' => "\"".to_owned(),
         other => char::from(other).escape_default().to_string(),
     };
-    format!("invalid character '{shown}' {place}")
+    format!("invalid character '{shown}' {context}")
 }
 
 #[cfg(test)]
@@ -269,25 +269,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_of_equal_keys_wins_and_keys_are_sorted() {
+    fn last_duplicate_key_wins_and_keys_are_sorted() {
         let value = parse(br#"{"b":1,"a":2,"b":3}"#).unwrap().unwrap();
         assert_eq!(value.write(), r#"{"a":2,"b":3}"#);
     }
 
     #[test]
-    fn a_lone_surrogate_becomes_the_replacement_character() {
+    fn lone_surrogate_becomes_replacement_character() {
         let value = parse(br#"["\ud800","\ud83d\ude00","\ud800\u0041"]"#).unwrap().unwrap();
         assert_eq!(value.write(), "[\"\u{fffd}\",\"😀\",\"\u{fffd}A\"]");
     }
 
     #[test]
-    fn deep_nesting_is_refused_and_never_overflows() {
+    fn deep_nesting_is_rejected_without_stack_overflow() {
         let deep = "[".repeat(100_000);
         assert_eq!(parse(deep.as_bytes()).unwrap_err(), "exceeded max depth");
     }
 
     #[test]
-    fn any_bytes_parse_or_fail_without_panic() {
+    fn arbitrary_bytes_do_not_panic() {
         for a in 0..=255u8 {
             for b in 0..=255u8 {
                 let _ = parse(&[b'{', b'"', a, b, b'"', b':', a, b, b'}']);

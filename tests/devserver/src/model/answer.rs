@@ -1,23 +1,23 @@
-//! What a backend answers, and how it becomes the server's JSON envelope.
+//! Backend results and their conversion to OpenBao's JSON envelope.
 
 use super::Response;
 use crate::json::Json;
 
-/// A success, or a quiet failure.
-pub(crate) enum Answer {
+/// A backend's reply: a success, or a failure without an error message.
+pub(crate) enum Reply {
     /// 204.
-    Nothing,
+    NoContent,
     /// 404 with an empty list of errors.
-    Missing,
+    NotFound,
     /// 404 without a body.
-    MissingBare,
-    /// The envelope.
+    NotFoundNoBody,
+    /// A response in the standard envelope.
     Body(Box<Body>),
     /// JSON without an envelope.
     Plain(u16, Json),
 }
 
-/// The envelope.
+/// The standard response envelope.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Body {
     pub(crate) status: u16,
@@ -26,9 +26,9 @@ pub(crate) struct Body {
     pub(crate) wrap_info: Json,
     pub(crate) warnings: Vec<String>,
     pub(crate) lease: u64,
-    /// The old end points of sys repeat their data at the top level.
+    /// Also copy `data` to the top level, as the legacy `sys` endpoints do.
     pub(crate) flat: bool,
-    /// Unwrapped answers come as they were stored, without the final newline.
+    /// The response was unwrapped, so it is sent as stored, without the trailing newline.
     pub(crate) unwrapped: bool,
 }
 
@@ -61,9 +61,9 @@ impl Body {
         if let (true, Json::Object(data)) = (self.flat, &self.data) {
             pairs.extend(data.iter().cloned());
         }
-        // A wrapped answer has no id of its own.
+        // A wrapped response has no request ID.
         let request_id = if self.wrap_info == Json::Null { request_id } else { String::new() };
-        let warnings = if self.warnings.is_empty() { Json::Null } else { Json::texts(self.warnings) };
+        let warnings = if self.warnings.is_empty() { Json::Null } else { Json::strings(self.warnings) };
         pairs.extend(
             [
                 ("request_id", Json::Text(request_id)),
@@ -81,69 +81,69 @@ impl Body {
     }
 }
 
-impl From<Body> for Answer {
-    fn from(body: Body) -> Answer {
-        Answer::Body(Box::new(body))
+impl From<Body> for Reply {
+    fn from(body: Body) -> Reply {
+        Reply::Body(Box::new(body))
     }
 }
 
-/// A failure with a text.
+/// An error status and its message.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Fault {
+pub(crate) struct ApiError {
     pub(crate) status: u16,
     pub(crate) text: String,
 }
 
-impl Fault {
-    pub(crate) fn new(status: u16, text: impl Into<String>) -> Fault {
-        Fault { status, text: text.into() }
+impl ApiError {
+    pub(crate) fn new(status: u16, text: impl Into<String>) -> ApiError {
+        ApiError { status, text: text.into() }
     }
 
-    /// 400.
-    pub(crate) fn bad(text: impl Into<String>) -> Fault {
-        Fault::new(400, text)
+    /// A 400 error.
+    pub(crate) fn bad_request(text: impl Into<String>) -> ApiError {
+        ApiError::new(400, text)
     }
 
-    /// The form in which the server reports what its layers return as an error.
-    pub(crate) fn wrapped(status: u16, text: impl AsRef<str>) -> Fault {
-        Fault::new(status, format!("1 error occurred:\n\t* {}\n\n", text.as_ref()))
+    /// An error in the multierror format that OpenBao uses for errors from its inner layers.
+    pub(crate) fn wrapped(status: u16, text: impl AsRef<str>) -> ApiError {
+        ApiError::new(status, format!("1 error occurred:\n\t* {}\n\n", text.as_ref()))
     }
 
-    /// An unknown or dead token.
-    pub(crate) fn no_token() -> Fault {
-        Fault::new(403, "permission denied")
+    /// The token is unknown, expired or revoked.
+    pub(crate) fn no_token() -> ApiError {
+        ApiError::new(403, "permission denied")
     }
 
-    /// A missing right.
-    pub(crate) fn denied() -> Fault {
-        Fault::wrapped(403, "permission denied")
+    /// The token lacks a required capability.
+    pub(crate) fn denied() -> ApiError {
+        ApiError::wrapped(403, "permission denied")
     }
 
-    pub(crate) fn unsupported_path() -> Fault {
-        Fault::wrapped(404, "unsupported path")
+    pub(crate) fn unsupported_path() -> ApiError {
+        ApiError::wrapped(404, "unsupported path")
     }
 
-    pub(crate) fn unsupported_operation() -> Fault {
-        Fault::wrapped(405, "unsupported operation")
+    pub(crate) fn unsupported_operation() -> ApiError {
+        ApiError::wrapped(405, "unsupported operation")
     }
 }
 
-pub(crate) type Outcome = Result<Answer, Fault>;
+pub(crate) type HandlerResult = Result<Reply, ApiError>;
 
-/// A success with this `data`.
-pub(crate) fn found(data: Json) -> Outcome {
+/// Returns a 200 reply with `data`.
+pub(crate) fn found(data: Json) -> HandlerResult {
     Ok(Body::data(data).into())
 }
 
-/// A list of names; an empty one is a 404.
-pub(crate) fn listed<S: Into<String>>(names: impl IntoIterator<Item = S>) -> Outcome {
-    match Json::texts(names) {
-        Json::List(names) if names.is_empty() => Ok(Answer::Missing),
+/// Returns a list reply, or a 404 if `names` is empty.
+pub(crate) fn listed<S: Into<String>>(names: impl IntoIterator<Item = S>) -> HandlerResult {
+    match Json::strings(names) {
+        Json::List(names) if names.is_empty() => Ok(Reply::NotFound),
         names => found(Json::object([("keys", names)])),
     }
 }
 
-/// An answer with the headers that every answer of the API has.
+/// Builds a response with the standard API headers.
 pub(crate) fn response(status: u16, body: Option<&Json>) -> Response {
     let mut text = String::new();
     if let Some(body) = body {
@@ -159,8 +159,8 @@ pub(crate) fn response(status: u16, body: Option<&Json>) -> Response {
     Response { status, headers, body: text.into_bytes() }
 }
 
-/// The server's list of errors.
+/// Builds a response with an `errors` array.
 pub(crate) fn errors(status: u16, text: Option<&str>) -> Response {
-    let list = Json::texts(text);
+    let list = Json::strings(text);
     response(status, Some(&Json::object([("errors", list)])))
 }

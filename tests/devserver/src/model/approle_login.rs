@@ -1,28 +1,28 @@
-//! The AppRole log-in.
+//! AppRole login.
 
-use super::answer::{Body, Fault, Outcome};
+use super::answer::{Body, ApiError, HandlerResult};
 use super::fields::Kind;
 use super::token::{Token, max_ttl, new_ttl, policy_names};
 use super::{Call, Model, Op};
 use std::sync::Arc;
 
 impl Model {
-    pub(crate) fn log_in(&mut self, call: &mut Call, mount: &str) -> Outcome {
+    pub(crate) fn log_in(&mut self, call: &mut Call, mount: &str) -> HandlerResult {
         let accepted = call.accept(&[], &[("role_id", Kind::Text), ("secret_id", Kind::Text)]);
-        // Asked for by another layer first, which makes a server error of it.
-        accepted.map_err(|fault| Fault::new(500, fault.text))?;
+        // In OpenBao an earlier layer parses these fields and reports a failure as a 500.
+        accepted.map_err(|api_error| ApiError::new(500, api_error.text))?;
         let role_id = call.fields.text("role_id").unwrap_or_default();
         if role_id.is_empty() {
-            return Err(Fault::new(500, "missing role_id"));
+            return Err(ApiError::new(500, "missing role_id"));
         }
         if call.op != Op::Write {
-            return Err(Fault::unsupported_operation());
+            return Err(ApiError::unsupported_operation());
         }
         let now = call.now;
-        let invalid = || Fault::bad("invalid role or secret ID");
+        let invalid = || ApiError::bad_request("invalid role or secret ID");
         let roles = &mut self.approle_mut(mount).ok_or_else(invalid)?.roles;
         let (name, role) = roles.iter_mut().find(|(_, role)| role.role_id == role_id).ok_or_else(invalid)?;
-        let given = call.fields.given("secret_id").ok_or_else(|| Fault::bad("missing secret_id"))?;
+        let given = call.fields.non_empty("secret_id").ok_or_else(|| ApiError::bad_request("missing secret_id"))?;
         let secret = role.secrets.get_mut(&given).ok_or_else(invalid)?;
         if secret.expires.is_some_and(|end| end <= now) {
             role.secrets.remove(&given);
@@ -39,7 +39,7 @@ impl Model {
         let ttl = new_ttl(role.period, role.ttl, max_ttl([role.max_ttl, role.explicit_max]), &mut warnings);
         let policies = policy_names(role.policies.clone(), !role.no_default_policy);
         if policies.iter().any(|name| name == "root") {
-            return Err(Fault::bad("auth methods cannot create root tokens"));
+            return Err(ApiError::bad_request("auth methods cannot create root tokens"));
         }
         let token = Token {
             policies,
@@ -48,7 +48,7 @@ impl Model {
             meta: Some(meta),
             entity: role.entity.clone(),
             num_uses: role.num_uses,
-            uses_given: role.num_uses,
+            initial_uses: role.num_uses,
             explicit_max: role.explicit_max,
             role_max: role.max_ttl,
             period: role.period,

@@ -1,7 +1,7 @@
-//! Between the wire and the backends: whose token it is, whether its policies allow the call, which
-//! mount answers, and the wrapping of the answer.
+//! The layer between HTTP and the backends: authentication, policy checks, routing to a mount, and
+//! response wrapping.
 
-use super::answer::{Answer, Body, Fault, Outcome};
+use super::answer::{Reply, Body, ApiError, HandlerResult};
 use super::fields::Kind;
 use super::mounts::Backend;
 use super::policy::Acl;
@@ -10,20 +10,20 @@ use crate::json::Json;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// An end point: its path below the mount, what is done there, its parameters, and what answers.
-pub(crate) type EndPoint = (&'static str, Op, &'static [(&'static str, Kind)], fn(&mut Model, &mut Call) -> Outcome);
+/// An endpoint: its path relative to the mount, operation, parameter schema and handler.
+pub(crate) type Endpoint = (&'static str, Op, &'static [(&'static str, Kind)], fn(&mut Model, &mut Call) -> HandlerResult);
 
 impl Call {
-    /// Declares the end point's parameters: what the path captures and what may be given, and refuses
-    /// values that do not convert.
-    pub(crate) fn accept(&mut self, captured: &[&'static str], schema: &[(&'static str, Kind)]) -> Result<(), Fault> {
+    /// Declares the endpoint's path parameters (`captured`) and request parameters (`schema`), and rejects
+    /// values of the wrong type.
+    pub(crate) fn accept(&mut self, captured: &[&'static str], schema: &[(&'static str, Kind)]) -> Result<(), ApiError> {
         self.captured = captured.to_vec();
         self.known = Some(schema.iter().map(|(name, _)| *name).collect());
         let listed = matches!(self.op, Op::Read | Op::List | Op::Scan | Op::Delete);
         self.fields.check(schema).map_err(|e| {
-            // In a query a list can only be one of texts.
+            // Lists in a query string can only contain strings.
             let e = if listed { e.replace("[]interface {}", "[]string") } else { e };
-            Fault::bad(format!("Field validation failed: {e}"))
+            ApiError::bad_request(format!("Field validation failed: {e}"))
         })
     }
 
@@ -47,43 +47,43 @@ impl Call {
 }
 
 impl Model {
-    /// Answers at one of these end points. `captured` are the parameters that the path holds.
-    pub(crate) fn answer(
+    /// Runs the matching handler in `endpoints`. `captured` names the path parameters.
+    pub(crate) fn call_endpoint(
         &mut self,
         call: &mut Call,
         path: &str,
         captured: &[&'static str],
-        end_points: &[EndPoint],
-    ) -> Outcome {
-        let mut here = end_points.iter().filter(|(known, ..)| *known == path).peekable();
+        endpoints: &[Endpoint],
+    ) -> HandlerResult {
+        let mut here = endpoints.iter().filter(|(known, ..)| *known == path).peekable();
         if here.peek().is_none() {
-            return Err(Fault::unsupported_path());
+            return Err(ApiError::unsupported_path());
         }
         let (_, _, parameters, handle) =
-            here.find(|(_, op, ..)| *op == call.op).ok_or_else(Fault::unsupported_operation)?;
+            here.find(|(_, op, ..)| *op == call.op).ok_or_else(ApiError::unsupported_operation)?;
         call.accept(captured, parameters)?;
         handle(self, call)
     }
 
-    pub(crate) fn dispatch(&mut self, mut call: Call) -> Outcome {
+    pub(crate) fn dispatch(&mut self, mut call: Call) -> HandlerResult {
         if call.path.split('/').any(|segment| matches!(segment, "." | "..")) {
-            return Err(Fault::bad("relative paths not supported"));
+            return Err(ApiError::bad_request("relative paths not supported"));
         }
         if call.path.ends_with('/') && matches!(call.op, Op::Write | Op::Patch) {
-            return Err(Fault::bad("cannot write to a path ending in '/'"));
+            return Err(ApiError::bad_request("cannot write to a path ending in '/'"));
         }
-        self.forget_expired(call.now);
+        self.revoke_expired(call.now);
         if matches!(call.path.as_str(), "sys/wrapping/unwrap" | "sys/wrapping/lookup" | "sys/wrapping/rewrap") {
             self.valid_wrapping_token(&call)?;
         }
         let used = if self.needs_no_token(&call.path) { None } else { self.authorize(&call)? };
         let outcome = self.route(&mut call);
         if let Some(token) = used.filter(|token| self.tokens.get(token).is_some_and(|t| t.num_uses < 0)) {
-            // That was its last use.
+            // The token has no uses left.
             self.revoke_tree(&token);
         }
         match outcome? {
-            Answer::Body(body) => {
+            Reply::Body(body) => {
                 let mut body = *body;
                 let warnings = call.parameter_warnings();
                 body.warnings.splice(0..0, warnings);
@@ -96,7 +96,7 @@ impl Model {
         }
     }
 
-    /// The paths that need no token.
+    /// Returns `true` if `path` allows unauthenticated requests.
     fn needs_no_token(&self, path: &str) -> bool {
         let login = path.strip_suffix("login").and_then(|mount| self.mounts.get(mount));
         matches!(path, "sys/wrapping/lookup" | "sys/internal/ui/mounts")
@@ -104,10 +104,10 @@ impl Model {
             || login.is_some_and(|mount| matches!(mount.backend, Backend::AppRole(_)))
     }
 
-    /// Checks the token and its policies, and counts the use.
-    fn authorize(&mut self, call: &Call) -> Result<Option<String>, Fault> {
-        let id = call.token.clone().ok_or_else(Fault::no_token)?;
-        let acl = self.acl_of(&id).ok_or_else(Fault::no_token)?;
+    /// Checks the token and its policies, and consumes one of its uses.
+    fn authorize(&mut self, call: &Call) -> Result<Option<String>, ApiError> {
+        let id = call.token.clone().ok_or_else(ApiError::no_token)?;
+        let acl = self.acl_of(&id).ok_or_else(ApiError::no_token)?;
         let existing = if call.op == Op::Write { self.exists(call) } else { Ok(None) };
         let allowed = existing.map(|existing| {
             let capability = if existing == Some(false) { "create" } else { call.op.capability() };
@@ -119,8 +119,8 @@ impl Model {
         }
         let failure = match allowed {
             Ok(true) => return Ok(Some(id)),
-            Ok(false) => Fault::denied(),
-            Err(fault) => fault,
+            Ok(false) => ApiError::denied(),
+            Err(api_error) => api_error,
         };
         if self.tokens.get(&id).is_some_and(|t| t.num_uses < 0) {
             self.revoke_tree(&id);
@@ -128,7 +128,7 @@ impl Model {
         Err(failure)
     }
 
-    /// What a token may do; none for one that is unknown or dead.
+    /// Returns the token's ACL, or `None` if the token is unknown, expired or revoked.
     pub(crate) fn acl_of(&self, id: &str) -> Option<Acl<'_>> {
         let token = self.tokens.get(id)?;
         if token.policies.iter().any(|name| name == "root") {
@@ -145,34 +145,34 @@ impl Model {
         Some(acl)
     }
 
-    /// Seal and step-down have a handler of their own, with the same checks.
-    pub(crate) fn seal_or_step_down(&mut self, now: Duration, request: &super::Request, path: &str) -> Outcome {
+    /// Handles seal and step-down, which bypass `dispatch` and do their own authorization.
+    pub(crate) fn seal_or_step_down(&mut self, now: Duration, request: &super::Request, path: &str) -> HandlerResult {
         if self.sealed {
-            return if path == "sys/seal" { Ok(Answer::Nothing) } else { Err(Fault::new(503, "Vault is sealed")) };
+            return if path == "sys/seal" { Ok(Reply::NoContent) } else { Err(ApiError::new(503, "Vault is sealed")) };
         }
         if path == "sys/step-down" {
-            // Without a cluster there is nothing to step down from, and nobody is asked who they are.
-            return Ok(Answer::Nothing);
+            // Without a cluster, step-down is a no-op and the token isn't checked.
+            return Ok(Reply::NoContent);
         }
-        self.forget_expired(now);
+        self.revoke_expired(now);
         let id = request.value("X-Vault-Token").unwrap_or_default();
-        let acl = self.acl_of(id).ok_or_else(Fault::no_token)?;
+        let acl = self.acl_of(id).ok_or_else(ApiError::no_token)?;
         if !acl.allows("update", path, true) {
-            return Err(Fault::denied());
+            return Err(ApiError::denied());
         }
         self.seal();
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 
-    /// The mount that a path belongs to, and the rest of the path.
+    /// Splits `path` into its mount and the remainder.
     fn mount_of<'a>(&self, path: &'a str) -> Option<(String, &'a str)> {
         let slashed = format!("{path}/");
         let name = self.mounts.keys().filter(|name| slashed.starts_with(*name)).max_by_key(|name| name.len())?;
         Some((name.clone(), path.strip_prefix(name).unwrap_or_default()))
     }
 
-    /// Whether what would be written exists already; none where the server doesn't ask.
-    fn exists(&self, call: &Call) -> Result<Option<bool>, Fault> {
+    /// Runs the existence check for a write. Returns `None` for paths where OpenBao has no such check.
+    fn exists(&self, call: &Call) -> Result<Option<bool>, ApiError> {
         let Some((name, rest)) = self.mount_of(&call.path) else { return Ok(None) };
         match self.mounts.get(&name).map(|mount| &mount.backend) {
             Some(Backend::AppRole(approle)) => approle.exists(rest, &call.fields),
@@ -186,31 +186,31 @@ impl Model {
         }
     }
 
-    fn route(&mut self, call: &mut Call) -> Outcome {
+    fn route(&mut self, call: &mut Call) -> HandlerResult {
         let path = call.path.clone();
         let Some((name, rest)) = self.mount_of(&path) else {
-            return Err(Fault::new(404, format!("no handler for route {path:?}. route entry not found.")));
+            return Err(ApiError::new(404, format!("no handler for route {path:?}. route entry not found.")));
         };
         let limit = self.max_entry;
         match self.mounts.get_mut(&name).map(|mount| &mut mount.backend) {
-            Some(Backend::Token) => self.token_end_point(call, rest),
-            Some(Backend::AppRole(_)) => self.approle_end_point(call, &name, rest),
+            Some(Backend::Token) => self.token_endpoint(call, rest),
+            Some(Backend::AppRole(_)) => self.approle_endpoint(call, &name, rest),
             Some(Backend::Kv2(store)) => store.handle(call, rest, limit),
             Some(Backend::Kv1(store)) => kv1::handle(store, call, rest, limit, kv1::LEASE),
             Some(Backend::Cubbyhole) => {
                 let owner = call.token.clone().unwrap_or_default();
                 let store = self.cubbyholes.entry(owner).or_default();
                 if rest.is_empty() && call.op == Op::Read {
-                    return Err(Fault::wrapped(500, "missing path"));
+                    return Err(ApiError::wrapped(500, "missing path"));
                 }
                 kv1::handle(store, call, rest, limit, 0)
             }
-            Some(Backend::Identity) => Err(Fault::unsupported_path()),
-            Some(Backend::System) | None => self.sys_end_point(call, rest),
+            Some(Backend::Identity) => Err(ApiError::unsupported_path()),
+            Some(Backend::System) | None => self.sys_endpoint(call, rest),
         }
     }
 
-    /// Hands out a wrapping token in place of an answer.
+    /// Replaces a response with a wrapping token.
     fn wrap(&mut self, path: &str, now: Duration, ttl: i64, body: Body) -> Body {
         let info = self.new_wrapping_token(path, now, ttl, body);
         Body { wrap_info: info, ..Body::data(Json::Null) }

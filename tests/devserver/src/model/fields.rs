@@ -1,5 +1,5 @@
-//! The parameters of a request and their lenient conversion: a number may come as text, a boolean as a
-//! number and so on, with the error texts of the real server where it can't be done.
+//! Request parameters and their lenient type conversion (a string to a number, a number to a boolean and
+//! so on), with OpenBao's error messages.
 
 use crate::json::Json;
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use super::text::parse_duration;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Fields(pub(crate) BTreeMap<String, Json>);
 
-/// What a parameter must be.
+/// The expected type of a parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Any,
@@ -18,13 +18,13 @@ pub(crate) enum Kind {
     Bool,
     Text,
     Map,
-    /// Seconds, never negative.
+    /// A non-negative duration in seconds.
     Seconds,
-    /// Seconds of either sign.
+    /// A duration in seconds that may be negative.
     SignedSeconds,
     Ints,
-    Texts,
-    /// Pairs of texts.
+    Strings,
+    /// A map of strings to strings.
     Pairs,
 }
 
@@ -37,7 +37,7 @@ impl Fields {
         self.0.contains_key(name)
     }
 
-    /// The error of the first parameter that is not of its kind.
+    /// Validates the parameters against `schema` and returns the first error.
     pub(crate) fn check(&self, schema: &[(&str, Kind)]) -> Result<(), String> {
         for (name, kind) in schema {
             let Some(value) = self.get(name) else { continue };
@@ -53,7 +53,7 @@ impl Fields {
                 }),
                 Kind::SignedSeconds => seconds(value).map(drop),
                 Kind::Ints => ints(value).map(drop),
-                Kind::Texts => texts(value).map(drop),
+                Kind::Strings => strings(value).map(drop),
                 Kind::Pairs => pairs(value, name).map(drop),
             };
             result.map_err(|e| format!("error converting input for field \"{name}\": {e}"))?;
@@ -61,7 +61,7 @@ impl Fields {
         Ok(())
     }
 
-    // The readers below are used after `check`: what does not convert there has been refused.
+    // These getters ignore conversion errors, because `check` has already rejected invalid values.
 
     pub(crate) fn int(&self, name: &str) -> Option<i64> {
         self.get(name).and_then(|v| int(v, "").ok())
@@ -75,8 +75,8 @@ impl Fields {
         self.get(name).and_then(|v| text(v, "").ok())
     }
 
-    /// A text that says something.
-    pub(crate) fn given(&self, name: &str) -> Option<String> {
+    /// Returns a string parameter, unless it is missing or empty.
+    pub(crate) fn non_empty(&self, name: &str) -> Option<String> {
         self.text(name).filter(|text| !text.is_empty())
     }
 
@@ -84,7 +84,7 @@ impl Fields {
         self.get(name).and_then(|v| map(v).ok()).map(Option::unwrap_or_default)
     }
 
-    /// `null` counts as not given.
+    /// Returns a duration in seconds, treating `null` as missing.
     pub(crate) fn seconds(&self, name: &str) -> Option<i64> {
         self.get(name).and_then(|v| seconds(v).ok()).flatten()
     }
@@ -93,8 +93,8 @@ impl Fields {
         self.get(name).and_then(|v| ints(v).ok()).unwrap_or_default()
     }
 
-    pub(crate) fn texts(&self, name: &str) -> Option<Vec<String>> {
-        self.get(name).and_then(|v| texts(v).ok())
+    pub(crate) fn strings(&self, name: &str) -> Option<Vec<String>> {
+        self.get(name).and_then(|v| strings(v).ok())
     }
 
     pub(crate) fn pairs(&self, name: &str) -> BTreeMap<String, String> {
@@ -114,23 +114,23 @@ fn type_name(value: &Json) -> &'static str {
     }
 }
 
-fn wrong_type(value: &Json, place: &str, expected: &str) -> String {
-    format!("'{place}' expected type '{expected}', got unconvertible type '{}'", type_name(value))
+fn wrong_type(value: &Json, location: &str, expected: &str) -> String {
+    format!("'{location}' expected type '{expected}', got unconvertible type '{}'", type_name(value))
 }
 
-pub(crate) fn int(value: &Json, place: &str) -> Result<i64, String> {
+pub(crate) fn int(value: &Json, location: &str) -> Result<i64, String> {
     match value {
         Json::Null => Ok(0),
         Json::Bool(yes) => Ok(i64::from(*yes)),
         Json::Number(digits) | Json::Text(digits) if !digits.is_empty() => {
-            go_int(digits).map_err(|e| format!("'{place}' cannot parse value as 'int': strconv.ParseInt: {e}"))
+            go_int(digits).map_err(|e| format!("'{location}' cannot parse value as 'int': strconv.ParseInt: {e}"))
         }
         Json::Text(_) => Ok(0),
-        other => Err(wrong_type(other, place, "int")),
+        other => Err(wrong_type(other, location, "int")),
     }
 }
 
-/// A whole number as Go reads it with the base left open: `0x1f`, `0b1`, `0o7` and `07` are numbers too.
+/// Parses an integer like Go's `ParseInt` with base 0, which also accepts `0x1f`, `0b1`, `0o7` and `07`.
 fn go_int(text: &str) -> Result<i64, &'static str> {
     let (negative, digits) = match text.strip_prefix('-') {
         Some(digits) => (true, digits),
@@ -164,16 +164,16 @@ fn boolean(value: &Json) -> Result<bool, String> {
     }
 }
 
-pub(crate) fn text(value: &Json, place: &str) -> Result<String, String> {
+pub(crate) fn text(value: &Json, location: &str) -> Result<String, String> {
     match value {
         Json::Null => Ok(String::new()),
         Json::Bool(yes) => Ok(if *yes { "1" } else { "0" }.into()),
         Json::Number(word) | Json::Text(word) => Ok(word.clone()),
-        other => Err(wrong_type(other, place, "string")),
+        other => Err(wrong_type(other, location, "string")),
     }
 }
 
-/// A map; `null` stays apart, an empty list is an empty map, a list of maps is their union.
+/// Converts to a map. `null` gives `None`, and a list of zero or more maps gives their union.
 pub(crate) fn map(value: &Json) -> Result<Option<Vec<(String, Json)>>, String> {
     const MAP: &str = "map[string]interface {}";
     match value {
@@ -220,7 +220,7 @@ fn ints(value: &Json) -> Result<Vec<i64>, String> {
     }
 }
 
-fn texts(value: &Json) -> Result<Vec<String>, String> {
+fn strings(value: &Json) -> Result<Vec<String>, String> {
     match value {
         Json::Null => Ok(Vec::new()),
         Json::Object(pairs) if pairs.is_empty() => Ok(Vec::new()),

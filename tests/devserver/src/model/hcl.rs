@@ -1,11 +1,11 @@
-//! Reading a policy: the HCL that policies are written in, or the same as JSON.
-//! Constraints that the model would have to enforce and does not are refused, so that no test passes
-//! because a rule was ignored.
+//! A parser for policies in HCL or JSON.
+//! Constraints that the model doesn't enforce are rejected, so that a test can't pass because a rule was
+//! ignored.
 
 use super::policy::{Capabilities, Rule};
 use crate::json::Json;
 
-/// The rules of a policy text.
+/// Parses a policy into its rules.
 pub(crate) fn parse(source: &str) -> Result<Vec<Rule>, String> {
     if source.trim_start().starts_with('{') {
         return from_json(source);
@@ -63,14 +63,14 @@ fn from_json(source: &str) -> Result<Vec<Rule>, String> {
     Ok(rules)
 }
 
-/// Puts one setting of a path block into its rule.
+/// Applies one attribute of a `path` block to `rule`.
 fn set(rule: &mut Rule, key: &str, words: Vec<String>, line: usize) -> Result<(), String> {
-    let place = format!("path {:?}", rule.pattern());
+    let context = format!("path {:?}", rule.pattern());
     match key {
         "capabilities" => {
             for word in words {
                 let Some(one) = Capabilities::named(&word) else {
-                    return Err(format!("{place}: {place}: invalid capability {word:?}"));
+                    return Err(format!("{context}: {context}: invalid capability {word:?}"));
                 };
                 rule.capabilities = rule.capabilities.and(one);
             }
@@ -78,7 +78,7 @@ fn set(rule: &mut Rule, key: &str, words: Vec<String>, line: usize) -> Result<()
         "policy" => {
             let word = words.into_iter().next().unwrap_or_default();
             let Some(all) = Capabilities::of_legacy(&word) else {
-                return Err(format!("{place}: {place}: invalid policy {word:?}"));
+                return Err(format!("{context}: {context}: invalid policy {word:?}"));
             };
             rule.capabilities = rule.capabilities.and(all);
         }
@@ -94,9 +94,9 @@ fn set(rule: &mut Rule, key: &str, words: Vec<String>, line: usize) -> Result<()
         | "list_scan_response_keys_filter_path"
         | "mfa_methods"
         | "control_group" => {
-            return Err(format!("{place}: {key} is not modelled by the dev server"));
+            return Err(format!("{context}: {key} is not modelled by the dev server"));
         }
-        _ => return Err(format!("{place}: 1 error occurred:\n\t* invalid key {key:?} on line {line}\n\n")),
+        _ => return Err(format!("{context}: 1 error occurred:\n\t* invalid key {key:?} on line {line}\n\n")),
     }
     Ok(())
 }
@@ -130,9 +130,9 @@ impl Token {
     }
 }
 
-type Placed = (Token, usize, usize);
+type SpannedToken = (Token, usize, usize);
 
-fn tokens(source: &str) -> Result<Vec<Placed>, String> {
+fn tokens(source: &str) -> Result<Vec<SpannedToken>, String> {
     let mut out = Vec::new();
     let mut chars = source.chars().peekable();
     let (mut line, mut column) = (1, 0);
@@ -222,14 +222,14 @@ fn tokens(source: &str) -> Result<Vec<Placed>, String> {
 }
 
 struct Reader<'a> {
-    tokens: &'a [Placed],
+    tokens: &'a [SpannedToken],
     at: usize,
     lines: usize,
     source: &'a str,
 }
 
 impl Reader<'_> {
-    fn next(&mut self) -> Option<Placed> {
+    fn next(&mut self) -> Option<SpannedToken> {
         let token = self.tokens.get(self.at).cloned();
         self.at += 1;
         token
@@ -239,12 +239,12 @@ impl Reader<'_> {
         self.tokens.get(self.at).map(|(token, ..)| token)
     }
 
-    /// Line and column just behind the last character.
+    /// Returns the line and column just past the last character.
     fn end(&self) -> (usize, usize) {
         (self.lines, self.source.lines().last().unwrap_or_default().chars().count() + 2)
     }
 
-    /// `"pattern" { … }`, the word `path` having been read.
+    /// Parses `"pattern" { … }` after the `path` keyword.
     fn rule(&mut self) -> Result<Rule, String> {
         let pattern = match self.next() {
             Some((Token::Text(text) | Token::Word(text), ..)) => text,
@@ -289,7 +289,7 @@ impl Reader<'_> {
         }
     }
 
-    /// A value: a word, a number, or a list of words; with whether it was a list, and its place.
+    /// Parses a word, number or list of words. Returns `(words, is_list, line, column)`.
     fn value(&mut self) -> Result<(Vec<String>, bool, usize, usize), String> {
         match self.next() {
             Some((Token::Text(text) | Token::Word(text), line, column)) => Ok((vec![text], false, line, column)),

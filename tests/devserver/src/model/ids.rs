@@ -1,7 +1,7 @@
-//! Where ids come from: a seeded generator, so that the same seed and requests give the same ids.
-//! It is no source of secrets; the dev server protects nothing.
+//! A seeded ID generator: the same seed and requests produce the same IDs.
+//! It is not cryptographically secure.
 
-/// The generator (SplitMix64).
+/// A SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Ids(u64);
 
@@ -18,7 +18,7 @@ impl Ids {
         z ^ (z >> 31)
     }
 
-    /// As many letters and digits as asked for.
+    /// Generates `count` alphanumeric characters.
     pub(crate) fn letters(&mut self, count: usize) -> String {
         const ALPHABET: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
         (0..count)
@@ -29,12 +29,12 @@ impl Ids {
             .collect()
     }
 
-    /// A service token.
+    /// Generates a service token.
     pub(crate) fn token(&mut self) -> String {
         format!("s.{}", self.letters(24))
     }
 
-    /// A UUID.
+    /// Generates a UUID.
     pub(crate) fn uuid(&mut self) -> String {
         let (a, b) = (self.next(), self.next());
         format!(
@@ -47,7 +47,7 @@ impl Ids {
         )
     }
 
-    /// An accessor of a mount.
+    /// Generates a mount accessor.
     pub(crate) fn mount(&mut self, kind: &str) -> String {
         format!("{kind}_{:08x}", self.next() >> 32)
     }

@@ -1,6 +1,6 @@
-//! KV version 1: one value for each path. The cubbyhole of a token is the same with another lease.
+//! KV version 1: one value per path. Cubbyholes use the same code with a different lease duration.
 
-use super::answer::{Answer, Body, Fault, Outcome, found, listed};
+use super::answer::{Reply, Body, ApiError, HandlerResult, found, listed};
 use super::fields::Kind;
 use super::text::parse_duration;
 use super::token::SYSTEM_TTL;
@@ -8,7 +8,7 @@ use super::{Call, Op, kv2_list};
 use crate::json::Json;
 use std::collections::BTreeMap;
 
-/// The lease that an answer of KVv1 states.
+/// The lease duration in KVv1 responses.
 pub(crate) const LEASE: i64 = SYSTEM_TTL;
 
 /// The values by path.
@@ -21,11 +21,11 @@ impl Store {
     }
 }
 
-pub(crate) fn handle(store: &mut Store, call: &mut Call, path: &str, limit: Option<usize>, lease: i64) -> Outcome {
+pub(crate) fn handle(store: &mut Store, call: &mut Call, path: &str, limit: Option<usize>, lease: i64) -> HandlerResult {
     match call.op {
         Op::Read => {
             call.accept(&["path"], &[])?;
-            let Some(value) = store.0.get(path) else { return Ok(Answer::Missing) };
+            let Some(value) = store.0.get(path) else { return Ok(Reply::NotFound) };
             let given = value.get("ttl").or(value.get("lease")).filter(|_| lease > 0);
             let seconds = match given {
                 Some(Json::Text(text) | Json::Number(text)) => parse_duration(text).unwrap_or(lease),
@@ -37,19 +37,19 @@ pub(crate) fn handle(store: &mut Store, call: &mut Call, path: &str, limit: Opti
         }
         Op::Write => {
             if path.is_empty() {
-                return Err(Fault::bad("missing path"));
+                return Err(ApiError::bad_request("missing path"));
             }
             if call.fields.0.is_empty() {
-                return Err(Fault::bad("missing data fields"));
+                return Err(ApiError::bad_request("missing data fields"));
             }
             let value = Json::map(std::mem::take(&mut call.fields.0));
-            too_large(&value, limit)?;
+            check_entry_size(&value, limit)?;
             store.0.insert(path.to_owned(), value);
-            Ok(Answer::Nothing)
+            Ok(Reply::NoContent)
         }
         Op::Delete => {
             store.0.remove(path);
-            Ok(Answer::Nothing)
+            Ok(Reply::NoContent)
         }
         Op::List => {
             call.accept(&["path"], &[("after", Kind::Text), ("limit", Kind::Int)])?;
@@ -59,19 +59,19 @@ pub(crate) fn handle(store: &mut Store, call: &mut Call, path: &str, limit: Opti
         Op::Scan => {
             call.accept(&["path"], &[("after", Kind::Text), ("limit", Kind::Int)])?;
             let keys = kv2_list::descendants(&store.0.keys().collect::<Vec<_>>(), path);
-            found(Json::object([("keys", Json::texts(keys))]))
+            found(Json::object([("keys", Json::strings(keys))]))
         }
-        Op::Patch | Op::Head => Err(Fault::unsupported_operation()),
+        Op::Patch | Op::Head => Err(ApiError::unsupported_operation()),
     }
 }
 
-/// The failure of a storage that limits its entries.
-pub(crate) fn too_large(value: &Json, limit: Option<usize>) -> Result<(), Fault> {
+/// Returns the storage backend's error if `value` exceeds the entry size limit.
+pub(crate) fn check_entry_size(value: &Json, limit: Option<usize>) -> Result<(), ApiError> {
     let Some(limit) = limit else { return Ok(()) };
     let size = value.write().len();
     if size <= limit {
         return Ok(());
     }
     let text = format!("put failed due to value being too large; got {size} bytes, max {limit} bytes");
-    Err(Fault::wrapped(500, text))
+    Err(ApiError::wrapped(500, text))
 }

@@ -1,9 +1,8 @@
-//! KV version 2: versions of a value, their soft deletion and destruction, check-and-set, and the
-//! settings of the mount.
+//! KV version 2: versioned values, soft deletion, destruction, check-and-set and mount configuration.
 
-use super::answer::{Answer, Body, Fault, Outcome, found};
+use super::answer::{Reply, Body, ApiError, HandlerResult, found};
 use super::fields::{self, Fields, Kind};
-use super::kv1::too_large;
+use super::kv1::check_entry_size;
 use super::text::{go_duration, rfc3339};
 use super::token::later;
 use super::{Call, Op};
@@ -12,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many versions are kept where nothing says otherwise.
+/// The default for `max_versions`.
 const DEFAULT_VERSIONS: u32 = 10;
 
 /// One KVv2 mount.
@@ -22,7 +21,7 @@ pub(crate) struct Store {
     pub(crate) keys: BTreeMap<String, Arc<Key>>,
 }
 
-/// Settings; a mount and a key have the same ones.
+/// Settings that can be configured per mount and per key.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Config {
     pub(crate) max_versions: u32,
@@ -44,7 +43,7 @@ pub(crate) struct Key {
     pub(crate) versions: BTreeMap<u64, Version>,
 }
 
-/// One version; a destroyed one has no value.
+/// A version of a key. A destroyed version has no value.
 #[derive(Clone, Debug)]
 pub(crate) struct Version {
     created: Duration,
@@ -86,7 +85,7 @@ impl Key {
         self.custom.as_ref().filter(|all| !all.is_empty()).map_or(Json::Null, Json::pairs)
     }
 
-    /// The metadata of one version, as reads and writes of data return it.
+    /// Returns a version's metadata in the format of `data/` responses.
     fn version_metadata(&self, number: u64, version: &Version) -> Json {
         Json::object([
             ("created_time", Json::Text(rfc3339(version.created))),
@@ -97,7 +96,7 @@ impl Key {
         ])
     }
 
-    /// When a version that begins to live now is deleted by itself.
+    /// Returns the automatic deletion time of a version created or undeleted at `now`.
     fn deletion_due(&self, now: Duration, config: &Config) -> Option<Duration> {
         let delete_after = match (config.delete_after, self.config.delete_after) {
             (mount, _) if mount < 0 => 0,
@@ -108,13 +107,13 @@ impl Key {
         (delete_after > 0).then(|| later(now, delete_after))
     }
 
-    /// Adds a version and drops those beyond the limit.
+    /// Adds a version and prunes the oldest ones beyond `max_versions`.
     fn add(&mut self, now: Duration, value: Json, config: &Config) -> Json {
         let deleted = self.deletion_due(now, config);
         let version = Version { created: now, deleted, destroyed: false, value };
         self.current += 1;
         self.updated = now;
-        let answer = self.version_metadata(self.current, &version);
+        let metadata = self.version_metadata(self.current, &version);
         self.versions.insert(self.current, version);
         let max = match self.config.max_versions.max(config.max_versions) {
             0 => u64::from(DEFAULT_VERSIONS),
@@ -124,13 +123,13 @@ impl Key {
             self.oldest = self.current - max + 1;
             self.versions = self.versions.split_off(&self.oldest);
         }
-        answer
+        metadata
     }
 }
 
 impl Store {
-    /// Whether a write would find its key; also the place where the server first checks a write's types.
-    pub(crate) fn exists(&self, rest: &str, fields: &Fields) -> Result<Option<bool>, Fault> {
+    /// The existence check for a write. This is also where OpenBao first validates parameter types.
+    pub(crate) fn exists(&self, rest: &str, fields: &Fields) -> Result<Option<bool>, ApiError> {
         let (part, key) = rest.split_once('/').unwrap_or((rest, ""));
         let schema = match part {
             "data" => DATA,
@@ -140,17 +139,17 @@ impl Store {
         if key.is_empty() {
             return Ok(None);
         }
-        fields.check(schema).map_err(Fault::bad)?;
+        fields.check(schema).map_err(ApiError::bad_request)?;
         Ok(Some(self.keys.contains_key(key)))
     }
 
-    pub(crate) fn handle(&mut self, call: &mut Call, rest: &str, limit: Option<usize>) -> Outcome {
+    pub(crate) fn handle(&mut self, call: &mut Call, rest: &str, limit: Option<usize>) -> HandlerResult {
         if rest == "config" {
             return self.configure(call);
         }
         let Some((part, key)) = rest.split_once('/') else {
             return Ok(if matches!(rest, "data" | "metadata" | "delete" | "undelete" | "destroy") {
-                warned("Non-listing operations on the root of a K/V v2 mount are not supported.".into())
+                not_found_with_warning("Non-listing operations on the root of a K/V v2 mount are not supported.".into())
             } else {
                 invalid_path(call.op)
             });
@@ -177,13 +176,13 @@ impl Store {
                     version.value = Json::Null;
                 })
             }
-            ("metadata" | "detailed-metadata", _) => self.metadata_end_point(call, part, key),
-            ("data" | "subkeys" | "delete" | "undelete" | "destroy", _) => Err(Fault::unsupported_operation()),
+            ("metadata" | "detailed-metadata", _) => self.metadata_endpoint(call, part, key),
+            ("data" | "subkeys" | "delete" | "undelete" | "destroy", _) => Err(ApiError::unsupported_operation()),
             _ => Ok(invalid_path(call.op)),
         }
     }
 
-    fn configure(&mut self, call: &mut Call) -> Outcome {
+    fn configure(&mut self, call: &mut Call) -> HandlerResult {
         let schema: &[(&'static str, Kind)] = &[
             ("max_versions", Kind::Int),
             ("cas_required", Kind::Bool),
@@ -199,35 +198,35 @@ impl Store {
                 ("metadata_cas_required", Json::Bool(self.config.metadata_cas_required)),
             ])),
             Op::Write => {
-                self.config.take(&call.fields);
-                Ok(Answer::Nothing)
+                self.config.update(&call.fields);
+                Ok(Reply::NoContent)
             }
-            _ => Err(Fault::unsupported_operation()),
+            _ => Err(ApiError::unsupported_operation()),
         }
     }
 
-    /// The key that a path means (a final slash is ignored there), and whether its values are found
-    /// under the path too (there it isn't).
+    /// Looks up a key, ignoring a trailing slash. The flag is `true` if its version data is also found at
+    /// `path`: OpenBao doesn't ignore the slash for that lookup.
     pub(crate) fn find(&self, path: &str) -> Option<(&Key, bool)> {
         let bare = path.strip_suffix('/').unwrap_or(path);
         self.keys.get(bare).map(|key| (key.as_ref(), bare == path))
     }
 
-    /// The version that a request asks for, or the current one.
-    fn asked_version(&self, call: &Call, path: &str) -> Result<Option<(&Key, u64, &Version)>, Fault> {
+    /// Returns the requested version, which defaults to the current one.
+    fn requested_version(&self, call: &Call, path: &str) -> Result<Option<(&Key, u64, &Version)>, ApiError> {
         let Some((key, found)) = self.find(path) else { return Ok(None) };
         let asked = call.fields.int("version").and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0);
         let number = asked.unwrap_or(key.current);
         let Some(version) = key.versions.get(&number) else { return Ok(None) };
         if !found && !version.is_gone(call.now) {
-            return Err(Fault::wrapped(500, "could not find version data"));
+            return Err(ApiError::wrapped(500, "could not find version data"));
         }
         Ok(Some((key, number, version)))
     }
 
-    fn read(&self, call: &mut Call, path: &str) -> Outcome {
+    fn read(&self, call: &mut Call, path: &str) -> HandlerResult {
         call.accept(&["path"], DATA)?;
-        let Some((key, number, version)) = self.asked_version(call, path)? else { return Ok(Answer::Missing) };
+        let Some((key, number, version)) = self.requested_version(call, path)? else { return Ok(Reply::NotFound) };
         let gone = version.is_gone(call.now);
         let value = if gone { Json::Null } else { version.value.clone() };
         let metadata = key.version_metadata(number, version);
@@ -235,12 +234,12 @@ impl Store {
         Ok(body.status(if gone { 404 } else { 200 }).into())
     }
 
-    fn write(&mut self, call: &mut Call, path: &str, limit: Option<usize>) -> Outcome {
+    fn write(&mut self, call: &mut Call, path: &str, limit: Option<usize>) -> HandlerResult {
         call.accept(&["path"], DATA)?;
         let value = given_value(&call.fields)?;
         let held = self.keys.get(path).map(Arc::as_ref);
         self.check_and_set(&call.fields, held)?;
-        too_large(&value, limit)?;
+        check_entry_size(&value, limit)?;
         let (config, now) = (self.config.clone(), call.now);
         let key = Arc::make_mut(self.keys.entry(path.to_owned()).or_insert_with(|| Arc::new(Key::new(now))));
         if key.current == 0 && key.versions.is_empty() && key.metadata_version == 0 {
@@ -249,53 +248,54 @@ impl Store {
         found(key.add(now, value, &config))
     }
 
-    fn patch(&mut self, call: &mut Call, path: &str, limit: Option<usize>) -> Outcome {
+    fn patch(&mut self, call: &mut Call, path: &str, limit: Option<usize>) -> HandlerResult {
         call.accept(&["path"], DATA)?;
         let patch = given_value(&call.fields)?;
-        let Some(key) = self.keys.get(path) else { return Ok(Answer::MissingBare) };
+        let Some(key) = self.keys.get(path) else { return Ok(Reply::NotFoundNoBody) };
         self.check_and_set(&call.fields, Some(key))?;
-        let Some(version) = key.versions.get(&key.current) else { return Ok(Answer::MissingBare) };
+        let Some(version) = key.versions.get(&key.current) else { return Ok(Reply::NotFoundNoBody) };
         if version.is_gone(call.now) {
             let metadata = key.version_metadata(key.current, version);
             return Ok(Body::data(metadata).status(404).into());
         }
         if version.value == Json::Null {
-            return Err(Fault::wrapped(500, "resource does not exist"));
+            return Err(ApiError::wrapped(500, "resource does not exist"));
         }
         let merged = merge(version.value.clone(), patch);
-        too_large(&merged, limit)?;
+        check_entry_size(&merged, limit)?;
         let (config, now) = (self.config.clone(), call.now);
         match self.keys.get_mut(path) {
             Some(key) => found(Arc::make_mut(key).add(now, merged, &config)),
-            None => Ok(Answer::MissingBare),
+            None => Ok(Reply::NotFoundNoBody),
         }
     }
 
-    fn check_and_set(&self, fields: &Fields, key: Option<&Key>) -> Result<(), Fault> {
+    fn check_and_set(&self, fields: &Fields, key: Option<&Key>) -> Result<(), ApiError> {
         let options = fields.map("options").unwrap_or_default();
         let cas = options.into_iter().find(|(name, _)| name == "cas").map(|(_, value)| value);
         let Some(cas) = cas else {
             let required = self.config.cas_required || key.is_some_and(|key| key.config.cas_required);
             return match required {
-                true => Err(Fault::bad("check-and-set parameter required for this call")),
+                true => Err(ApiError::bad_request("check-and-set parameter required for this call")),
                 false => Ok(()),
             };
         };
-        let cas = fields::int(&cas, "").map_err(|_| Fault::bad("error parsing check-and-set parameter"))?;
+        let cas = fields::int(&cas, "").map_err(|_| ApiError::bad_request("error parsing check-and-set parameter"))?;
         if u64::try_from(cas).ok() != Some(key.map_or(0, |key| key.current)) {
-            return Err(Fault::bad("check-and-set parameter did not match the current version"));
+            return Err(ApiError::bad_request("check-and-set parameter did not match the current version"));
         }
         Ok(())
     }
 
-    /// Changes the versions named in the request, or the current one where `missing` is none.
+    /// Applies `change` to the requested versions, or to the current version if `missing` is `None`.
+    /// `missing` is the error message for a request without `versions`.
     fn change_versions(
         &mut self,
         call: &mut Call,
         path: &str,
         missing: Option<&str>,
         change: impl Fn(&mut Version, Duration, Option<Duration>),
-    ) -> Outcome {
+    ) -> HandlerResult {
         let numbers = match missing {
             None => {
                 call.accept(&["path"], DATA)?;
@@ -305,13 +305,13 @@ impl Store {
                 call.accept(&["path"], &[("versions", Kind::Ints)])?;
                 let numbers = call.fields.ints("versions");
                 if numbers.is_empty() {
-                    return Err(Fault::bad(text));
+                    return Err(ApiError::bad_request(text));
                 }
                 Some(numbers)
             }
         };
         let bare = path.strip_suffix('/').unwrap_or(path);
-        let Some(key) = self.keys.get_mut(bare).map(Arc::make_mut) else { return Ok(Answer::Nothing) };
+        let Some(key) = self.keys.get_mut(bare).map(Arc::make_mut) else { return Ok(Reply::NoContent) };
         let due = key.deletion_due(call.now, &self.config);
         let numbers = match numbers {
             None => vec![key.current],
@@ -322,12 +322,12 @@ impl Store {
                 change(version, call.now, due);
             }
         }
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 
-    fn subkeys(&self, call: &mut Call, path: &str) -> Outcome {
+    fn subkeys(&self, call: &mut Call, path: &str) -> HandlerResult {
         call.accept(&["path"], &[("version", Kind::Int), ("depth", Kind::Int)])?;
-        let Some((key, number, version)) = self.asked_version(call, path)? else { return Ok(Answer::Missing) };
+        let Some((key, number, version)) = self.requested_version(call, path)? else { return Ok(Reply::NotFound) };
         let gone = version.is_gone(call.now);
         let depth = call.fields.int("depth").unwrap_or(0);
         let subkeys = match &version.value {
@@ -341,8 +341,8 @@ impl Store {
 }
 
 impl Config {
-    /// Takes over the parameters that are given.
-    pub(crate) fn take(&mut self, fields: &Fields) -> bool {
+    /// Applies the parameters present in `fields`. Returns `true` if there were any.
+    pub(crate) fn update(&mut self, fields: &Fields) -> bool {
         let max = fields.int("max_versions").and_then(|n| u32::try_from(n & 0xffff_ffff).ok());
         let (cas, metadata_cas) = (fields.boolean("cas_required"), fields.boolean("metadata_cas_required"));
         let delete_after = fields.seconds("delete_version_after");
@@ -357,10 +357,10 @@ impl Config {
 /// The parameters under `data/`.
 const DATA: &[(&str, Kind)] = &[("data", Kind::Map), ("options", Kind::Map), ("version", Kind::Int)];
 
-fn given_value(fields: &Fields) -> Result<Json, Fault> {
-    let given = fields.get("data").ok_or_else(|| Fault::bad("no data provided"))?;
-    // Conversion was checked by `accept`; null stays null.
-    let map = fields::map(given).map_err(Fault::bad)?;
+fn given_value(fields: &Fields) -> Result<Json, ApiError> {
+    let given = fields.get("data").ok_or_else(|| ApiError::bad_request("no data provided"))?;
+    // `accept` has already validated the type. A null value is stored as null.
+    let map = fields::map(given).map_err(ApiError::bad_request)?;
     Ok(map.map_or(Json::Null, Json::Object).with_float_numbers())
 }
 
@@ -381,7 +381,7 @@ pub(crate) fn merge(target: Json, patch: Json) -> Json {
     Json::map(all)
 }
 
-/// A list as a patch brings it in: the objects in it lose their nulls, the list itself does not.
+/// Removes null members from the objects in a patched-in list. Null list elements are kept.
 fn without_nulls(value: Json) -> Json {
     match value {
         Json::List(items) => Json::List(items.into_iter().map(without_nulls).collect()),
@@ -392,7 +392,7 @@ fn without_nulls(value: Json) -> Json {
     }
 }
 
-/// The names of a value's keys down to a depth; what is no object, or an empty one, is null.
+/// Returns the key structure of `value` down to `depth`. Non-objects and empty objects become null.
 fn names_only(value: &Json, depth: i64) -> Json {
     match value {
         Json::Object(pairs) if depth > 0 && !pairs.is_empty() => {
@@ -402,12 +402,12 @@ fn names_only(value: &Json, depth: i64) -> Json {
     }
 }
 
-fn warned(text: String) -> Answer {
+fn not_found_with_warning(text: String) -> Reply {
     Body::data(Json::Null).status(404).warn([text]).into()
 }
 
-/// The hint for who treats a KVv2 mount like a KVv1 one.
-fn invalid_path(op: Op) -> Answer {
+/// Returns the warning for a KVv1-style path on a KVv2 mount.
+fn invalid_path(op: Op) -> Reply {
     let command = match op {
         Op::List => "list",
         Op::Scan => "scan",
@@ -416,7 +416,7 @@ fn invalid_path(op: Op) -> Answer {
         Op::Patch => "patch",
         Op::Read | Op::Head => "get",
     };
-    warned(format!(
+    not_found_with_warning(format!(
         "Invalid path for a versioned K/V secrets engine. See the API docs for the appropriate API endpoints to use. If using the OpenBao CLI, use 'bao kv {command}' for this operation."
     ))
 }

@@ -1,8 +1,8 @@
-//! Listing: the keys and folders right below a prefix, all keys below it, and pages of them.
+//! Listing, recursive scanning and pagination of keys.
 
 use super::fields::Fields;
 
-/// The names right below a prefix, folders with a final slash, sorted.
+/// Returns the direct children of `prefix`, sorted. Folders have a trailing slash.
 pub(crate) fn children<'a>(keys: impl Iterator<Item = &'a String>, prefix: &str) -> Vec<String> {
     let mut names: Vec<String> = keys
         .filter_map(|key| key.strip_prefix(prefix))
@@ -17,8 +17,8 @@ pub(crate) fn children<'a>(keys: impl Iterator<Item = &'a String>, prefix: &str)
     names
 }
 
-/// All keys below a prefix in the server's order: first those right below it, then folder by folder,
-/// the last one first.
+/// Returns all keys under `prefix` in OpenBao's order: direct children first, then each folder in
+/// reverse order.
 pub(crate) fn descendants(keys: &[&String], prefix: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut folders = vec![String::new()];
@@ -31,7 +31,7 @@ pub(crate) fn descendants(keys: &[&String], prefix: &str) -> Vec<String> {
     found
 }
 
-/// The part of a listing that `after` and `limit` ask for.
+/// Returns the page selected by the `after` and `limit` parameters.
 pub(crate) fn page(names: Vec<String>, fields: &Fields) -> Vec<String> {
     let after = fields.text("after").unwrap_or_default();
     let limit = fields.int("limit").and_then(|n| usize::try_from(n).ok()).filter(|n| *n > 0);
@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folders_and_keys_of_the_same_name_are_both_listed() {
+    fn folder_and_key_with_same_name_are_both_listed() {
         let keys = ["d/e", "d/e/f", "d/g", "d/z/q", "other"].map(str::to_owned);
         assert_eq!(children(keys.iter(), "d/"), ["e", "e/", "g", "z/"]);
         let keys: Vec<&String> = keys.iter().collect();

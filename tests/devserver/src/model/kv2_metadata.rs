@@ -1,6 +1,6 @@
-//! The metadata of KVv2 keys: reading, writing, patching, deleting and listing it.
+//! The KVv2 metadata endpoints: read, write, patch, delete and list.
 
-use super::answer::{Answer, Fault, Outcome, found};
+use super::answer::{Reply, ApiError, HandlerResult, found};
 use super::fields::{self, Fields, Kind};
 use super::kv2::{Key, Store};
 use super::text::{go_duration, is_printable, rfc3339};
@@ -43,29 +43,29 @@ impl Key {
 }
 
 impl Store {
-    pub(crate) fn metadata_end_point(&mut self, call: &mut Call, part: &str, path: &str) -> Outcome {
+    pub(crate) fn metadata_endpoint(&mut self, call: &mut Call, part: &str, path: &str) -> HandlerResult {
         let detailed = part != "metadata";
         match call.op {
             Op::List | Op::Scan => self.list(call, path, detailed),
-            _ if detailed => Err(Fault::unsupported_operation()),
+            _ if detailed => Err(ApiError::unsupported_operation()),
             Op::Read => {
                 call.accept(&["path"], METADATA)?;
                 match self.find(path) {
                     Some((key, _)) => found(key.describe()),
-                    None => Ok(Answer::Missing),
+                    None => Ok(Reply::NotFound),
                 }
             }
             Op::Write => self.write_metadata(call, path),
             Op::Patch => self.patch_metadata(call, path),
             Op::Delete => {
                 self.keys.remove(path.strip_suffix('/').unwrap_or(path));
-                Ok(Answer::Nothing)
+                Ok(Reply::NoContent)
             }
-            Op::Head => Err(Fault::unsupported_operation()),
+            Op::Head => Err(ApiError::unsupported_operation()),
         }
     }
 
-    fn list(&self, call: &mut Call, path: &str, detailed: bool) -> Outcome {
+    fn list(&self, call: &mut Call, path: &str, detailed: bool) -> HandlerResult {
         call.accept(&["path"], METADATA)?;
         let names = if call.op == Op::List {
             kv2_list::page(kv2_list::children(self.keys.keys(), path), &call.fields)
@@ -74,7 +74,7 @@ impl Store {
         };
         if names.is_empty() {
             return match call.op {
-                Op::List => Ok(Answer::Missing),
+                Op::List => Ok(Reply::NotFound),
                 _ => found(Json::Object(Vec::new())),
             };
         }
@@ -86,45 +86,45 @@ impl Store {
             };
             data.push(("key_info", Json::map(names.iter().map(|name| (name.clone(), info(name))))));
         }
-        data.push(("keys", Json::texts(names)));
+        data.push(("keys", Json::strings(names)));
         found(Json::object(data))
     }
 
-    fn check_and_set_metadata(&self, fields: &Fields, key: Option<&Key>) -> Result<(), Fault> {
+    fn check_and_set_metadata(&self, fields: &Fields, key: Option<&Key>) -> Result<(), ApiError> {
         match fields.int("metadata_cas") {
             None if self.config.metadata_cas_required || key.is_some_and(|k| k.config.metadata_cas_required) => {
-                Err(Fault::bad("metadata check-and-set parameter required for this call"))
+                Err(ApiError::bad_request("metadata check-and-set parameter required for this call"))
             }
             Some(cas) if u64::try_from(cas).ok() != Some(key.map_or(0, |key| key.metadata_version)) => {
-                Err(Fault::bad("metadata check-and-set parameter does not match the current version"))
+                Err(ApiError::bad_request("metadata check-and-set parameter does not match the current version"))
             }
             _ => Ok(()),
         }
     }
 
-    fn write_metadata(&mut self, call: &mut Call, path: &str) -> Outcome {
+    fn write_metadata(&mut self, call: &mut Call, path: &str) -> HandlerResult {
         call.accept(&["path"], METADATA)?;
         let custom = custom(&call.fields, false)?;
         if !changes_anything(&call.fields) {
-            return Ok(Answer::Nothing);
+            return Ok(Reply::NoContent);
         }
         self.check_and_set_metadata(&call.fields, self.keys.get(path).map(Arc::as_ref))?;
         let now = call.now;
         let key = Arc::make_mut(self.keys.entry(path.to_owned()).or_insert_with(|| Arc::new(Key::new(now))));
-        key.config.take(&call.fields);
+        key.config.update(&call.fields);
         if let Some(custom) = custom {
             key.custom = custom;
         }
         key.metadata_version += 1;
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 
-    fn patch_metadata(&mut self, call: &mut Call, path: &str) -> Outcome {
+    fn patch_metadata(&mut self, call: &mut Call, path: &str) -> HandlerResult {
         call.accept(&["path"], METADATA)?;
         let custom = custom(&call.fields, true)?;
-        let Some(key) = self.keys.get(path) else { return Ok(Answer::MissingBare) };
+        let Some(key) = self.keys.get(path) else { return Ok(Reply::NotFoundNoBody) };
         if !changes_anything(&call.fields) {
-            return Ok(Answer::Nothing);
+            return Ok(Reply::NoContent);
         }
         self.check_and_set_metadata(&call.fields, Some(key))?;
         let changes = call.fields.map("custom_metadata").unwrap_or_default();
@@ -134,13 +134,13 @@ impl Store {
                 Json::Bool(_) => "bool",
                 _ => continue,
             };
-            return Err(Fault::wrapped(
+            return Err(ApiError::wrapped(
                 500,
                 format!("json: cannot unmarshal {kind} into Go struct field .custom_metadata.{name} of type string"),
             ));
         }
-        let Some(key) = self.keys.get_mut(path).map(Arc::make_mut) else { return Ok(Answer::MissingBare) };
-        key.config.take(&call.fields);
+        let Some(key) = self.keys.get_mut(path).map(Arc::make_mut) else { return Ok(Reply::NotFoundNoBody) };
+        key.config.update(&call.fields);
         match custom {
             None => {}
             Some(None) => key.custom = None,
@@ -156,11 +156,11 @@ impl Store {
             }
         }
         key.metadata_version += 1;
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 }
 
-/// Whether a request names anything that it could change.
+/// Returns `true` if the request sets at least one metadata field.
 fn changes_anything(fields: &Fields) -> bool {
     fields.seconds("delete_version_after").is_some()
         || ["max_versions", "cas_required", "custom_metadata", "metadata_cas_required"]
@@ -168,16 +168,16 @@ fn changes_anything(fields: &Fields) -> bool {
             .any(|name| fields.has(name))
 }
 
-/// The custom metadata that a request gives: not given, emptied, or pairs within the limits. In a patch
-/// a null takes its key away.
-#[expect(clippy::option_option, reason = "three states, each with its own effect")]
-fn custom(fields: &Fields, patch: bool) -> Result<Option<Option<BTreeMap<String, String>>>, Fault> {
-    const WHAT: &str = "custom_metadata validation failed";
+/// Parses and validates `custom_metadata`. Returns `None` if it is absent and `Some(None)` if it is null.
+/// In a patch, a null value removes its key.
+#[expect(clippy::option_option, reason = "absent, null and set each have a different effect")]
+fn custom(fields: &Fields, patch: bool) -> Result<Option<Option<BTreeMap<String, String>>>, ApiError> {
+    const PREFIX: &str = "custom_metadata validation failed";
     let Some(given) = fields.get("custom_metadata") else { return Ok(None) };
-    let Some(pairs) = fields::map(given).map_err(Fault::bad)? else { return Ok(Some(None)) };
+    let Some(pairs) = fields::map(given).map_err(ApiError::bad_request)? else { return Ok(Some(None)) };
     let mut all = BTreeMap::new();
     for (name, value) in pairs {
-        let text = fields::text(&value, "").map_err(|e| Fault::bad(format!("{WHAT}: {e}")))?;
+        let text = fields::text(&value, "").map_err(|e| ApiError::bad_request(format!("{PREFIX}: {e}")))?;
         all.insert(name, (text, value));
     }
     let mut errors = Vec::new();
@@ -210,6 +210,6 @@ fn custom(fields: &Fields, patch: bool) -> Result<Option<Option<BTreeMap<String,
         return Ok(Some(Some(all)));
     }
     let plural = if errors.len() == 1 { "error" } else { "errors" };
-    let list: String = errors.iter().map(|e| format!("\t* {WHAT}: {e}\n")).collect();
-    Err(Fault::bad(format!("{} {plural} occurred:\n{list}\n", errors.len())))
+    let list: String = errors.iter().map(|e| format!("\t* {PREFIX}: {e}\n")).collect();
+    Err(ApiError::bad_request(format!("{} {plural} occurred:\n{list}\n", errors.len())))
 }

@@ -1,8 +1,8 @@
-//! The pure model of the server: requests and the time in, answers out.
+//! A sans-IO model of the server: it takes a request and the current time and returns a response.
 //!
-//! It has no clock, no sockets and no randomness: the time is an argument and ids come from a seed, so
-//! the same requests at the same times give the same bytes. It can be cloned, and a clone goes its own
-//! way from there; that is how a simulator replicates it or tries out a future.
+//! The model is deterministic. Time is an argument and IDs are derived from a seed, so the same requests
+//! at the same times produce the same bytes. Clones are independent, which lets a simulator replicate the
+//! state or explore alternative outcomes.
 //!
 //! ```
 //! use baokit_devserver::model::{Model, Request};
@@ -14,7 +14,7 @@
 //!     .token("root")
 //!     .body(r#"{"data":{"user":"ada"},"options":{"cas":0}}"#);
 //! assert_eq!(model.handle(at, &write).status, 200);
-//! assert_eq!(model.handle(at, &write).status, 400, "cas=0 passes once");
+//! assert_eq!(model.handle(at, &write).status, 400, "cas=0 succeeds only once");
 //! ```
 
 mod answer;
@@ -45,84 +45,84 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The version of OpenBao that the model speaks as.
+/// The OpenBao version that the model reports.
 pub const VERSION: &str = "2.7.2";
 
-/// A request as it came over the wire.
+/// A raw HTTP request.
 #[derive(Clone)]
 pub struct Request {
-    /// The method.
+    /// The HTTP method.
     pub method: String,
-    /// Path and query, exactly as sent.
+    /// The path and query, exactly as sent.
     pub target: String,
-    /// Names and values of the headers.
+    /// The headers, as name-value pairs.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The request body.
     pub body: Vec<u8>,
 }
 
 impl Request {
-    /// A request without headers and body.
+    /// Creates a request with no headers or body.
     pub fn new(method: impl Into<String>, target: impl Into<String>) -> Request {
         Request { method: method.into(), target: target.into(), headers: Vec::new(), body: Vec::new() }
     }
 
-    /// The same with a token.
+    /// Adds an `X-Vault-Token` header.
     pub fn token(self, token: &str) -> Request {
         self.header("X-Vault-Token", token)
     }
 
-    /// The same with one more header.
+    /// Adds a header.
     pub fn header(mut self, name: &str, value: &str) -> Request {
         self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
 
-    /// The same with a body.
+    /// Sets the body.
     pub fn body(mut self, body: impl Into<Vec<u8>>) -> Request {
         self.body = body.into();
         self
     }
 
-    /// The value of a header, whatever the case of its name.
+    /// Returns a header's value. `name` is case-insensitive.
     pub(crate) fn value(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n.eq_ignore_ascii_case(name)).map(|(_, v)| v.as_str())
     }
 }
 
-/// Shows the path only: headers and body may hold secrets.
+/// Omits the headers and body, which may contain secrets.
 impl std::fmt::Debug for Request {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Request({} {})", self.method, self.target)
     }
 }
 
-/// An answer.
+/// A raw HTTP response.
 #[derive(Clone)]
 pub struct Response {
-    /// The status.
+    /// The status code.
     pub status: u16,
-    /// Names and values of the headers, those of the transport (length, date) left out.
+    /// The headers, as name-value pairs, without transport headers such as `Content-Length` and `Date`.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The response body.
     pub body: Vec<u8>,
 }
 
 impl Response {
-    /// The body as text.
+    /// Returns the body as a string.
     pub fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
 }
 
-/// Shows the status only: a body may hold secrets.
+/// Omits the body, which may contain secrets.
 impl std::fmt::Debug for Response {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Response({}, {} bytes)", self.status, self.body.len())
     }
 }
 
-/// What is asked of a path.
+/// The operation that a request performs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Op {
     Write,
@@ -136,7 +136,7 @@ pub(crate) enum Op {
 }
 
 impl Op {
-    /// The capability that a policy must give for it. A write of what is not there yet needs `create` instead.
+    /// Returns the capability that the operation requires. A write to a new path requires `create` instead.
     fn capability(self) -> &'static str {
         match self {
             Op::Write => "update",
@@ -150,26 +150,26 @@ impl Op {
     }
 }
 
-/// A request on its way through the backends.
+/// A parsed request, as passed to the backends.
 #[derive(Default)]
 pub(crate) struct Call {
     op: Op,
-    /// Without `/v1/`.
+    /// The path without the `/v1/` prefix.
     path: String,
     fields: Fields,
     token: Option<String>,
     now: Duration,
-    /// The AppRole mount, and the role in it, that the path names.
+    /// The AppRole mount and role named in the path.
     mount: String,
     role: String,
-    /// Seconds that the answer shall be wrapped for; 0 for not at all.
+    /// The response wrapping TTL in seconds, or 0 for no wrapping.
     wrap: i64,
-    /// The end point's parameters and those of them that its path captures; for the warnings.
+    /// The endpoint's request parameters and path parameters, used to generate warnings.
     known: Option<Vec<&'static str>>,
     captured: Vec<&'static str>,
 }
 
-/// The state of the server. A clone shares what neither of the two changes.
+/// The server's state. Clones share data copy-on-write.
 #[derive(Clone)]
 pub struct Model {
     ids: Ids,
@@ -196,8 +196,8 @@ impl std::fmt::Debug for Model {
 }
 
 impl Model {
-    /// A server as `bao server -dev` starts it: unsealed, with a KVv2 mount at `secret/` and a root
-    /// token. The seed decides all ids.
+    /// Creates a server like `bao server -dev`: unsealed, with a KVv2 mount at `secret/` and a root
+    /// token. All IDs are derived from `seed`.
     pub fn new(seed: u64, root_token: &str) -> Model {
         let mut ids = Ids::new(seed);
         let mut model = Model {
@@ -220,13 +220,13 @@ impl Model {
         model
     }
 
-    /// Answers a request. `now` is the time since 1970; it may stand still and must not run backwards.
+    /// Handles a request. `now` is the time since the Unix epoch and must not decrease between calls.
     pub fn handle(&mut self, now: Duration, request: &Request) -> Response {
         self.start_at(now);
         wire::handle(self, now, request)
     }
 
-    /// The server's life begins with its first request: what it held before was made at that time.
+    /// On the first request, sets the start time and the timestamps of the initial tokens and policies.
     fn start_at(&mut self, now: Duration) {
         if self.started.is_none() {
             self.started = Some(now);
@@ -239,42 +239,42 @@ impl Model {
         }
     }
 
-    /// Seals the server: all but the status end points answers 503 until [`Model::unseal`].
+    /// Seals the server. All endpoints except the status endpoints return 503 until [`Model::unseal`].
     pub fn seal(&mut self) {
         self.sealed = true;
     }
 
-    /// Opens the server again; what it held is still there.
+    /// Unseals the server. Its data is preserved.
     pub fn unseal(&mut self) {
         if self.initialized {
             self.sealed = false;
         }
     }
 
-    /// Whether it is sealed.
+    /// Returns `true` if the server is sealed.
     pub fn is_sealed(&self) -> bool {
         self.sealed
     }
 
-    /// Makes it a server that nobody has initialised: sealed, and not to be unsealed.
+    /// Puts the server in the uninitialised state, in which it is sealed and can't be unsealed.
     pub fn uninitialize(&mut self) {
         self.initialized = false;
         self.sealed = true;
     }
 
-    /// Limits a stored value, in bytes. A server on Raft storage has 1 MiB; the in-memory storage of
-    /// `bao server -dev`, and so the model at first, has no limit but that of the body.
+    /// Sets the maximum size of a stored value, in bytes. Raft storage allows 1 MiB. By default, as in
+    /// `bao server -dev`, only the request body limit applies.
     pub fn limit_entry(&mut self, bytes: Option<usize>) {
         self.max_entry = bytes;
     }
 
-    /// Gives other ids from here on. Of a clone that is put in the place of a later state, as a restored
-    /// snapshot is, new tokens would otherwise bear the names of those that were given out since.
+    /// Reseeds the ID generator. Call this when restoring an earlier clone, such as a snapshot. Otherwise new
+    /// tokens would reuse the IDs of tokens issued after the clone was taken.
     pub fn reseed(&mut self, seed: u64) {
         self.ids = Ids::new(seed);
     }
 
-    /// Forgets a token, as if it had been revoked elsewhere.
+    /// Revokes a token and its children, as if another client had revoked it.
     pub fn revoke(&mut self, token: &str) {
         self.revoke_tree(token);
     }

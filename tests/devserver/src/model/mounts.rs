@@ -1,6 +1,6 @@
-//! The mounts: secrets engines, and auth methods, which lie below `auth/`. The end points under `sys/mounts` and `sys/auth`.
+//! Secrets engine and auth method (`auth/`) mounts, and the `sys/mounts` and `sys/auth` endpoints.
 
-use super::answer::{Answer, Body, Fault, Outcome};
+use super::answer::{Reply, Body, ApiError, HandlerResult};
 use super::approle::AppRole;
 use super::fields::Kind;
 use super::ids::Ids;
@@ -11,7 +11,7 @@ use crate::json::Json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What answers below a mount.
+/// The backend that serves a mount.
 #[derive(Clone)]
 pub(crate) enum Backend {
     Kv1(kv1::Store),
@@ -23,14 +23,13 @@ pub(crate) enum Backend {
     AppRole(Arc<AppRole>),
 }
 
-/// A mount.
 #[derive(Clone)]
 pub(crate) struct Mount {
     pub(crate) info: Arc<MountInfo>,
     pub(crate) backend: Backend,
 }
 
-/// What the tables of mounts show.
+/// A mount table entry.
 #[derive(Clone, Debug)]
 pub(crate) struct MountInfo {
     kind: String,
@@ -61,18 +60,18 @@ impl MountInfo {
         }
     }
 
-    /// Takes over what a request to mount something says.
-    fn configure(&mut self, call: &Call) -> Result<(), Fault> {
+    /// Applies the settings from a mount request.
+    fn configure(&mut self, call: &Call) -> Result<(), ApiError> {
         self.local = call.fields.boolean("local").unwrap_or(false);
         for (name, value) in call.fields.map("config").unwrap_or_default() {
             let seconds = || match &value {
-                Json::Text(text) | Json::Number(text) => parse_duration(text).map_err(Fault::bad),
+                Json::Text(text) | Json::Number(text) => parse_duration(text).map_err(ApiError::bad_request),
                 _ => Ok(0),
             };
             match name.as_str() {
                 "default_lease_ttl" => self.default_lease = seconds()?,
                 "max_lease_ttl" => self.max_lease = seconds()?,
-                _ => return Err(Fault::bad(format!("mount option {name:?} is not modelled by the dev server"))),
+                _ => return Err(ApiError::bad_request(format!("mount option {name:?} is not modelled by the dev server"))),
             }
         }
         Ok(())
@@ -89,7 +88,7 @@ impl MountInfo {
             ("max_lease_ttl", Json::int(self.max_lease)),
         ];
         if let Some(header) = self.passthrough {
-            config.push(("passthrough_request_headers", Json::texts([header])));
+            config.push(("passthrough_request_headers", Json::strings([header])));
         }
         if self.is_auth {
             config.push(("token_type", Json::text("default-service")));
@@ -132,7 +131,7 @@ impl MountInfo {
     }
 }
 
-/// The parameters of a request to mount something.
+/// The parameters of a mount request.
 const MOUNT: &[(&str, Kind)] = &[
     ("type", Kind::Text),
     ("description", Kind::Text),
@@ -145,7 +144,7 @@ const MOUNT: &[(&str, Kind)] = &[
     ("options", Kind::Pairs),
 ];
 
-/// What nothing else is mounted at or below, and what stays mounted.
+/// Reserved paths, which can't be unmounted or have a secrets engine mounted at or below them.
 const PROTECTED: [&str; 4] = ["sys/", "cubbyhole/", "identity/", "auth/"];
 
 /// The mounts of a new dev server.
@@ -176,14 +175,14 @@ pub(crate) fn initial(ids: &mut Ids) -> BTreeMap<String, Mount> {
 }
 
 impl Model {
-    /// The secrets engines, or the auth methods, that can be seen.
+    /// Returns the visible auth methods if `is_auth` is set, and otherwise the visible secrets engines.
     pub(crate) fn mount_table(&self, is_auth: bool, is_visible: impl Fn(&str) -> bool) -> Json {
         let shown = self.mounts.iter().filter(|(name, mount)| mount.info.is_auth == is_auth && is_visible(name));
         Json::map(shown.map(|(name, mount)| (name.trim_start_matches("auth/"), mount.info.describe())))
     }
 
-    /// Everything under `sys/mounts` and `sys/auth`; `rest` is what follows it.
-    pub(crate) fn sys_mounts(&mut self, call: &mut Call, rest: &str, is_auth: bool) -> Outcome {
+    /// Handles `sys/mounts` and `sys/auth`. `rest` is the path after that prefix.
+    pub(crate) fn sys_mounts(&mut self, call: &mut Call, rest: &str, is_auth: bool) -> HandlerResult {
         let (path, tune) = match rest.strip_suffix("/tune") {
             Some(path) => (path, true),
             None => (rest, false),
@@ -195,61 +194,61 @@ impl Model {
             (Op::Read, _) if rest.is_empty() => Ok(Body::data(self.mount_table(is_auth, |_| true)).flat().into()),
             (Op::Read, true) => match held {
                 Some(mount) => Ok(Body::data(mount.info.tuning()).flat().into()),
-                None => Err(Fault::bad(format!("cannot fetch sysview for path {name:?}"))),
+                None => Err(ApiError::bad_request(format!("cannot fetch sysview for path {name:?}"))),
             },
             (Op::Read, false) => match held {
                 Some(mount) => Ok(Body::data(mount.info.describe()).flat().into()),
-                None if is_auth => Err(Fault::bad(format!("No auth engine at {shown}"))),
-                None => Err(Fault::bad(format!("No secret engine mount at {shown}"))),
+                None if is_auth => Err(ApiError::bad_request(format!("No auth engine at {shown}"))),
+                None => Err(ApiError::bad_request(format!("No secret engine mount at {shown}"))),
             },
             (Op::Write, true) if !is_auth => self.tune(call, &name),
             (Op::Write, false) if !rest.is_empty() => self.mount(call, name, is_auth),
             (Op::Delete, false) if !rest.is_empty() => self.unmount(&name, is_auth),
-            _ => Err(Fault::unsupported_operation()),
+            _ => Err(ApiError::unsupported_operation()),
         }
     }
 
-    fn unmount(&mut self, name: &str, is_auth: bool) -> Outcome {
+    fn unmount(&mut self, name: &str, is_auth: bool) -> HandlerResult {
         if name == "auth/token/" {
-            return Err(Fault::bad("token credential backend cannot be disabled"));
+            return Err(ApiError::bad_request("token credential backend cannot be disabled"));
         }
         if !is_auth && PROTECTED.contains(&name) {
-            return Err(Fault::bad(format!("cannot unmount {name:?}")));
+            return Err(ApiError::bad_request(format!("cannot unmount {name:?}")));
         }
         self.mounts.remove(name);
-        // With an auth method go the tokens that it gave.
+        // Disabling an auth method revokes the tokens it issued.
         let given = self.tokens.values().filter(|token| is_auth && token.path.starts_with(name));
         for id in given.map(|token| token.id.clone()).collect::<Vec<_>>() {
             self.revoke_tree(&id);
         }
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 
-    fn mount(&mut self, call: &mut Call, name: String, is_auth: bool) -> Outcome {
+    fn mount(&mut self, call: &mut Call, name: String, is_auth: bool) -> HandlerResult {
         call.accept(&["path"], MOUNT)?;
         let fields = &call.fields;
         let kind = fields.text("type").unwrap_or_default();
         let mut options = fields.pairs("options");
         match (kind.as_str(), is_auth) {
-            ("", _) => return Err(Fault::bad("backend type must be specified as a string")),
+            ("", _) => return Err(ApiError::bad_request("backend type must be specified as a string")),
             ("approle", true) | ("kv" | "generic", false) => {}
             ("kv-v1", false) => drop(options.insert("version".into(), "1".into())),
             ("kv-v2", false) => drop(options.insert("version".into(), "2".into())),
-            // Real types that the model lacks are refused in the same words as made-up ones.
-            (other, _) => return Err(Fault::bad(format!("plugin not found in the catalog: {other}"))),
+            // Real plugin types that aren't modelled get the same error as nonexistent ones.
+            (other, _) => return Err(ApiError::bad_request(format!("plugin not found in the catalog: {other}"))),
         }
         if !is_auth && PROTECTED.iter().any(|held| name.starts_with(held)) {
-            return Err(Fault::bad(format!("cannot mount {name:?}")));
+            return Err(ApiError::bad_request(format!("cannot mount {name:?}")));
         }
-        // The path may be taken, or lie above or below one that is.
+        // The path also conflicts with any mount above or below it.
         if let Some(held) = self.mounts.keys().find(|held| name.starts_with(*held) || held.starts_with(&name)) {
-            return Err(Fault::bad(format!("path is already in use at {}", held.trim_start_matches("auth/"))));
+            return Err(ApiError::bad_request(format!("path is already in use at {}", held.trim_start_matches("auth/"))));
         }
         let backend = match options.get("version").map(String::as_str) {
             _ if is_auth => Backend::AppRole(Arc::default()),
             Some("2") => Backend::Kv2(kv2::Store::default()),
             None | Some("" | "0" | "1") => Backend::Kv1(kv1::Store::default()),
-            Some(_) => return Err(Fault::bad("nil backend of type \"kv\" returned from factory")),
+            Some(_) => return Err(ApiError::bad_request("nil backend of type \"kv\" returned from factory")),
         };
         let kind = if is_auth { "approle" } else { "kv" };
         let mut info = MountInfo::new(kind, &fields.text("description").unwrap_or_default(), &mut self.ids);
@@ -260,23 +259,23 @@ impl Model {
         }
         info.configure(call)?;
         self.mounts.insert(name, Mount { info: Arc::new(info), backend });
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 
-    fn tune(&mut self, call: &Call, name: &str) -> Outcome {
+    fn tune(&mut self, call: &Call, name: &str) -> HandlerResult {
         let Some(mount) = self.mounts.get_mut(name) else {
-            return Err(Fault::bad(format!("tune of path {name:?} failed: no mount entry found")));
+            return Err(ApiError::bad_request(format!("tune of path {name:?} failed: no mount entry found")));
         };
         let info = Arc::make_mut(&mut mount.info);
         for (field, value) in &call.fields.0 {
             let seconds = || call.fields.seconds(field).unwrap_or(0);
             match field.as_str() {
                 "description" => {
-                    info.description = super::fields::text(value, "").map_err(Fault::bad)?;
+                    info.description = super::fields::text(value, "").map_err(ApiError::bad_request)?;
                 }
                 "default_lease_ttl" => info.default_lease = seconds(),
                 "max_lease_ttl" => info.max_lease = seconds(),
-                // An upgrade and the rest of tuning would have to be acted upon.
+                // Reject KV upgrades and other settings whose effects aren't modelled.
                 "options"
                 | "audit_non_hmac_request_keys"
                 | "audit_non_hmac_response_keys"
@@ -286,11 +285,11 @@ impl Model {
                 | "token_type"
                 | "user_lockout_config"
                 | "plugin_version" => {
-                    return Err(Fault::bad(format!("tuning {field:?} is not modelled by the dev server")));
+                    return Err(ApiError::bad_request(format!("tuning {field:?} is not modelled by the dev server")));
                 }
                 _ => {}
             }
         }
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 }

@@ -1,4 +1,4 @@
-//! What a policy allows: capabilities, path patterns and which of several patterns decides.
+//! ACL evaluation: capabilities, path patterns and pattern precedence.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Capabilities(u16);
 
-/// In the order in which the server lists them (alphabetical).
+/// Capability names and bits, in the order that OpenBao lists them (alphabetical).
 const NAMES: [(&str, u16); 9] = [
     ("create", 1),
     ("delete", 2),
@@ -27,7 +27,7 @@ impl Capabilities {
         NAMES.iter().find(|(n, _)| *n == name).map(|(_, bit)| Capabilities(*bit))
     }
 
-    /// The sets that the old `policy = "…"` stands for.
+    /// Returns the capabilities for the legacy `policy = "…"` syntax.
     pub(crate) fn of_legacy(name: &str) -> Option<Capabilities> {
         let names: &[&str] = match name {
             "deny" => &["deny"],
@@ -39,7 +39,7 @@ impl Capabilities {
         Some(names.iter().filter_map(|n| Capabilities::named(n)).fold(Capabilities(0), Capabilities::and))
     }
 
-    /// Both sets together; a deny swallows all else.
+    /// Returns the union of both sets. `deny` overrides everything else.
     pub(crate) fn and(self, other: Capabilities) -> Capabilities {
         let both = self.0 | other.0;
         if both & Capabilities::DENY.0 != 0 { Capabilities::DENY } else { Capabilities(both) }
@@ -49,7 +49,7 @@ impl Capabilities {
         self.0 & Capabilities::DENY.0 == 0 && self.0 & needed.0 == needed.0
     }
 
-    /// The names, `deny` where there are none.
+    /// Returns the capability names, or `deny` if the set is empty.
     pub(crate) fn names(self) -> Vec<&'static str> {
         if self.0 == 0 {
             return vec!["deny"];
@@ -61,13 +61,13 @@ impl Capabilities {
 /// One `path` block.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
-    /// The pattern without its final star.
+    /// The pattern without its trailing `*`.
     path: String,
-    /// Whether it ended in a star.
+    /// Whether the pattern ends in `*`.
     prefix: bool,
-    /// How many of its segments are a `+`.
+    /// The number of `+` segments.
     wildcards: usize,
-    /// Templates need an identity, which the model has none of: such a rule matches nothing.
+    /// Templated rules never match, because the model has no identity store.
     is_template: bool,
     pub(crate) capabilities: Capabilities,
 }
@@ -77,7 +77,7 @@ impl Rule {
         if pattern.contains("+*") {
             return Err(format!("path {pattern:?}: path {pattern:?}: invalid use of wildcards ('+*' is forbidden)"));
         }
-        // A leading slash is dropped, as paths here never have one.
+        // Request paths never have a leading slash here.
         let path = pattern.strip_prefix('/').unwrap_or(pattern);
         let (path, prefix) = match path.strip_suffix('*') {
             Some(head) => (head, true),
@@ -121,8 +121,8 @@ impl Rule {
         self.prefix || found.next().is_none()
     }
 
-    /// Greater decides over smaller: a wildcard that comes later, no star at the end, fewer segment
-    /// wildcards, the longer pattern, the alphabetically later one.
+    /// Returns the rule's priority; the highest wins. In order: a later first wildcard, no trailing `*`, fewer
+    /// `+` segments, a longer pattern, a lexicographically greater pattern.
     fn rank(&self) -> (usize, bool, std::cmp::Reverse<usize>, usize, &str) {
         let first_wildcard = self.path.find('+').unwrap_or(self.path.len());
         let length = self.path.len() + usize::from(self.prefix);
@@ -130,11 +130,11 @@ impl Rule {
     }
 }
 
-/// Everything a token may do: the rules of all its policies, equal patterns united.
+/// A token's permissions: the rules of all its policies, with identical patterns merged.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Acl<'a> {
     root: bool,
-    /// By the pattern's path, and whether it is a prefix.
+    /// Keyed by the pattern's path and whether it is a prefix.
     rules: BTreeMap<(&'a str, bool), (&'a Rule, Capabilities)>,
 }
 
@@ -152,8 +152,8 @@ impl<'a> Acl<'a> {
         }
     }
 
-    /// What the rule allows that decides over a path. `listing` says that a final slash may be left out.
-    fn deciding(&self, path: &str, listing: bool) -> Option<Capabilities> {
+    /// Returns the capabilities of the best matching rule. If `listing` is set, a rule may omit the trailing slash.
+    fn best_match(&self, path: &str, listing: bool) -> Option<Capabilities> {
         let exact = |path: &str| {
             let found = self.rules.get(&(path, false)).filter(|(rule, _)| rule.is_exact());
             found.map(|(_, allowed)| *allowed)
@@ -164,41 +164,41 @@ impl<'a> Acl<'a> {
         })
     }
 
-    /// Whether a capability is given on a path; `sudo` says that the path asks for it too.
+    /// Returns `true` if `capability` is granted on `path`. If `sudo` is set, `sudo` must be granted too.
     pub(crate) fn allows(&self, capability: &str, path: &str, sudo: bool) -> bool {
         if self.root {
             return true;
         }
         let (Some(allowed), Some(needed)) =
-            (self.deciding(path, matches!(capability, "list" | "scan")), Capabilities::named(capability))
+            (self.best_match(path, matches!(capability, "list" | "scan")), Capabilities::named(capability))
         else {
             return false;
         };
         allowed.allow(needed) && (!sudo || allowed.allow(Capabilities::SUDO))
     }
 
-    /// The names of the capabilities on a path.
+    /// Returns the names of the capabilities granted on `path`.
     pub(crate) fn names(&self, path: &str) -> Vec<&'static str> {
         if self.root {
             return vec!["root"];
         }
-        self.deciding(path, true).map_or(vec!["deny"], Capabilities::names)
+        self.best_match(path, true).map_or(vec!["deny"], Capabilities::names)
     }
 
-    /// Whether any rule could allow something below a mount.
-    pub(crate) fn touches(&self, mount: &str) -> bool {
+    /// Returns `true` if any rule could grant access under `mount`.
+    pub(crate) fn has_mount_access(&self, mount: &str) -> bool {
         let usable = |allowed: Capabilities| allowed != Capabilities::DENY && allowed != Capabilities(0);
         self.root
             || self.rules.values().filter(|(_, allowed)| usable(*allowed)).any(|(rule, _)| {
                 rule.path.starts_with(mount)
                     || (rule.prefix && mount.starts_with(&rule.path))
-                    || (rule.has_segment_wildcard() && segments_could_meet(&rule.path, mount))
+                    || (rule.has_segment_wildcard() && could_match_under(&rule.path, mount))
             })
     }
 }
 
-/// Whether a pattern with segment wildcards could match something below a mount.
-fn segments_could_meet(pattern: &str, mount: &str) -> bool {
+/// Returns `true` if a pattern with `+` segments could match a path under `mount`.
+fn could_match_under(pattern: &str, mount: &str) -> bool {
     let mount = mount.trim_end_matches('/').split('/');
     let mut wanted = pattern.split('/');
     mount.into_iter().all(|segment| wanted.next().is_some_and(|w| w == "+" || w == segment))
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_most_specific_pattern_decides() {
+    fn most_specific_pattern_wins() {
         let acl = acl(r#"
             path "secret/*" { capabilities = ["read"] }
             path "secret/data/+/x" { capabilities = ["deny"] }
@@ -227,7 +227,7 @@ mod tests {
             path "secret/data/app/y" { capabilities = ["delete"] }
         "#);
         assert!(acl.allows("read", "secret/other", false));
-        assert!(acl.allows("update", "secret/data/app/x", false), "the later star decides");
+        assert!(acl.allows("update", "secret/data/app/x", false), "the later wildcard wins");
         assert!(!acl.allows("read", "secret/data/other/x", false), "denied by the segment wildcard");
         assert!(acl.allows("delete", "secret/data/app/y", false), "exact before prefix");
         assert!(!acl.allows("update", "secret/data/app/y", false));
@@ -235,14 +235,14 @@ mod tests {
     }
 
     #[test]
-    fn deny_wins_between_policies_with_the_same_pattern() {
+    fn deny_overrides_identical_pattern_in_other_policy() {
         let mut acl = acl(r#"path "a/*" { capabilities = ["read"] }"#);
         acl.add(rules(r#"path "a/*" { capabilities = ["deny"] }"#));
         assert!(!acl.allows("read", "a/b", false));
     }
 
     #[test]
-    fn a_listing_may_leave_out_the_final_slash() {
+    fn list_rule_matches_without_trailing_slash() {
         let acl = acl(r#"path "secret/metadata" { capabilities = ["list"] }"#);
         assert!(acl.allows("list", "secret/metadata/", false));
     }

@@ -1,25 +1,25 @@
-//! Renewing a token: how long it lives from now, within all of its limits.
+//! Token renewal: computes the new TTL within the token's limits.
 
-use super::answer::{Body, Fault, Outcome};
+use super::answer::{Body, ApiError, HandlerResult};
 use super::token::{SYSTEM_TTL, capped, later, max_ttl};
 use super::{Call, Model};
 use std::sync::Arc;
 
 impl Model {
-    pub(crate) fn renew(&mut self, call: &Call, id: &str) -> Outcome {
+    pub(crate) fn renew(&mut self, call: &Call, id: &str) -> HandlerResult {
         let asked = call.fields.seconds("increment").unwrap_or(0);
-        // A token in its last use is as good as gone.
+        // A token on its last use is treated as revoked.
         let token = self.tokens.get_mut(id).filter(|token| token.num_uses >= 0);
-        let token = Arc::make_mut(token.ok_or_else(|| Fault::bad("token not found"))?);
+        let token = Arc::make_mut(token.ok_or_else(|| ApiError::bad_request("token not found"))?);
         if !token.renewable {
-            return Err(Fault::bad("lease is not renewable"));
+            return Err(ApiError::bad_request("lease is not renewable"));
         }
         let mut warnings = Vec::new();
         let age = i64::try_from(call.now.saturating_sub(token.created).as_secs()).unwrap_or(i64::MAX);
         let max = max_ttl([token.explicit_max, token.role_max]);
         let ttl = if token.period > 0 {
             let ttl = token.period.min(SYSTEM_TTL);
-            // Only an explicit maximum ends a periodic token.
+            // Only an explicit max TTL limits a periodic token.
             if token.explicit_max > 0 { ttl.min(token.explicit_max.saturating_sub(age)) } else { ttl }
         } else {
             let wanted = if asked > 0 { asked } else { token.ttl };

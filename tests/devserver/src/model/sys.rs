@@ -1,7 +1,7 @@
-//! The end points under `sys` that have no file of their own: state, seal, capabilities, the mounts as
-//! the user interface asks for them.
+//! The remaining `sys` endpoints: health, seal status, init, unseal, capabilities and the UI's mount
+//! list.
 
-use super::answer::{Answer, Body, Fault, Outcome, found};
+use super::answer::{Reply, Body, ApiError, HandlerResult, found};
 use super::fields::{Fields, Kind};
 use super::{Call, Model, Op, VERSION};
 use crate::json::Json;
@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 impl Model {
-    pub(crate) fn health(&self, now: Duration, query: &BTreeMap<String, String>) -> Answer {
+    pub(crate) fn health(&self, now: Duration, query: &BTreeMap<String, String>) -> Reply {
         let (usual, name) = if !self.initialized {
             (501, "uninitcode")
         } else if self.sealed {
@@ -23,7 +23,7 @@ impl Model {
         let code =
             |name: &str| query.get(name).map(|code| code.parse::<u16>().ok().filter(|c| (100..1000).contains(c)));
         if codes.iter().any(|name| code(name) == Some(None)) {
-            return Answer::Plain(400, Json::object([("errors", Json::List(Vec::new()))]));
+            return Reply::Plain(400, Json::object([("errors", Json::List(Vec::new()))]));
         }
         let status = code(name).flatten().unwrap_or(usual);
         let mode = Json::text(if self.sealed { "unknown" } else { "disabled" });
@@ -40,7 +40,7 @@ impl Model {
             all.push(("cluster_name", Json::text(&self.cluster_name)));
             all.push(("cluster_id", Json::text(&self.cluster_id)));
         }
-        Answer::Plain(status, Json::object(all))
+        Reply::Plain(status, Json::object(all))
     }
 
     pub(crate) fn seal_status(&self) -> Json {
@@ -66,8 +66,8 @@ impl Model {
         Json::object(all)
     }
 
-    /// `sys/init`: the model is made initialised, or told not to be; no request changes that.
-    pub(crate) fn initialize(&self, fields: &Fields) -> Outcome {
+    /// Handles `sys/init`, which always fails: requests can't change whether the model is initialised.
+    pub(crate) fn initialize(&self, fields: &Fields) -> HandlerResult {
         let text = if fields.int("secret_shares").unwrap_or(0) < 1 {
             "invalid seal configuration: shares must be at least one"
         } else if self.initialized {
@@ -75,32 +75,32 @@ impl Model {
         } else {
             "initialisation is not modelled by the dev server"
         };
-        Err(Fault::bad(text))
+        Err(ApiError::bad_request(text))
     }
 
-    /// `sys/unseal`: the model holds no key, so no key fits; [`Model::unseal`] opens it.
-    pub(crate) fn unseal_key(&mut self, fields: &Fields) -> Outcome {
+    /// Handles `sys/unseal`. The model has no unseal key, so only [`Model::unseal`] can unseal it.
+    pub(crate) fn unseal_key(&mut self, fields: &Fields) -> HandlerResult {
         if fields.boolean("reset") == Some(true) {
-            return Ok(Answer::Plain(200, self.seal_status()));
+            return Ok(Reply::Plain(200, self.seal_status()));
         }
         let missing = "'key' must be specified in request body as JSON, or 'reset' set to true";
-        let key = fields.given("key").ok_or_else(|| Fault::bad(missing))?;
+        let key = fields.non_empty("key").ok_or_else(|| ApiError::bad_request(missing))?;
         let is_hex = key.len() % 2 == 0 && key.chars().all(|c| c.is_ascii_hexdigit());
         let size = if is_hex { Some(key.len() / 2) } else { Base64::decode_vec(&key).ok().map(|bytes| bytes.len()) };
         match size {
-            None => Err(Fault::bad("'key' must be a valid hex or base64 string")),
-            Some(_) if !self.sealed => Ok(Answer::Plain(200, self.seal_status())),
-            Some(..16) => Err(Fault::bad("invalid key: key is shorter than minimum 16 bytes")),
-            Some(_) => Err(Fault::bad("the dev server is unsealed by its own call, not by a key")),
+            None => Err(ApiError::bad_request("'key' must be a valid hex or base64 string")),
+            Some(_) if !self.sealed => Ok(Reply::Plain(200, self.seal_status())),
+            Some(..16) => Err(ApiError::bad_request("invalid key: key is shorter than minimum 16 bytes")),
+            Some(_) => Err(ApiError::bad_request("the dev server is unsealed by its own call, not by a key")),
         }
     }
 
-    pub(crate) fn sys_end_point(&mut self, call: &mut Call, rest: &str) -> Outcome {
+    pub(crate) fn sys_endpoint(&mut self, call: &mut Call, rest: &str) -> HandlerResult {
         if matches!(rest, "mounts/" | "auth/") {
-            return Err(Fault::unsupported_path());
+            return Err(ApiError::unsupported_path());
         }
         if rest == "internal/ui/mounts/" {
-            return Err(Fault::new(404, "unsupported path"));
+            return Err(ApiError::new(404, "unsupported path"));
         }
         let below = |head: &str| match rest.strip_prefix(head) {
             Some("") => Some(String::new()),
@@ -120,54 +120,54 @@ impl Model {
             return self.sys_policies(call, &rest, true);
         }
         if let Some(what) = below("wrapping") {
-            return self.wrapping_end_point(call, &what);
+            return self.wrapping_endpoint(call, &what);
         }
         if let Some(path) = below("internal/ui/mounts") {
             return self.ui_mounts(call, &path);
         }
         match (rest, call.op) {
             ("capabilities-self", Op::Write) => self.capabilities(call),
-            ("capabilities-self", _) => Err(Fault::unsupported_operation()),
-            _ => Err(Fault::unsupported_path()),
+            ("capabilities-self", _) => Err(ApiError::unsupported_operation()),
+            _ => Err(ApiError::unsupported_path()),
         }
     }
 
-    fn capabilities(&mut self, call: &mut Call) -> Outcome {
-        call.accept(&[], &[("token", Kind::Text), ("path", Kind::Texts), ("paths", Kind::Texts)])?;
-        let mut paths = call.fields.texts("paths").unwrap_or_default();
+    fn capabilities(&mut self, call: &mut Call) -> HandlerResult {
+        call.accept(&[], &[("token", Kind::Text), ("path", Kind::Strings), ("paths", Kind::Strings)])?;
+        let mut paths = call.fields.strings("paths").unwrap_or_default();
         if paths.is_empty() {
-            paths = call.fields.texts("path").unwrap_or_default();
+            paths = call.fields.strings("path").unwrap_or_default();
         }
         if paths.is_empty() {
-            return Err(Fault::bad("paths must be supplied"));
+            return Err(ApiError::bad_request("paths must be supplied"));
         }
-        let acl = self.acl_of(&call.own_token()).ok_or_else(Fault::no_token)?;
+        let acl = self.acl_of(&call.own_token()).ok_or_else(ApiError::no_token)?;
         let mut all: BTreeMap<String, Json> =
-            paths.iter().map(|path| (path.clone(), Json::texts(acl.names(path)))).collect();
+            paths.iter().map(|path| (path.clone(), Json::strings(acl.names(path)))).collect();
         if let [only] = paths.as_slice() {
-            all.insert("capabilities".into(), Json::texts(acl.names(only)));
+            all.insert("capabilities".into(), Json::strings(acl.names(only)));
         }
         Ok(Body::data(Json::map(all)).flat().into())
     }
 
-    /// The mounts that a caller may know of.
-    fn ui_mounts(&mut self, call: &mut Call, path: &str) -> Outcome {
+    /// Handles `sys/internal/ui/mounts`, which shows the mounts that the caller has access to.
+    fn ui_mounts(&mut self, call: &mut Call, path: &str) -> HandlerResult {
         if call.op != Op::Read {
-            return Err(Fault::unsupported_operation());
+            return Err(ApiError::unsupported_operation());
         }
         let acl = call.token.as_deref().and_then(|token| self.acl_of(token));
-        let visible = |name: &str| acl.as_ref().is_some_and(|acl| acl.touches(name));
+        let visible = |name: &str| acl.as_ref().is_some_and(|acl| acl.has_mount_access(name));
         if path.is_empty() {
             let tables = [("auth", true), ("secret", false)];
             return found(Json::object(tables.map(|(name, is_auth)| (name, self.mount_table(is_auth, visible)))));
         }
         if acl.is_none() {
-            return Err(Fault::no_token());
+            return Err(ApiError::no_token());
         }
         let slashed = format!("{}/", path.trim_end_matches('/'));
         let mounts = self.mounts.iter().filter(|(name, _)| slashed.starts_with(*name));
         let Some((name, mount)) = mounts.max_by_key(|(name, _)| name.len()).filter(|(name, _)| visible(name)) else {
-            return Err(Fault::new(
+            return Err(ApiError::new(
                 403,
                 format!(
                     "preflight capability check returned 403, please ensure client's policies grant access to path {slashed:?}"

@@ -1,8 +1,8 @@
-//! Times and durations as text: RFC 3339 as Go writes it, and Go's durations both ways.
+//! Go-compatible formatting of RFC 3339 timestamps, and formatting and parsing of durations.
 
 use std::time::Duration;
 
-/// A moment (since 1970) as RFC 3339 in UTC, with as many decimals as are needed, at most nine.
+/// Formats a Unix time as RFC 3339 in UTC, with up to nine fractional digits and no trailing zeros.
 pub(crate) fn rfc3339(at: Duration) -> String {
     let seconds = at.as_secs();
     let (year, month, day) = civil(seconds / 86_400);
@@ -16,8 +16,8 @@ pub(crate) fn rfc3339(at: Duration) -> String {
     text
 }
 
-/// Whether Go counts a character as printable: the plain space is, other white space, control and format
-/// characters and private ones are not.
+/// Returns `true` if Go considers `c` printable. This excludes control, format and private-use characters,
+/// and all whitespace except the ASCII space.
 pub(crate) fn is_printable(c: char) -> bool {
     let hidden = matches!(
         c,
@@ -27,7 +27,7 @@ pub(crate) fn is_printable(c: char) -> bool {
     c == ' ' || !(c.is_control() || c.is_whitespace() || hidden)
 }
 
-/// Days since 1970 to year, month and day, counting years from March so that the leap day comes last.
+/// Converts days since 1970 to (year, month, day). Years start in March internally, so the leap day comes last.
 fn civil(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
     let era = days / 146_097;
@@ -40,7 +40,7 @@ fn civil(days: u64) -> (u64, u64, u64) {
     (year, month, day_of_year - (153 * shifted + 2) / 5 + 1)
 }
 
-/// Seconds as Go prints a duration: `1h30m5s`, `30m0s`, `0s`.
+/// Formats seconds as a Go duration: `1h30m5s`, `30m0s`, `0s`.
 pub(crate) fn go_duration(seconds: i64) -> String {
     let sign = if seconds < 0 { "-" } else { "" };
     let all = seconds.unsigned_abs();
@@ -52,14 +52,14 @@ pub(crate) fn go_duration(seconds: i64) -> String {
     }
 }
 
-/// The same without trailing zero parts, as the server's warnings have it: `9999h`, `30m`.
+/// Like `go_duration`, but omits trailing zero units, as OpenBao's warnings do: `9999h`, `30m`.
 pub(crate) fn short_duration(seconds: i64) -> String {
     let full = go_duration(seconds);
     let cut = full.strip_suffix("m0s").map_or(full.clone(), |head| format!("{head}m"));
     cut.strip_suffix("h0m").map_or(cut.clone(), |head| format!("{head}h"))
 }
 
-/// Text to seconds: whole seconds (`90`), days (`1d`), or Go's form (`1h30m5.5s`), cut to the second.
+/// Parses seconds (`90`), days (`1d`) or a Go duration (`1h30m5.5s`), truncating to whole seconds.
 pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
     let invalid = || format!("time: invalid duration {text:?}");
     if text.is_empty() {
@@ -99,7 +99,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<i64, String> {
         seconds += amount * factor;
         rest = next;
     }
-    // Go counts nanoseconds in 63 bits; what does not fit is invalid. The cut to whole seconds is meant.
+    // Go stores durations as `i64` nanoseconds and rejects overflow. The truncation below is intentional.
     if seconds > 9.2e9 {
         return Err(invalid());
     }
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_written_as_rfc3339_nano() {
+    fn timestamps_format_as_rfc3339_nano() {
         assert_eq!(rfc3339(Duration::ZERO), "1970-01-01T00:00:00Z");
         assert_eq!(rfc3339(Duration::new(951_782_400, 120_000_000)), "2000-02-29T00:00:00.12Z");
         assert_eq!(rfc3339(Duration::new(1_795_484_439, 5)), "2026-11-24T01:40:39.000000005Z");
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_are_read_and_written_as_go_does() {
+    fn duration_parsing_and_formatting_match_go() {
         for (text, seconds, full, short) in [
             ("90", 90, "1m30s", "1m30s"),
             ("1d", 86_400, "24h0m0s", "24h"),

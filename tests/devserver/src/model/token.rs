@@ -1,7 +1,7 @@
-//! Tokens: what one is, and the end points under `auth/token` but for renewal.
+//! Tokens and the `auth/token` endpoints, except for renewal.
 
-use super::answer::{Answer, Body, Fault, Outcome, found, listed};
-use super::dispatch::EndPoint;
+use super::answer::{Reply, Body, ApiError, HandlerResult, found, listed};
+use super::dispatch::Endpoint;
 use super::fields::Kind;
 use super::text::{parse_duration, rfc3339, short_duration};
 use super::{Call, Model, Op};
@@ -10,10 +10,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Time to live where none is asked for, and the most there can be (32 days).
+/// The system's default and maximum TTL (32 days).
 pub(crate) const SYSTEM_TTL: i64 = 768 * 3600;
 
-/// A token.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Token {
     pub(crate) id: String,
@@ -25,15 +24,15 @@ pub(crate) struct Token {
     pub(crate) entity: String,
     pub(crate) parent: Option<String>,
     pub(crate) orphan: bool,
-    /// Uses left: 0 is without limit, -1 is in its last use.
+    /// Remaining uses: 0 means unlimited, and -1 means the current request is the last.
     pub(crate) num_uses: i64,
-    /// Uses at creation, which renewals report.
-    pub(crate) uses_given: i64,
+    /// The use limit at creation, which renewal responses report.
+    pub(crate) initial_uses: i64,
     pub(crate) created: Duration,
     pub(crate) ttl: i64,
-    /// Explicit maximum, 0 for none.
+    /// The explicit max TTL, or 0 if unset.
     pub(crate) explicit_max: i64,
-    /// Maximum from the role that it came from, 0 for none.
+    /// The max TTL of the role that issued the token, or 0 if unset.
     pub(crate) role_max: i64,
     pub(crate) period: i64,
     pub(crate) renewable: bool,
@@ -56,7 +55,7 @@ impl Token {
         }
     }
 
-    /// What `lookup` shows.
+    /// Returns the data for a `lookup` response.
     fn describe(&self, now: Duration, with_id: bool) -> Json {
         let left = self.expires.map_or(0, |end| end.saturating_sub(now).as_secs());
         let mut pairs = vec![
@@ -73,7 +72,7 @@ impl Token {
             ("num_uses", Json::int(self.num_uses)),
             ("orphan", Json::Bool(self.orphan)),
             ("path", Json::text(&self.path)),
-            ("policies", Json::texts(&self.policies)),
+            ("policies", Json::strings(&self.policies)),
             ("renewable", Json::Bool(self.renewable)),
             ("ttl", Json::int(left)),
             ("type", Json::text("service")),
@@ -88,13 +87,13 @@ impl Token {
         Json::map(pairs)
     }
 
-    /// The `auth` part of the answer that hands out or renews it.
+    /// Returns the `auth` object for a response that issues or renews this token.
     pub(crate) fn auth(&self, lease: i64) -> Json {
         Json::object([
             ("client_token", Json::text(&self.id)),
             ("accessor", Json::text(&self.accessor)),
-            ("policies", Json::texts(&self.policies)),
-            ("token_policies", Json::texts(&self.policies)),
+            ("policies", Json::strings(&self.policies)),
+            ("token_policies", Json::strings(&self.policies)),
             ("metadata", self.meta.as_ref().map_or(Json::Null, Json::pairs)),
             ("lease_duration", Json::int(lease)),
             ("renewable", Json::Bool(self.renewable)),
@@ -102,7 +101,7 @@ impl Token {
             ("token_type", Json::text("service")),
             ("orphan", Json::Bool(self.orphan)),
             ("mfa_requirement", Json::Null),
-            ("num_uses", Json::int(self.uses_given)),
+            ("num_uses", Json::int(self.initial_uses)),
         ])
     }
 }
@@ -111,7 +110,7 @@ pub(crate) fn later(now: Duration, seconds: i64) -> Duration {
     now.saturating_add(Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))
 }
 
-/// Policy names as the server keeps them: lower case, sorted, once each, with `default` but for root.
+/// Normalises policy names: lowercase, sorted and deduplicated. `root` replaces all others, including `default`.
 pub(crate) fn policy_names(names: Vec<String>, with_default: bool) -> Vec<String> {
     let mut names: Vec<String> = names.iter().map(|n| n.trim().to_lowercase()).filter(|n| !n.is_empty()).collect();
     if names.iter().any(|n| n == "root") {
@@ -148,17 +147,17 @@ const TOKEN: &[(&str, Kind)] = &[("token", Kind::Text)];
 const ACCESSOR: &[(&str, Kind)] = &[("accessor", Kind::Text)];
 const RENEW: &[(&str, Kind)] = &[("token", Kind::Text), ("increment", Kind::Seconds)];
 
-const END_POINTS: &[EndPoint] = &[
+const ENDPOINTS: &[Endpoint] = &[
     ("create", Op::Write, CREATE, |model, call| model.create_token(call, false)),
     ("create-orphan", Op::Write, CREATE, |model, call| model.create_token(call, true)),
     ("lookup-self", Op::Read, TOKEN, |model, call| model.look_up(&call.own_token(), call.now)),
     ("lookup-self", Op::Write, TOKEN, |model, call| model.look_up(&call.own_token(), call.now)),
     ("lookup", Op::Read, TOKEN, |model, call| model.look_up(&call.own_token(), call.now)),
     ("lookup", Op::Write, TOKEN, |model, call| {
-        model.look_up(&call.fields.given("token").unwrap_or(call.own_token()), call.now)
+        model.look_up(&call.fields.non_empty("token").unwrap_or(call.own_token()), call.now)
     }),
     ("lookup-accessor", Op::Write, ACCESSOR, |model, call| {
-        let token = model.by_accessor(call)?.ok_or_else(|| Fault::wrapped(400, "invalid accessor"))?;
+        let token = model.by_accessor(call)?.ok_or_else(|| ApiError::wrapped(400, "invalid accessor"))?;
         found(token.describe(call.now, false))
     }),
     ("renew-self", Op::Write, RENEW, |model, call| model.renew(call, &call.own_token())),
@@ -177,13 +176,13 @@ impl Call {
         self.token.clone().unwrap_or_default()
     }
 
-    fn named_token(&self) -> Result<String, Fault> {
-        self.fields.given("token").ok_or_else(|| Fault::bad("missing token ID"))
+    fn named_token(&self) -> Result<String, ApiError> {
+        self.fields.non_empty("token").ok_or_else(|| ApiError::bad_request("missing token ID"))
     }
 }
 
 impl Model {
-    pub(crate) fn forget_expired(&mut self, now: Duration) {
+    pub(crate) fn revoke_expired(&mut self, now: Duration) {
         let dead: Vec<String> = self
             .tokens
             .values()
@@ -195,21 +194,21 @@ impl Model {
         }
     }
 
-    /// Revokes a token and all that descend from it.
+    /// Revokes a token and all its descendants.
     pub(crate) fn revoke_tree(&mut self, id: &str) {
-        let mut doomed = vec![id.to_owned()];
-        while let Some(id) = doomed.pop() {
+        let mut pending = vec![id.to_owned()];
+        while let Some(id) = pending.pop() {
             self.tokens.remove(&id);
             self.cubbyholes.remove(&id);
             self.wrapped.remove(&id);
             let children = self.tokens.values().filter(|t| t.parent.as_deref() == Some(id.as_str()));
-            doomed.extend(children.map(|t| t.id.clone()));
+            pending.extend(children.map(|t| t.id.clone()));
         }
     }
 
-    fn revoke_one(&mut self, id: &str) -> Outcome {
+    fn revoke_one(&mut self, id: &str) -> HandlerResult {
         self.revoke_tree(id);
-        Ok(Answer::Nothing)
+        Ok(Reply::NoContent)
     }
 
     pub(crate) fn missing_policy_warnings(&self, names: &[String]) -> Vec<String> {
@@ -220,77 +219,77 @@ impl Model {
             .collect()
     }
 
-    pub(crate) fn token_end_point(&mut self, call: &mut Call, rest: &str) -> Outcome {
-        // There are no roles, and none can be made.
+    pub(crate) fn token_endpoint(&mut self, call: &mut Call, rest: &str) -> HandlerResult {
+        // Token roles aren't modelled, so none ever exist.
         match (rest.starts_with("roles/"), call.op) {
-            (true, Op::List | Op::Read) => Ok(Answer::Missing),
-            (true, _) => Err(Fault::bad("token roles are not modelled by the dev server")),
-            _ => self.answer(call, rest, &[], END_POINTS),
+            (true, Op::List | Op::Read) => Ok(Reply::NotFound),
+            (true, _) => Err(ApiError::bad_request("token roles are not modelled by the dev server")),
+            _ => self.call_endpoint(call, rest, &[], ENDPOINTS),
         }
     }
 
-    fn by_accessor(&self, call: &Call) -> Result<Option<&Token>, Fault> {
-        let wanted = call.fields.given("accessor").ok_or_else(|| Fault::bad("missing accessor_id"))?;
+    fn by_accessor(&self, call: &Call) -> Result<Option<&Token>, ApiError> {
+        let wanted = call.fields.non_empty("accessor").ok_or_else(|| ApiError::bad_request("missing accessor_id"))?;
         Ok(self.tokens.values().map(Arc::as_ref).find(|token| token.accessor == wanted))
     }
 
-    fn look_up(&self, id: &str, now: Duration) -> Outcome {
-        let token = self.tokens.get(id).ok_or_else(|| Fault::new(403, "bad token"))?;
+    fn look_up(&self, id: &str, now: Duration) -> HandlerResult {
+        let token = self.tokens.get(id).ok_or_else(|| ApiError::new(403, "bad token"))?;
         found(token.describe(now, true))
     }
 
-    fn create_token(&mut self, call: &Call, orphan: bool) -> Outcome {
+    fn create_token(&mut self, call: &Call, orphan: bool) -> HandlerResult {
         let fields = &call.fields;
         let own = call.own_token();
-        let parent = self.tokens.get(&own).ok_or_else(Fault::no_token)?.clone();
+        let parent = self.tokens.get(&own).ok_or_else(ApiError::no_token)?.clone();
         let is_root = parent.policies.iter().any(|name| name == "root");
         let sudo = is_root || self.acl_of(&own).is_some_and(|acl| acl.allows("update", &call.path, true));
-        let id = fields.given("id");
+        let id = fields.non_empty("id");
         let num_uses = fields.int("num_uses").unwrap_or(0);
         if num_uses < 0 {
-            return Err(Fault::bad("number of uses cannot be negative"));
+            return Err(ApiError::bad_request("number of uses cannot be negative"));
         }
         match fields.text("type").as_deref() {
             None | Some("" | "service") => {}
-            Some("batch") => return Err(Fault::bad("batch tokens are not modelled by the dev server")),
-            Some(_) => return Err(Fault::bad("invalid 'token_type' value")),
+            Some("batch") => return Err(ApiError::bad_request("batch tokens are not modelled by the dev server")),
+            Some(_) => return Err(ApiError::bad_request("invalid 'token_type' value")),
         }
         if let Some(id) = &id {
             if !sudo {
-                return Err(Fault::bad("root or sudo privileges required to specify token id"));
+                return Err(ApiError::bad_request("root or sudo privileges required to specify token id"));
             }
             if id.starts_with("s.") {
-                return Err(Fault::bad("custom token ID cannot have the 's.' prefix"));
+                return Err(ApiError::bad_request("custom token ID cannot have the 's.' prefix"));
             }
             if id.contains('.') {
-                return Err(Fault::bad("custom token ID cannot have a '.' in the value"));
+                return Err(ApiError::bad_request("custom token ID cannot have a '.' in the value"));
             }
         }
-        // A text here is one name, commas and all.
-        let asked = match fields.get("policies") {
+        // A string is a single policy name here, even if it contains commas.
+        let requested = match fields.get("policies") {
             Some(Json::Text(one)) => vec![one.clone()],
-            _ => fields.texts("policies").unwrap_or_default(),
+            _ => fields.strings("policies").unwrap_or_default(),
         };
         let with_default = !fields.boolean("no_default_policy").unwrap_or(false);
-        let policies = if asked.is_empty() {
+        let policies = if requested.is_empty() {
             parent.policies.clone()
         } else {
-            let policies = policy_names(asked, with_default);
+            let policies = policy_names(requested, with_default);
             let inherited = |name: &String| name == "default" || parent.policies.contains(name);
             if !sudo && !policies.iter().all(inherited) {
-                return Err(Fault::bad("child policies must be subset of parent"));
+                return Err(ApiError::bad_request("child policies must be subset of parent"));
             }
             policies
         };
         let no_parent = orphan || fields.boolean("no_parent").unwrap_or(false);
         if no_parent && !sudo && !orphan {
-            return Err(Fault::bad("root or sudo privileges required to create orphan token"));
+            return Err(ApiError::bad_request("root or sudo privileges required to create orphan token"));
         }
         let seconds = |name: &str| match fields.text(name) {
             None => Ok(0),
             Some(text) => match parse_duration(&text) {
-                Ok(s) if s < 0 => Err(Fault::bad(format!("{name} must be positive"))),
-                other => other.map_err(Fault::bad),
+                Ok(s) if s < 0 => Err(ApiError::bad_request(format!("{name} must be positive"))),
+                other => other.map_err(ApiError::bad_request),
             },
         };
         let (explicit_max, period) = (seconds("explicit_max_ttl")?, seconds("period")?);
@@ -310,7 +309,7 @@ impl Model {
         warnings.extend(self.missing_policy_warnings(&policies));
         let id = id.unwrap_or_else(|| self.ids.token());
         if self.tokens.contains_key(&id) {
-            return Err(Fault::bad("cannot create a token with a duplicate ID"));
+            return Err(ApiError::bad_request("cannot create a token with a duplicate ID"));
         }
         let mut token = Token::new(id, self.ids.letters(24), call.now, ttl);
         token.policies = policies;
@@ -320,7 +319,7 @@ impl Model {
         token.parent = (!no_parent).then_some(own);
         token.orphan = no_parent;
         token.num_uses = num_uses;
-        token.uses_given = num_uses;
+        token.initial_uses = num_uses;
         token.explicit_max = explicit_max;
         token.period = period;
         token.renewable = ttl > 0 && fields.boolean("renewable").unwrap_or(true);
@@ -330,28 +329,28 @@ impl Model {
     }
 }
 
-/// What the server says to a caller who picks the id of a token.
+/// OpenBao's warning for a token created with a custom ID.
 const CUSTOM_ID: &str = "Supplying a custom ID for the token uses the weaker SHA1 hashing instead of the more secure SHA2-256 HMAC for token obfuscation. SHA1 hashed tokens on the wire leads to less secure lookups.";
 
-/// The least of these limits and the system's; 0 is no limit.
+/// Returns the smallest of `limits` and the system max TTL. A limit of 0 is ignored.
 pub(crate) fn max_ttl(limits: [i64; 2]) -> i64 {
     limits.into_iter().filter(|max| *max > 0).fold(SYSTEM_TTL, i64::min)
 }
 
-/// How long a new token lives: its period, else what is asked for, else the limit. A warning tells where that is cut.
-pub(crate) fn new_ttl(period: i64, asked: i64, max: i64, warnings: &mut Vec<String>) -> i64 {
+/// Returns a new token's TTL: `period` if set, else `requested`, else `max`. Adds a warning if it is capped.
+pub(crate) fn new_ttl(period: i64, requested: i64, max: i64, warnings: &mut Vec<String>) -> i64 {
     let (what, wanted, value) =
-        if period > 0 { ("period of", period, "period value") } else { ("TTL of", asked, "TTL value") };
+        if period > 0 { ("period of", period, "period value") } else { ("TTL of", requested, "TTL value") };
     if wanted > max {
         warnings.push(capped(what, wanted, max, value));
     }
     if wanted == 0 { max } else { wanted.min(max) }
 }
 
-/// The warning that a time to live was cut.
-pub(crate) fn capped(what: &str, asked: i64, max: i64, value: &str) -> String {
-    let (asked, max) = (short_duration(asked), short_duration(max));
-    format!("{what} \"{asked}\" exceeded the effective max_ttl of \"{max}\"; {value} is capped accordingly")
+/// Formats the warning that a TTL was capped.
+pub(crate) fn capped(what: &str, requested: i64, max: i64, value: &str) -> String {
+    let (requested, max) = (short_duration(requested), short_duration(max));
+    format!("{what} \"{requested}\" exceeded the effective max_ttl of \"{max}\"; {value} is capped accordingly")
 }
 
 fn display_name(given: String) -> String {

@@ -1,7 +1,7 @@
-//! The outermost layer: what the server does with method, path, query and body before any backend is
-//! asked, and the end points that answer even while it is sealed.
+//! The HTTP layer: parses the method, path, query and body before dispatching to a backend, and serves
+//! the endpoints that are available while sealed.
 
-use super::answer::{Answer, Fault, errors, response};
+use super::answer::{Reply, ApiError, errors, response};
 use super::fields::Fields;
 use super::text::{is_printable, parse_duration};
 use super::{Call, Model, Op, Request, Response};
@@ -9,11 +9,11 @@ use crate::json::{Json, parse};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The greatest body.
+/// The maximum request body size.
 pub(crate) const MAX_BODY: usize = 32 << 20;
 
 pub(crate) fn handle(model: &mut Model, now: Duration, request: &Request) -> Response {
-    let mut response = answer(model, now, request);
+    let mut response = respond(model, now, request);
     if let Some(namespace) = request.value("X-Vault-Namespace").filter(|_| has_api_headers(&response)) {
         response.headers.push(("X-Vault-Namespace".into(), namespace.into()));
     }
@@ -27,7 +27,7 @@ fn has_api_headers(response: &Response) -> bool {
     response.headers.iter().any(|(name, _)| name == "Cache-Control")
 }
 
-fn answer(model: &mut Model, now: Duration, request: &Request) -> Response {
+fn respond(model: &mut Model, now: Duration, request: &Request) -> Response {
     let (raw, query) = request.target.split_once('?').unwrap_or((&request.target, ""));
     let Some(bytes) = decode(raw).filter(|_| raw.starts_with('/')) else {
         let headers = vec![
@@ -37,7 +37,7 @@ fn answer(model: &mut Model, now: Duration, request: &Request) -> Response {
         return Response { status: 400, headers, body: b"400 Bad Request".to_vec() };
     };
     if request.body.len() > MAX_BODY {
-        // Refused by the listener, before the layer that sets the other headers.
+        // OpenBao's listener rejects this before the layer that sets the other headers.
         let mut refused = errors(413, Some("http: request body too large"));
         refused.headers.retain(|(name, _)| name == "Content-Type");
         return refused;
@@ -55,7 +55,7 @@ fn answer(model: &mut Model, now: Duration, request: &Request) -> Response {
     let Some(path) = path.strip_prefix("/v1/") else {
         return if model.sealed && raw.starts_with("/v1") { sealed() } else { errors(404, None) };
     };
-    if let Some(response) = unsealed_end_point(model, now, request, path, query) {
+    if let Some(response) = seal_exempt_endpoint(model, now, request, path, query) {
         return response;
     }
     let op = match operation(&request.method, query) {
@@ -72,32 +72,32 @@ fn answer(model: &mut Model, now: Duration, request: &Request) -> Response {
         Ok(call) => {
             let valid_text = std::str::from_utf8(&bytes).is_ok();
             let outcome = if !valid_text && matches!(call.op, Op::Write | Op::Patch) {
-                Err(Fault::wrapped(500, "string field contains invalid UTF-8"))
+                Err(ApiError::wrapped(500, "string field contains invalid UTF-8"))
             } else {
                 model.dispatch(call)
             };
             finish(model, outcome)
         }
-        Err(fault) => errors(fault.status, Some(&fault.text)),
+        Err(api_error) => errors(api_error.status, Some(&api_error.text)),
     }
 }
 
-fn finish(model: &mut Model, outcome: Result<Answer, Fault>) -> Response {
+fn finish(model: &mut Model, outcome: Result<Reply, ApiError>) -> Response {
     match outcome {
-        Ok(Answer::Nothing) => response(204, None),
-        Ok(Answer::Missing) => errors(404, None),
-        Ok(Answer::MissingBare) => response(404, None),
-        Ok(Answer::Body(body)) => {
+        Ok(Reply::NoContent) => response(204, None),
+        Ok(Reply::NotFound) => errors(404, None),
+        Ok(Reply::NotFoundNoBody) => response(404, None),
+        Ok(Reply::Body(body)) => {
             let (status, bare, id) = (body.status, body.unwrapped || body.status != 200, model.ids.uuid());
             let mut response = response(status, Some(&body.write(id)));
             if bare {
-                // Where a backend picks the status, the server leaves out the final newline.
+                // OpenBao omits the trailing newline when the backend sets the status.
                 response.body.pop();
             }
             response
         }
-        Ok(Answer::Plain(status, json)) => response(status, Some(&json)),
-        Err(fault) => errors(fault.status, Some(&fault.text)),
+        Ok(Reply::Plain(status, json)) => response(status, Some(&json)),
+        Err(api_error) => errors(api_error.status, Some(&api_error.text)),
     }
 }
 
@@ -105,7 +105,7 @@ fn sealed() -> Response {
     errors(503, Some("Vault is sealed"))
 }
 
-/// Undoes percent-encoding; none where an escape is malformed.
+/// Decodes percent-encoding. Returns `None` if an escape is malformed.
 fn decode(text: &str) -> Option<Vec<u8>> {
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
@@ -121,7 +121,7 @@ fn decode(text: &str) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Where a path is redirected to, if it is: to its cleaned form, to `/ui/`, to the slash of a subtree.
+/// Returns the redirect target, if any: the normalised path, `/ui/`, or a subtree with its trailing slash.
 fn redirect(raw: &str) -> Option<String> {
     match raw {
         "/" => return Some("/ui/".into()),
@@ -161,8 +161,8 @@ fn moved(request: &Request, location: &str, query: &str) -> Response {
     moved
 }
 
-/// The end points that have a handler of their own and answer a sealed server too.
-fn unsealed_end_point(
+/// Handles the endpoints that bypass `dispatch` and are available while sealed.
+fn seal_exempt_endpoint(
     model: &mut Model,
     now: Duration,
     request: &Request,
@@ -182,10 +182,10 @@ fn unsealed_end_point(
     }
     let outcome = match path {
         "sys/health" => Ok(model.health(now, &pairs(query))),
-        "sys/seal-status" => Ok(Answer::Plain(200, model.seal_status())),
-        "sys/leader" => Ok(Answer::Plain(200, Json::object([("ha_enabled", Json::Bool(false))]))),
+        "sys/seal-status" => Ok(Reply::Plain(200, model.seal_status())),
+        "sys/leader" => Ok(Reply::Plain(200, Json::object([("ha_enabled", Json::Bool(false))]))),
         "sys/init" if method != "GET" => body_fields(request).and_then(|fields| model.initialize(&fields)),
-        "sys/init" => Ok(Answer::Plain(200, Json::object([("initialized", Json::Bool(model.initialized))]))),
+        "sys/init" => Ok(Reply::Plain(200, Json::object([("initialized", Json::Bool(model.initialized))]))),
         "sys/unseal" => body_fields(request).and_then(|fields| model.unseal_key(&fields)),
         _ => model.seal_or_step_down(now, request, path),
     };
@@ -216,8 +216,8 @@ fn operation(method: &str, query: &str) -> Result<Op, u16> {
     }
 }
 
-/// Builds the call.
-fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Result<Call, Fault> {
+/// Parses a request into a [`Call`].
+fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Result<Call, ApiError> {
     let mut path = path.to_owned();
     let fields = match op {
         Op::Write => body_fields(request)?,
@@ -225,11 +225,11 @@ fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Re
             let media = request.value("Content-Type").unwrap_or_default();
             let media = media.split(';').next().unwrap_or_default().trim();
             match media {
-                "" => return Err(Fault::bad("mime: no media type")),
+                "" => return Err(ApiError::bad_request("mime: no media type")),
                 "application/merge-patch+json" => {}
                 other => {
                     let text = format!("PATCH requires Content-Type of application/merge-patch+json, provided {other}");
-                    return Err(Fault::new(415, text));
+                    return Err(ApiError::new(415, text));
                 }
             }
             body_fields(request)?
@@ -238,12 +238,12 @@ fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Re
         Op::Read | Op::List | Op::Scan | Op::Delete => {
             let mut all = BTreeMap::new();
             for (name, value) in pair_list(query) {
-                let steers = matches!(name.as_str(), "list" | "scan") && !value.is_empty();
-                if !steers {
+                let selects_op = matches!(name.as_str(), "list" | "scan") && !value.is_empty();
+                if !selects_op {
                     all.entry(name).or_insert_with(Vec::new).push(Json::Text(value));
                 }
             }
-            // A parameter that is given twice is a list.
+            // A repeated parameter becomes a list.
             let one = |mut values: Vec<Json>| match values.len() {
                 1 => values.remove(0),
                 _ => Json::List(values),
@@ -255,7 +255,7 @@ fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Re
         path.push('/');
     }
     if request.method == "OPTIONS" {
-        return Err(Fault::bad("cannot handle internal-only request operation"));
+        return Err(ApiError::bad_request("cannot handle internal-only request operation"));
     }
     let token = request
         .value("X-Vault-Token")
@@ -265,16 +265,16 @@ fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Re
     let wrap = match request.value("X-Vault-Wrap-TTL").map(parse_duration) {
         None => 0,
         Some(Ok(ttl)) if ttl < 0 => {
-            return Err(Fault::bad("error parsing X-Vault-Wrap-TTL header: requested wrap ttl cannot be negative"));
+            return Err(ApiError::bad_request("error parsing X-Vault-Wrap-TTL header: requested wrap ttl cannot be negative"));
         }
         Some(Ok(ttl)) => ttl,
-        Some(Err(e)) => return Err(Fault::bad(format!("error parsing X-Vault-Wrap-TTL header: {e}"))),
+        Some(Err(e)) => return Err(ApiError::bad_request(format!("error parsing X-Vault-Wrap-TTL header: {e}"))),
     };
     Ok(Call { op, path, fields, token, now, wrap, ..Call::default() })
 }
 
-/// The parameters in a body: JSON, or a form where the header says so and it doesn't look like JSON.
-fn body_fields(request: &Request) -> Result<Fields, Fault> {
+/// Parses the body as JSON, or as a form if it has the form content type and doesn't look like JSON.
+fn body_fields(request: &Request) -> Result<Fields, ApiError> {
     let form = request.value("Content-Type").is_some_and(|v| v.starts_with("application/x-www-form-urlencoded"));
     if form && !request.body.starts_with(b"{") {
         let text = String::from_utf8_lossy(&request.body);
@@ -283,7 +283,7 @@ fn body_fields(request: &Request) -> Result<Fields, Fault> {
     let value = parse(&request.body).map_err(|e| {
         let refused = e.starts_with("exceeded maximum number");
         let what = if refused { "refused JSON input due to high complexity" } else { "failed to decode JSON input" };
-        Fault::bad(format!("{what}: {e}"))
+        ApiError::bad_request(format!("{what}: {e}"))
     })?;
     let kind = match value {
         None | Some(Json::Null) => return Ok(Fields::default()),
@@ -293,12 +293,12 @@ fn body_fields(request: &Request) -> Result<Fields, Fault> {
         Some(Json::Number(_)) => "number",
         Some(Json::Bool(_)) => "bool",
     };
-    Err(Fault::bad(format!(
+    Err(ApiError::bad_request(format!(
         "failed to decode JSON input: json: cannot unmarshal {kind} into Go value of type map[string]interface {{}}"
     )))
 }
 
-/// A query or form; the first of several equal names counts.
+/// Parses a query string or form. For duplicate names, the first value wins.
 pub(crate) fn pairs(text: &str) -> BTreeMap<String, String> {
     let mut out = BTreeMap::new();
     for (name, value) in pair_list(text) {
@@ -307,7 +307,7 @@ pub(crate) fn pairs(text: &str) -> BTreeMap<String, String> {
     out
 }
 
-/// All pairs; those that are malformed, or have a semicolon, are dropped as Go drops them.
+/// Returns all name-value pairs. As in Go, pairs that are malformed or contain a semicolon are dropped.
 fn pair_list(text: &str) -> Vec<(String, String)> {
     let mut out = Vec::new();
     for pair in text.split('&').filter(|pair| !pair.is_empty() && !pair.contains(';')) {
@@ -325,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unclean_paths_are_redirected_and_clean_ones_are_not() {
+    fn only_non_normalised_paths_redirect() {
         assert_eq!(redirect("/v1/secret//data/a").as_deref(), Some("/v1/secret/data/a"));
         assert_eq!(redirect("/v1/secret/data/x/../a").as_deref(), Some("/v1/secret/data/a"));
         assert_eq!(redirect("/v1/secret/data/..").as_deref(), Some("/v1/secret"));

@@ -1,6 +1,6 @@
-//! Response wrapping: an answer is put away behind a token that opens it once.
+//! Response wrapping: stores a response behind a single-use token.
 
-use super::answer::{Body, Fault, Outcome, found};
+use super::answer::{Body, ApiError, HandlerResult, found};
 use super::fields::Kind;
 use super::policy::Rule;
 use super::text::rfc3339;
@@ -10,7 +10,7 @@ use crate::json::Json;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-/// The one policy of a wrapping token, and what it allows.
+/// The name and rules of a wrapping token's only policy.
 pub(crate) const POLICY: &str = "response-wrapping";
 pub(crate) static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
     let source = r#"
@@ -21,7 +21,7 @@ pub(crate) static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
 });
 
 impl Model {
-    /// Stores an answer and returns the `wrap_info` of its token.
+    /// Stores `body` under a new wrapping token and returns the `wrap_info`.
     pub(crate) fn new_wrapping_token(&mut self, path: &str, now: Duration, ttl: i64, body: Body) -> Json {
         let (id, accessor) = (self.ids.token(), self.ids.letters(24));
         let mut info = vec![
@@ -41,27 +41,27 @@ impl Model {
         Json::object(info)
     }
 
-    /// Refuses what is no wrapping token.
-    pub(crate) fn valid_wrapping_token(&self, call: &Call) -> Result<(), Fault> {
-        let Some(token) = call.fields.given("token").or_else(|| call.token.clone()) else {
-            return Err(Fault::new(403, "error validating wrapping token: token is empty"));
+    /// Returns an error unless the request has a valid wrapping token.
+    pub(crate) fn valid_wrapping_token(&self, call: &Call) -> Result<(), ApiError> {
+        let Some(token) = call.fields.non_empty("token").or_else(|| call.token.clone()) else {
+            return Err(ApiError::new(403, "error validating wrapping token: token is empty"));
         };
         if !self.wrapped.contains_key(&token) || !self.tokens.contains_key(&token) {
-            return Err(Fault::bad("wrapping token is not valid or does not exist"));
+            return Err(ApiError::bad_request("wrapping token is not valid or does not exist"));
         }
         Ok(())
     }
 
-    pub(crate) fn wrapping_end_point(&mut self, call: &mut Call, what: &str) -> Outcome {
+    pub(crate) fn wrapping_endpoint(&mut self, call: &mut Call, what: &str) -> HandlerResult {
         if what == "wrap" {
-            return self.wrap_anything(call);
+            return self.wrap_parameters(call);
         }
         if call.op != Op::Write {
-            return Err(Fault::unsupported_operation());
+            return Err(ApiError::unsupported_operation());
         }
         call.accept(&[], &[("token", Kind::Text)])?;
-        let token = call.fields.given("token").unwrap_or(call.own_token());
-        let invalid = || Fault::bad("wrapping token is not valid or does not exist");
+        let token = call.fields.non_empty("token").unwrap_or(call.own_token());
+        let invalid = || ApiError::bad_request("wrapping token is not valid or does not exist");
         match what {
             "unwrap" => {
                 let body = self.wrapped.remove(&token).ok_or_else(invalid)?;
@@ -84,17 +84,17 @@ impl Model {
                 let info = self.new_wrapping_token(&path, call.now, ttl, Arc::unwrap_or_clone(body));
                 Ok(Body { wrap_info: info, ..Body::data(Json::Null) }.into())
             }
-            _ => Err(Fault::unsupported_path()),
+            _ => Err(ApiError::unsupported_path()),
         }
     }
 
-    /// `sys/wrapping/wrap`: the parameters themselves are the answer.
-    fn wrap_anything(&mut self, call: &mut Call) -> Outcome {
+    /// Handles `sys/wrapping/wrap`, which wraps the request's own parameters.
+    fn wrap_parameters(&mut self, call: &mut Call) -> HandlerResult {
         if call.op != Op::Write {
-            return Err(Fault::unsupported_operation());
+            return Err(ApiError::unsupported_operation());
         }
         if call.wrap == 0 {
-            return Err(Fault::bad("endpoint requires response wrapping to be used"));
+            return Err(ApiError::bad_request("endpoint requires response wrapping to be used"));
         }
         found(Json::map(std::mem::take(&mut call.fields.0)))
     }
