@@ -1,4 +1,4 @@
-//! Many seeds on many threads, with a verdict that does not depend on how the threads were scheduled.
+//! Runs many seeds in parallel. The verdict doesn't depend on thread scheduling.
 
 use std::collections::BTreeMap;
 use std::io::{IsTerminal, Write};
@@ -17,27 +17,27 @@ pub(crate) struct Campaign {
     pub(crate) count: u64,
     pub(crate) threads: usize,
     pub(crate) plan: Plan,
-    /// Whether to go on after a seed that fails.
+    /// Whether to continue after a seed fails.
     pub(crate) survey: bool,
-    /// Whether to say on a terminal how far it is.
+    /// Whether to show progress on a terminal.
     pub(crate) progress: bool,
 }
 
-/// What came of them.
+/// The combined result of a campaign.
 #[derive(Debug, Default)]
 pub(crate) struct Verdict {
     pub(crate) tally: Tally,
     /// How many seeds were run.
     pub(crate) seeds: u64,
-    /// The lowest seed that fails.
+    /// The lowest failing seed.
     pub(crate) failed: Option<u64>,
-    /// For each invariant: how many seeds breach it, and the first few of them.
-    pub(crate) breaches: BTreeMap<&'static str, (u64, Vec<u64>)>,
+    /// For each invariant, the number of seeds that violate it and the first few of them.
+    pub(crate) violations: BTreeMap<&'static str, (u64, Vec<u64>)>,
     pub(crate) time: Duration,
 }
 
 impl Verdict {
-    fn take(&mut self, report: &Report) {
+    fn add_report(&mut self, report: &Report) {
         self.seeds += 1;
         self.tally.add(&report.tally);
         if !report.violations.is_empty() {
@@ -47,7 +47,7 @@ impl Verdict {
         names.sort_unstable();
         names.dedup();
         for name in names {
-            let (count, seeds) = self.breaches.entry(name).or_default();
+            let (count, seeds) = self.violations.entry(name).or_default();
             *count += 1;
             seeds.push(report.seed);
             seeds.sort_unstable();
@@ -56,17 +56,17 @@ impl Verdict {
     }
 }
 
-/// As many threads as the machine has processors.
+/// Returns the default number of threads, one per CPU.
 pub(crate) fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, NonZeroUsize::get)
 }
 
 impl Campaign {
-    /// Runs the seeds. It ends early at the first that fails, unless all of them are asked for.
+    /// Runs the seeds. Stops at the first failure unless `survey` is set.
     pub(crate) fn run(&self) -> Verdict {
         let begun = Instant::now();
         let next = AtomicU64::new(self.first);
-        // Seeds beyond one that failed are of no interest.
+        // Lowered when a seed fails, so that higher seeds are skipped.
         let end = AtomicU64::new(self.first.saturating_add(self.count));
         let verdict = Mutex::new(Verdict::default());
         let work = || loop {
@@ -75,7 +75,7 @@ impl Campaign {
                 return;
             }
             let mut report = run(seed, &self.plan);
-            // What clients breach here that keep every rule says nothing about the one that is left out.
+            // Ignore violations that also occur with every rule enabled: the disabled rule didn't cause them.
             if self.plan.without.is_some() && !report.violations.is_empty() {
                 let known = run(seed, &Plan { without: None, ..self.plan.clone() }).violations;
                 report.violations.retain(|(name, _)| known.iter().all(|(other, _)| other != name));
@@ -84,9 +84,9 @@ impl Campaign {
                 end.fetch_min(seed, Ordering::Relaxed);
             }
             let mut verdict = verdict.lock().unwrap_or_else(PoisonError::into_inner);
-            verdict.take(&report);
+            verdict.add_report(&report);
             if self.progress && verdict.seeds.is_multiple_of(500) {
-                say(verdict.seeds, self.count, begun.elapsed());
+                print_progress(verdict.seeds, self.count, begun.elapsed());
             }
         };
         std::thread::scope(|scope| {
@@ -102,12 +102,12 @@ impl Campaign {
     }
 }
 
-/// Progress is for people: a log has no use for it.
-fn say(done: u64, of: u64, time: Duration) {
+/// Prints a progress line, but only to a terminal, to keep logs clean.
+fn print_progress(done: u64, of: u64, time: Duration) {
     let mut out = std::io::stderr();
     if out.is_terminal() {
         let rate = done as f64 / time.as_secs_f64().max(0.001);
-        let _ = write!(out, "\r\x1b[K{done} of {of} seeds, {rate:.0} a second");
+        let _ = write!(out, "\r\x1b[K{done} of {of} seeds, {rate:.0} per second");
         let _ = out.flush();
     }
 }

@@ -1,5 +1,4 @@
-//! The command line. It ends with 0 where no invariant was breached, 1 where one was, 2 where it was
-//! not understood.
+//! The command-line interface.
 
 use std::num::NonZeroUsize;
 use std::process::ExitCode;
@@ -10,36 +9,36 @@ use crate::campaign::{Campaign, Verdict, processors};
 use crate::checker;
 use crate::run::{Plan, Rule, run};
 
-/// Runs clients of baokit-core against a simulated cluster that fails, and judges all they did.
+/// Runs baokit-core clients against a simulated cluster with injected faults, and checks the resulting history.
 ///
-/// One seed is one run: the same seed does the same on every machine. The exit status is 0 where no invariant was breached,
-/// 1 where one was, and 2 for arguments that are not understood.
+/// A seed produces the same run on every machine. The exit status is 0 if no invariant was violated, 1 if one was,
+/// and 2 for invalid arguments.
 ///
-/// A long run, at about 55 seeds a second on two processors: cargo run --release -p simulation -- --seeds 100000
+/// For a long run (about 55 seeds per second on two CPUs): cargo run --release -p simulation -- --seeds 100000
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Run so many seeds
+    /// Number of seeds to run
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
     seeds: u64,
-    /// Begin with this seed
+    /// Seed to start from
     #[arg(long, value_name = "S", default_value_t = 1)]
     first_seed: u64,
-    /// Run this seed alone and print what happened in it
+    /// Run only this seed and print its trace
     #[arg(long, value_name = "S", conflicts_with_all = ["seeds", "first_seed", "survey", "variants"])]
     seed: Option<u64>,
-    /// Run on so many threads; one for each processor where nothing is said
+    /// Number of threads (default: one per CPU)
     #[arg(long, value_name = "N")]
     threads: Option<NonZeroUsize>,
-    /// Go on after a seed that fails, and count the seeds for each invariant
+    /// Continue after a failure, and count the failing seeds for each invariant
     #[arg(long)]
     survey: bool,
-    /// Check the invariants too that core is not expected to keep yet
+    /// Also check the invariants that core is not expected to uphold yet
     #[arg(long)]
     all: bool,
-    /// Have clients leave this rule of core out (a build with --features broken-rules)
+    /// Disable this core rule in the clients (requires --features broken-rules)
     #[arg(long, value_name = "RULE", value_parser = rule)]
     without: Option<Rule>,
-    /// Leave out each rule in turn, and say which seed notices (a build with --features broken-rules)
+    /// Disable each rule in turn and report which seed catches it (requires --features broken-rules)
     #[arg(long)]
     variants: bool,
     /// List the invariants
@@ -50,10 +49,10 @@ struct Arguments {
 fn rule(name: &str) -> Result<Rule, String> {
     let names: Vec<_> = Rule::ALL.iter().map(|rule| rule.as_str()).collect();
     let rule = Rule::ALL.iter().find(|rule| rule.as_str() == name);
-    rule.copied().ok_or_else(|| format!("this build knows the rules {names:?}"))
+    rule.copied().ok_or_else(|| format!("unknown rule; this build supports {names:?}"))
 }
 
-/// The whole program.
+/// Parses the arguments and runs the simulator.
 pub(crate) fn main() -> ExitCode {
     let all = Arguments::parse();
     if all.invariants {
@@ -84,19 +83,19 @@ fn report(campaign: &Campaign, verdict: &Verdict) -> ExitCode {
     };
     print!("{}", verdict.tally.table());
     for fault in verdict.tally.never() {
-        println!("never put in: {fault}");
+        println!("never injected: {fault}");
     }
-    for (name, (count, seeds)) in &verdict.breaches {
-        println!("{name}: {count} seeds, the first of them {seeds:?}");
+    for (name, (count, seeds)) in &verdict.violations {
+        println!("{name}: {count} seeds, starting with {seeds:?}");
     }
     let rate = verdict.seeds as f64 / verdict.time.as_secs_f64().max(0.001);
-    println!("{:.1} s, {rate:.0} seeds a second", verdict.time.as_secs_f64());
-    let broken: u64 = verdict.breaches.values().map(|(count, _)| count).sum();
+    println!("{:.1} s, {rate:.0} seeds per second", verdict.time.as_secs_f64());
+    let broken: u64 = verdict.violations.values().map(|(count, _)| count).sum();
     println!("{} seeds, {broken} violations", verdict.seeds);
     if failed.is_some() { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Runs one seed and prints what happened in it.
+/// Runs one seed and prints its trace.
 fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     plan.traced = true;
     let report = run(seed, &plan);
@@ -116,7 +115,7 @@ fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Leaves out each rule in turn, and prints which seed notices: a rule whose absence nobody notices was not proved.
+/// Disables each rule in turn and prints the seed that catches it. A rule that no seed catches is untested.
 fn variants(campaign: &Campaign) -> ExitCode {
     if Rule::ALL.is_empty() {
         eprintln!("simulation: --variants needs a build with --features broken-rules");
@@ -126,7 +125,7 @@ fn variants(campaign: &Campaign) -> ExitCode {
     for rule in Rule::ALL {
         let plan = Plan { without: Some(*rule), ..campaign.plan.clone() };
         let verdict = Campaign { plan, survey: false, ..campaign.clone() }.run();
-        let names: Vec<_> = verdict.breaches.keys().copied().collect();
+        let names: Vec<_> = verdict.violations.keys().copied().collect();
         match verdict.failed {
             Some(seed) => println!("{:<32} caught by seed {seed} ({})", rule.as_str(), names.join(", ")),
             None => {
@@ -144,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_are_understood_or_refused() {
+    fn valid_arguments_parse_and_invalid_ones_fail() {
         let parse = |text: &str| Arguments::try_parse_from(std::iter::once("simulation").chain(text.split(' ')));
         let all = parse("--seeds 5 --first-seed=7 --threads 2").unwrap();
         assert_eq!((all.seeds, all.first_seed, all.threads.map(NonZeroUsize::get)), (5, 7, Some(2)));

@@ -1,29 +1,29 @@
-//! What is done to the cluster while clients use it, and the elections that follow.
+//! Fault injection, and the elections that faults trigger.
 
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::cluster::node::{Belief, Power, Storm};
+use crate::cluster::node::{LeaderView, ProcessState, Storm};
 use crate::foreign;
 use crate::random::Random;
-use crate::tally::{Fault, Notable};
+use crate::tally::{Fault, Event};
 use crate::world::World;
 
-/// Puts in faults until the run is calm.
+/// Injects faults until the cluster is healed.
 pub(crate) async fn inject(world: Rc<World>, mut random: Random) {
-    // Those that come with a request, and those that a client's own script draws, are not among these.
+    // Per-request faults and faults that a client's script triggers are injected elsewhere.
     let timed = |fault: &Fault| {
         !matches!(
             fault,
             Fault::LostRequest
-                | Fault::LostAnswer
+                | Fault::LostResponse
                 | Fault::LateExecution
                 | Fault::LostForward
                 | Fault::Duplicate
                 | Fault::DuplicateAnswered
                 | Fault::TruncatedBody
                 | Fault::Cancelled
-                | Fault::OutsideFails
+                | Fault::ExternalFailure
                 | Fault::Restart
                 | Fault::Resume
         )
@@ -33,41 +33,41 @@ pub(crate) async fn inject(world: Rc<World>, mut random: Random) {
     loop {
         let pause = random.millis(50, world.profile.fault_pause);
         world.clock.sleep(pause).await;
-        if world.calm.get() {
+        if world.healed.get() {
             return;
         }
-        let Some(fault) = random.weighted(all.iter().map(weight)).and_then(|place| all.get(place)) else { return };
-        put_in(&world, &mut random, *fault).await;
+        let Some(fault) = random.weighted(all.iter().map(weight)).and_then(|i| all.get(i)) else { return };
+        inject_one(&world, &mut random, *fault).await;
     }
 }
 
-async fn put_in(world: &Rc<World>, random: &mut Random, fault: Fault) {
+async fn inject_one(world: &Rc<World>, random: &mut Random, fault: Fault) {
     let (count, leader) = {
         let cluster = world.cluster.borrow();
         (cluster.nodes.len(), cluster.leader)
     };
-    // The leader is where it hurts most.
-    let place = leader.filter(|_| random.chance(0.5)).unwrap_or_else(|| random.place(count));
+    // Favour the leader, where faults do the most damage.
+    let node_id = leader.filter(|_| random.chance(0.5)).unwrap_or_else(|| random.index(count));
     let brief = random.millis(200, 6000);
     match fault {
-        Fault::Crash => begin(world, fault, place, brief, crash, World::start),
+        Fault::Crash => begin(world, fault, node_id, brief, crash, World::start),
         Fault::CrashAtCommit => {
-            change(world, leader.unwrap_or(place), |node| node.dies_at_commit = true);
+            change(world, leader.unwrap_or(node_id), |node| node.dies_at_commit = true);
         }
         Fault::NodePartition => {
-            let passes_on = random.chance(0.3);
-            begin(world, fault, place, brief, move |world, place| isolate(world, place, passes_on), join);
+            let forwards = random.chance(0.3);
+            begin(world, fault, node_id, brief, move |world, node_id| isolate(world, node_id, forwards), join);
         }
-        Fault::ClientPartition => cut_off_clients(world, place, brief),
+        Fault::ClientPartition => cut_off_clients(world, node_id, brief),
         Fault::SlowLink => {
             let slow = random.millis(20, 3000);
-            let end = |world: &World, place| change(world, place, |node| node.slow = Duration::ZERO);
-            begin(world, fault, place, brief, move |world, place| change(world, place, |n| n.slow = slow), end);
+            let end = |world: &World, node_id| change(world, node_id, |node| node.slow = Duration::ZERO);
+            begin(world, fault, node_id, brief, move |world, node_id| change(world, node_id, |n| n.slow = slow), end);
         }
         Fault::SlowReplication => {
             let lag = random.millis(300, 4000);
-            let end = |world: &World, place| change(world, place, |node| node.lag = Duration::from_millis(80));
-            begin(world, fault, place, brief, move |world, place| change(world, place, |n| n.lag = lag), end);
+            let end = |world: &World, node_id| change(world, node_id, |node| node.lag = Duration::from_millis(80));
+            begin(world, fault, node_id, brief, move |world, node_id| change(world, node_id, |n| n.lag = lag), end);
         }
         Fault::StepDown => {
             world.fault(fault);
@@ -75,13 +75,13 @@ async fn put_in(world: &Rc<World>, random: &mut Random, fault: Fault) {
         }
         Fault::Freeze => {
             let long = random.millis(500, 14_000);
-            let start = |world: &Rc<World>, place| freeze(world, place, (5000, 9000));
-            begin(world, fault, place, long, start, |world, place| resume(world, place, false));
+            let start = |world: &Rc<World>, node_id| freeze(world, node_id, (5000, 9000));
+            begin(world, fault, node_id, long, start, |world, node_id| resume(world, node_id, false));
         }
-        // Frozen until another leads, and for a while after.
+        // The leader stays frozen until some time after a new one is elected.
         Fault::Deposed => {
             if let Some(leader) = leader {
-                // They find out sooner than usual: clients must be there still when it wakes.
+                // Elect faster than usual, so that clients are still running when the old leader resumes.
                 freeze(world, leader, (800, 2500));
                 let world = world.clone();
                 let more = random.millis(0, 2000);
@@ -89,15 +89,15 @@ async fn put_in(world: &Rc<World>, random: &mut Random, fault: Fault) {
             }
         }
         Fault::Removed => {
-            if Some(place) != leader && world.cluster.borrow().nodes.iter().all(|node| node.member) {
-                begin(world, fault, place, brief * 3, remove, readmit);
+            if Some(node_id) != leader && world.cluster.borrow().nodes.iter().all(|node| node.member) {
+                begin(world, fault, node_id, brief * 3, remove, readmit);
             }
         }
-        Fault::Sealed => begin(world, fault, place, brief, seal, World::start),
-        Fault::LatePolicy | Fault::LateMount if Some(place) != leader => {
+        Fault::Sealed => begin(world, fault, node_id, brief, seal, World::start),
+        Fault::LatePolicy | Fault::LateMount if Some(node_id) != leader => {
             world.fault(fault);
             let until = world.now().saturating_add(random.millis(50, 1200));
-            change(world, place, |node| match fault {
+            change(world, node_id, |node| match fault {
                 Fault::LatePolicy => node.no_policy = until,
                 _ => node.no_mount = until,
             });
@@ -108,14 +108,14 @@ async fn put_in(world: &Rc<World>, random: &mut Random, fault: Fault) {
             let retry_after = random.chance(0.3).then(|| Duration::from_secs(random.between(1, 3)));
             let storm = Storm { until, retry_after, quota: fault == Fault::Quota };
             let everywhere = random.chance(0.5);
-            for node in (0..count).filter(|node| everywhere || *node == place) {
+            for node in (0..count).filter(|node| everywhere || *node == node_id) {
                 change(world, node, |node| node.storm = Some(storm));
             }
         }
         Fault::ClockJump => {
             let mut client_states = world.client_states.borrow_mut();
             let count = client_states.len();
-            if let Some(state) = client_states.get_mut(random.place(count)) {
+            if let Some(state) = client_states.get_mut(random.index(count)) {
                 let jump = i64::try_from(random.between(1, 100_000)).unwrap_or(1);
                 state.clock += if random.chance(0.5) { jump } else { -jump };
                 drop(client_states);
@@ -126,7 +126,7 @@ async fn put_in(world: &Rc<World>, random: &mut Random, fault: Fault) {
             let mut client_states = world.client_states.borrow_mut();
             let alive: Vec<_> =
                 (0..client_states.len()).filter(|i| client_states.get(*i).is_some_and(|state| !state.dead)).collect();
-            if let Some(state) = random.pick(&alive).and_then(|place| client_states.get_mut(*place)) {
+            if let Some(state) = random.pick(&alive).and_then(|i| client_states.get_mut(*i)) {
                 state.dead = true;
                 drop(client_states);
                 world.fault(fault);
@@ -137,54 +137,54 @@ async fn put_in(world: &Rc<World>, random: &mut Random, fault: Fault) {
     }
 }
 
-/// Begins a fault at a node, and mends it after a while.
+/// Starts a fault at a node and repairs it after `length`.
 fn begin(
     world: &Rc<World>,
     fault: Fault,
-    place: usize,
+    node_id: usize,
     length: Duration,
     start: impl FnOnce(&Rc<World>, usize),
-    mend: impl FnOnce(&World, usize) + 'static,
+    repair: impl FnOnce(&World, usize) + 'static,
 ) {
     world.fault(fault);
-    world.trace(|| format!("FAULT {} at node {} for {} ms", fault.as_str(), place + 1, length.as_millis()));
-    start(world, place);
+    world.trace(|| format!("FAULT {} at node {} for {} ms", fault.as_str(), node_id + 1, length.as_millis()));
+    start(world, node_id);
     let later = world.clone();
     world.executor.spawn(async move {
         later.clock.sleep(length).await;
-        mend(&later, place);
-        let mended = match fault {
+        repair(&later, node_id);
+        let recovery = match fault {
             Fault::Crash => Some(Fault::Restart),
             Fault::Freeze => Some(Fault::Resume),
             _ => None,
         };
-        mended.into_iter().for_each(|fault| later.fault(fault));
+        recovery.into_iter().for_each(|fault| later.fault(fault));
     });
 }
 
-fn change(world: &World, place: usize, change: impl FnOnce(&mut crate::cluster::node::Node)) {
-    if let Some(node) = world.cluster.borrow_mut().nodes.get_mut(place) {
+fn change(world: &World, node_id: usize, change: impl FnOnce(&mut crate::cluster::node::Node)) {
+    if let Some(node) = world.cluster.borrow_mut().nodes.get_mut(node_id) {
         change(node);
     }
 }
 
-/// Cuts a node off from the clients for so long.
-fn cut_off_clients(world: &Rc<World>, place: usize, length: Duration) {
-    let start = |world: &Rc<World>, place| change(world, place, |node| node.unreachable = true);
-    let mend = |world: &World, place| change(world, place, |node| node.unreachable = false);
-    begin(world, Fault::ClientPartition, place, length, start, mend);
+/// Partitions a node from the clients for `length`.
+fn cut_off_clients(world: &Rc<World>, node_id: usize, length: Duration) {
+    let start = |world: &Rc<World>, node_id| change(world, node_id, |node| node.unreachable = true);
+    let repair = |world: &World, node_id| change(world, node_id, |node| node.unreachable = false);
+    begin(world, Fault::ClientPartition, node_id, length, start, repair);
 }
 
-/// Ends a node's process, and lets the others elect where it led.
-pub(crate) fn crash(world: &Rc<World>, place: usize) {
-    let led = world.cluster.borrow().leader == Some(place);
-    world.crash(place);
+/// Crashes a node, and triggers an election if it was the leader.
+pub(crate) fn crash(world: &Rc<World>, node_id: usize) {
+    let led = world.cluster.borrow().leader == Some(node_id);
+    world.crash(node_id);
     if led {
         after_leader(world, (1000, 12_000));
     }
 }
 
-/// The leader is gone: the others notice after a while, and elect after some more.
+/// Schedules the other nodes to notice that the leader is gone and, later, to elect a new one.
 fn after_leader(world: &Rc<World>, (least, most): (u64, u64)) {
     let later = world.clone();
     world.executor.spawn(async move {
@@ -199,8 +199,8 @@ fn after_leader(world: &Rc<World>, (least, most): (u64, u64)) {
             let now = later.now();
             let winner = later.cluster.borrow_mut().elect(now);
             if let Some(winner) = winner {
-                later.note(Notable::Elected);
-                later.trace(|| format!("node {} leads", winner + 1));
+                later.note(Event::Elected);
+                later.trace(|| format!("node {} is elected leader", winner + 1));
                 return;
             }
         }
@@ -213,7 +213,7 @@ fn step_down(world: &Rc<World>) {
     let Some(leader) = cluster.leader else { return };
     cluster.depose(now);
     if let Some(node) = cluster.nodes.get_mut(leader) {
-        node.belief = Belief::Alone;
+        node.view = LeaderView::NoLeader;
         node.linked = now;
     }
     drop(cluster);
@@ -221,22 +221,22 @@ fn step_down(world: &Rc<World>) {
     after_leader(world, (600, 2800));
 }
 
-/// Cuts a node off from the others. A leader gives up after a second without them.
-fn isolate(world: &Rc<World>, place: usize, passes_on: bool) {
+/// Partitions a node from its peers. An isolated leader steps down after about a second.
+fn isolate(world: &Rc<World>, node_id: usize, forwards: bool) {
     let now = world.now();
-    world.cluster.borrow_mut().catch_up(place, now);
-    change(world, place, |node| (node.isolated, node.passes_on) = (true, passes_on));
+    world.cluster.borrow_mut().catch_up(node_id, now);
+    change(world, node_id, |node| (node.isolated, node.forwards) = (true, forwards));
     let later = world.clone();
     world.executor.spawn(async move {
         later.pause(500, 2000).await;
         let now = later.now();
         let mut cluster = later.cluster.borrow_mut();
-        if cluster.node(place).is_none_or(|node| !node.isolated) {
+        if cluster.node(node_id).is_none_or(|node| !node.isolated) {
             return;
         }
-        let led = cluster.depose_if_leader(place, now);
-        if let Some(node) = cluster.nodes.get_mut(place) {
-            node.belief = Belief::Alone;
+        let led = cluster.depose_if_leader(node_id, now);
+        if let Some(node) = cluster.nodes.get_mut(node_id) {
+            node.view = LeaderView::NoLeader;
         }
         drop(cluster);
         if led {
@@ -245,30 +245,30 @@ fn isolate(world: &Rc<World>, place: usize, passes_on: bool) {
     });
 }
 
-fn join(world: &World, place: usize) {
+fn join(world: &World, node_id: usize) {
     let now = world.now();
-    change(world, place, |node| (node.isolated, node.passes_on) = (false, false));
+    change(world, node_id, |node| (node.isolated, node.forwards) = (false, false));
     let mut cluster = world.cluster.borrow_mut();
-    if cluster.node(place).is_some_and(|node| node.power == Power::Up) {
-        cluster.link(place, now);
+    if cluster.node(node_id).is_some_and(|node| node.process == ProcessState::Up) {
+        cluster.link(node_id, now);
     }
 }
 
-/// Stops a node's process. The others elect another where it led and stays away for long enough.
-fn freeze(world: &Rc<World>, place: usize, (least, most): (u64, u64)) {
+/// Pauses a node's process. If it is the leader and stays paused long enough, the others elect a new one.
+fn freeze(world: &Rc<World>, node_id: usize, (least, most): (u64, u64)) {
     let now = world.now();
-    world.cluster.borrow_mut().catch_up(place, now);
-    if world.cluster.borrow().node(place).is_none_or(|node| node.power != Power::Up) {
+    world.cluster.borrow_mut().catch_up(node_id, now);
+    if world.cluster.borrow().node(node_id).is_none_or(|node| node.process != ProcessState::Up) {
         return;
     }
-    change(world, place, |node| node.power = Power::Frozen);
+    change(world, node_id, |node| node.process = ProcessState::Frozen);
     let later = world.clone();
     world.executor.spawn(async move {
         later.pause(least, most).await;
         let now = later.now();
         let mut cluster = later.cluster.borrow_mut();
-        let away = cluster.node(place).is_some_and(|node| node.power == Power::Frozen);
-        if away && cluster.leader == Some(place) && cluster.has_quorum() {
+        let away = cluster.node(node_id).is_some_and(|node| node.process == ProcessState::Frozen);
+        if away && cluster.leader == Some(node_id) && cluster.has_quorum() {
             cluster.depose(now);
             cluster.notice_absence();
             drop(cluster);
@@ -277,50 +277,50 @@ fn freeze(world: &Rc<World>, place: usize, (least, most): (u64, u64)) {
     });
 }
 
-/// A frozen node goes on. One that led and was replaced may not notice.
-fn resume(world: &World, place: usize, stubborn: bool) {
+/// Resumes a frozen node. A leader that was replaced in the meantime may not notice.
+fn resume(world: &World, node_id: usize, stubborn: bool) {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();
-    if cluster.node(place).is_none_or(|node| node.power != Power::Frozen) {
+    if cluster.node(node_id).is_none_or(|node| node.process != ProcessState::Frozen) {
         return;
     }
-    let replaced = cluster.leader != Some(place);
-    let led = cluster.node(place).is_some_and(|node| node.belief == Belief::Leads);
-    if let Some(node) = cluster.nodes.get_mut(place) {
-        node.power = Power::Up;
+    let replaced = cluster.leader != Some(node_id);
+    let led = cluster.node(node_id).is_some_and(|node| node.view == LeaderView::Leads);
+    if let Some(node) = cluster.nodes.get_mut(node_id) {
+        node.process = ProcessState::Up;
     }
-    // One at a time: it is rare enough on real clusters.
-    let another = (0..cluster.nodes.len()).any(|other| other != place && cluster.is_deposed(other));
+    // Allow only one deposed leader at a time; even one is rare on real clusters.
+    let another = (0..cluster.nodes.len()).any(|other| other != node_id && cluster.is_deposed(other));
     let notices = another || (!stubborn && world.draw(|random| random.chance(0.74)));
     if !(replaced && led) || notices {
-        cluster.link(place, now);
+        cluster.link(node_id, now);
     } else {
         drop(cluster);
         world.fault(Fault::Deposed);
-        world.trace(|| format!("node {} still believes that it leads", place + 1));
+        world.trace(|| format!("node {} still believes it is the leader", node_id + 1));
     }
 }
 
-async fn depose(world: &Rc<World>, place: usize, more: Duration) {
-    world.trace(|| format!("FAULT node {} is frozen until another leads", place + 1));
+async fn depose(world: &Rc<World>, node_id: usize, more: Duration) {
+    world.trace(|| format!("FAULT node {} is frozen until a new leader is elected", node_id + 1));
     for _ in 0..100 {
         world.clock.sleep(Duration::from_millis(200)).await;
         let leader = world.cluster.borrow().leader;
-        if world.calm.get() || leader.is_some_and(|leader| leader != place) {
+        if world.healed.get() || leader.is_some_and(|leader| leader != node_id) {
             break;
         }
     }
-    // What the sleeper holds gets old, and not only where the clients themselves see to it.
+    // Make the frozen node's state stale even if the clients write nothing.
     let mut random = world.draw(Random::fork);
-    let writes = if world.calm.get() { 0 } else { world.profile.keys * 2 };
+    let writes = if world.healed.get() { 0 } else { world.profile.keys * 2 };
     for _ in 0..writes {
         foreign::act(world, &mut random, Fault::ForeignWrite);
     }
     world.clock.sleep(more).await;
-    resume(world, place, true);
-    // Clients turn to it where they can't reach the others for a while.
-    let others: Vec<_> = (0..world.cluster.borrow().nodes.len()).filter(|other| *other != place).collect();
-    if world.calm.get() || !world.draw(|random| random.chance(0.5)) {
+    resume(world, node_id, true);
+    // Briefly partition the other nodes, so that clients fail over to the deposed leader.
+    let others: Vec<_> = (0..world.cluster.borrow().nodes.len()).filter(|other| *other != node_id).collect();
+    if world.healed.get() || !world.draw(|random| random.chance(0.5)) {
         return;
     }
     for other in others {
@@ -329,24 +329,24 @@ async fn depose(world: &Rc<World>, place: usize, more: Duration) {
     }
 }
 
-fn remove(world: &Rc<World>, place: usize) {
+fn remove(world: &Rc<World>, node_id: usize) {
     let now = world.now();
-    world.cluster.borrow_mut().catch_up(place, now);
-    change(world, place, |node| (node.member, node.passes_on) = (false, true));
+    world.cluster.borrow_mut().catch_up(node_id, now);
+    change(world, node_id, |node| (node.member, node.forwards) = (false, true));
 }
 
-fn readmit(world: &World, place: usize) {
-    change(world, place, |node| node.member = true);
-    join(world, place);
+fn readmit(world: &World, node_id: usize) {
+    change(world, node_id, |node| node.member = true);
+    join(world, node_id);
 }
 
-fn seal(world: &Rc<World>, place: usize) {
+fn seal(world: &Rc<World>, node_id: usize) {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();
-    cluster.catch_up(place, now);
-    let led = cluster.depose_if_leader(place, now);
-    if let Some(node) = cluster.nodes.get_mut(place) {
-        (node.sealed, node.belief) = (true, Belief::Alone);
+    cluster.catch_up(node_id, now);
+    let led = cluster.depose_if_leader(node_id, now);
+    if let Some(node) = cluster.nodes.get_mut(node_id) {
+        (node.sealed, node.view) = (true, LeaderView::NoLeader);
     }
     drop(cluster);
     if led {
@@ -354,31 +354,31 @@ fn seal(world: &Rc<World>, place: usize) {
     }
 }
 
-/// Ends all faults: every node runs, is a member, and follows the one leader.
+/// Clears all faults, so that every node is a running member and follows a single leader.
 pub(crate) fn heal(world: &Rc<World>) {
     let now = world.now();
-    world.calm.set(true);
+    world.healed.set(true);
     let mut cluster = world.cluster.borrow_mut();
-    let places = 0..cluster.nodes.len();
+    let node_ids = 0..cluster.nodes.len();
     let leader = cluster.leader;
-    for place in places.clone() {
-        cluster.catch_up(place, now);
-        if let Some(node) = cluster.nodes.get_mut(place) {
-            // A leader that was deposed does not notice by itself: it is started again.
-            let deposed = node.belief == Belief::Leads && leader != Some(place);
-            if node.power == Power::Down || node.sealed || deposed {
+    for node_id in node_ids.clone() {
+        cluster.catch_up(node_id, now);
+        if let Some(node) = cluster.nodes.get_mut(node_id) {
+            // A deposed leader never notices by itself, so restart it.
+            let deposed = node.view == LeaderView::Leads && leader != Some(node_id);
+            if node.process == ProcessState::Down || node.sealed || deposed {
                 node.starts += 1;
-                node.belief = Belief::Alone;
+                node.view = LeaderView::NoLeader;
             }
-            let mut fresh = crate::cluster::node::Node::new(node.belief, node.lag.min(Duration::from_millis(120)));
+            let mut fresh = crate::cluster::node::Node::new(node.view, node.lag.min(Duration::from_millis(120)));
             (fresh.starts, fresh.applied) = (node.starts, node.applied);
             *node = fresh;
         }
     }
-    places.for_each(|place| cluster.link(place, now));
+    node_ids.for_each(|node_id| cluster.link(node_id, now));
     if cluster.leader.is_none() {
         cluster.elect(now);
     }
     drop(cluster);
-    world.trace(|| "everything is mended".to_owned());
+    world.trace(|| "all faults are healed".to_owned());
 }

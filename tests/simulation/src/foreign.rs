@@ -1,5 +1,5 @@
-//! Another client, which is not ours and speaks to the leader directly: what it does to keys is what
-//! ours must cope with.
+//! A third-party client that talks directly to the leader. The clients under test must cope with its
+//! changes.
 
 use baokit_devserver::model::Request;
 
@@ -9,9 +9,9 @@ use crate::random::Random;
 use crate::tally::Fault;
 use crate::world::World;
 
-/// Does one thing to one key, where there is a leader to do it.
+/// Applies `fault` to a random key, if there is a leader that can commit.
 pub(crate) fn act(world: &World, random: &mut Random, fault: Fault) {
-    let key = random.place(world.profile.keys);
+    let key = random.index(world.profile.keys);
     let number = random.below(1_000_000);
     let write = |part: &str, body: String| Request::new("POST", path(part, key)).token(ROOT).body(body);
     let value = format!(r#"{{"data":{{"w":"foreign-{number}"}}}}"#);
@@ -32,7 +32,7 @@ pub(crate) fn act(world: &World, random: &mut Random, fault: Fault) {
         Fault::ForeignRestore => return restore(world, random),
         _ => return,
     };
-    if requests.into_iter().filter(|request| carry_out(world, request)).count() > 0 {
+    if requests.into_iter().filter(|request| execute(world, request)).count() > 0 {
         world.fault(fault);
     }
 }
@@ -41,16 +41,16 @@ fn path(part: &str, key: usize) -> String {
     format!("/v1/secret/{part}/key-{key}")
 }
 
-fn carry_out(world: &World, request: &Request) -> bool {
+fn execute(world: &World, request: &Request) -> bool {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();
     if cluster.leader.is_none_or(|leader| !cluster.commits(leader)) {
         return false;
     }
-    let answer = cluster.execute(now, request, None);
+    let response = cluster.execute(now, request, None);
     drop(cluster);
-    world.trace(|| format!("FOREIGN {} {} {}", request.method, request.target, answer.status));
-    (200..300).contains(&answer.status)
+    world.trace(|| format!("FOREIGN {} {} {}", request.method, request.target, response.status));
+    (200..300).contains(&response.status)
 }
 
 fn newest(world: &World, key: usize) -> u64 {
@@ -77,7 +77,7 @@ fn restore(world: &World, random: &mut Random) {
     }
 }
 
-/// Revokes one of the clients' tokens; that of log-ins, as a rule, since another can be had then.
+/// Revokes a client token. Usually picks one from a login, since the client can replace those.
 pub(crate) fn revoke(world: &World, random: &mut Random) {
     let logged_in = |effect: &Effect| match effect {
         Effect::LoggedIn { token } => Some(token.clone()),
@@ -90,7 +90,7 @@ pub(crate) fn revoke(world: &World, random: &mut Random) {
     }
     let Some(token) = random.pick(&tokens) else { return };
     let body = format!(r#"{{"token":"{token}"}}"#);
-    if carry_out(world, &Request::new("POST", "/v1/auth/token/revoke").token(ROOT).body(body)) {
+    if execute(world, &Request::new("POST", "/v1/auth/token/revoke").token(ROOT).body(body)) {
         world.fault(Fault::TokenRevoked);
     }
 }

@@ -1,5 +1,5 @@
-//! Everything that clients did: each operation with its start, end and result, each request that went
-//! out for it, and what is wrong beyond doubt while it happens.
+//! The client history: each operation with its start, end and outcome, the requests it sent, and the
+//! violations detected during the run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use serde_json::Value;
 use crate::cluster::effect::Record;
 use crate::rotations::Recorded;
 
-/// A request that a client sent, by its number.
+/// Identifies a request that a client sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SendId(pub(crate) usize);
 
-/// An operation, by its number.
+/// Identifies an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct OpId(pub(crate) usize);
 
-/// A client from its making to its end: one that was made anew after a crash is another.
+/// Identifies a client instance. A client that is recreated after a crash gets a new ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ClientId(pub(crate) usize);
 
@@ -25,44 +25,44 @@ pub(crate) struct ClientId(pub(crate) usize);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Transfer {
     pub(crate) from: String,
-    /// The version of the source; the newest where none is named.
+    /// The source version, or `None` for the latest.
     pub(crate) pin: Option<u64>,
     pub(crate) overwrite: bool,
     pub(crate) moves: bool,
 }
 
 impl Transfer {
-    /// The read of the source that it begins with.
-    pub(crate) fn look(&self) -> Kind {
+    /// Returns the read of the source that the transfer starts with.
+    pub(crate) fn source_read(&self) -> Kind {
         self.pin.map_or(Kind::Read, Kind::ReadPinned)
     }
 }
 
-/// What an operation asks for.
+/// The type of an operation and its arguments.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Kind {
     Read,
-    /// One version.
+    /// Reads a specific version.
     ReadPinned(u64),
-    /// By URI, the whole secret.
+    /// Writes a whole secret by URI.
     Write,
-    /// By URI, one key of it.
+    /// Writes one field of a secret by URI.
     WriteFragment,
-    /// By mount and path.
+    /// Writes a secret by mount and path.
     Put {
         cas: Option<u64>,
     },
-    /// The short form: one read and one write.
+    /// A simple rotation: one read and one write.
     Rotate,
-    /// By intent, write and end.
+    /// A recorded rotation: records the intent, writes, then records completion.
     Recorded(Recorded),
-    /// The newest version.
+    /// Deletes the latest version.
     Delete,
     DeleteVersions(Vec<u64>),
     Versions,
     LookupSelf,
     Transfer(Transfer),
-    /// For so long; until everything has come to rest where nothing is said.
+    /// Watches for `lasts`, or until the end of the run if that is `None`.
     Watch {
         every: Duration,
         lasts: Option<Duration>,
@@ -70,7 +70,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Whether it makes a version.
+    /// Returns `true` if the operation creates a version.
     pub(crate) fn writes(&self) -> bool {
         matches!(self, Self::Write | Self::WriteFragment | Self::Put { .. } | Self::Rotate | Self::Transfer(_))
     }
@@ -80,8 +80,8 @@ impl Kind {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Outcome {
     Running,
-    /// Its caller dropped it, or crashed.
-    Cut,
+    /// The caller dropped the future or crashed.
+    Cancelled,
     Read {
         version: u64,
         value: Value,
@@ -92,13 +92,13 @@ pub(crate) enum Outcome {
     Versions {
         current: u64,
     },
-    /// By a copy or a move: the version that was copied, the one that was there, the one that was made.
+    /// A copy or move succeeded: the source version, and the destination's old and new versions.
     Copied {
         source: u64,
         old: u64,
         new: u64,
     },
-    /// By a recorded rotation: its operation id, what it made, and whether it was recorded.
+    /// A recorded rotation succeeded: its operation ID, old and new versions, and whether the record was stored.
     Rotated {
         id: String,
         old: u64,
@@ -106,32 +106,32 @@ pub(crate) enum Outcome {
         is_recorded: bool,
     },
     Done,
-    /// With this code and text.
+    /// The error code and message.
     Failed(&'static str, String),
 }
 
-/// One operation.
+/// A client operation.
 #[derive(Clone, Debug)]
 pub(crate) struct Operation {
     pub(crate) client: ClientId,
     pub(crate) kind: Kind,
     pub(crate) key: String,
-    /// What it writes contains this text, and nothing else does but for copies of it.
+    /// A unique marker in the written value. Only copies of that value share it.
     pub(crate) mark: String,
     pub(crate) start: Duration,
     pub(crate) end: Option<Duration>,
-    /// The lengths of the log at these moments.
+    /// The log lengths at `start` and `end`.
     pub(crate) start_length: usize,
     pub(crate) end_length: usize,
-    /// How long it may take.
+    /// The maximum allowed duration.
     pub(crate) limit: Duration,
-    /// Whether it ran after everything was mended, and how many reads of the same key had done so before.
+    /// For an operation that runs after healing, the number of earlier such reads of the key.
     pub(crate) fresh: Option<usize>,
     pub(crate) outcome: Outcome,
 }
 
 impl Operation {
-    /// The code of its error.
+    /// Returns the error code, if the operation failed.
     pub(crate) fn code(&self) -> Option<&'static str> {
         match self.outcome {
             Outcome::Failed(code, _) => Some(code),
@@ -140,57 +140,57 @@ impl Operation {
     }
 }
 
-/// One request.
+/// A request that a client sent.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sent {
     pub(crate) op: Option<OpId>,
     pub(crate) cas: Option<u64>,
-    /// Whether it is about the token: a log-in, a renewal.
+    /// Whether this is a token request, such as a login or renewal.
     pub(crate) of_token: bool,
-    /// The node that it names; none where that is the load balancer.
+    /// The target node, or `None` for the load balancer.
     pub(crate) node: Option<usize>,
-    /// The record of a rotation that it brings.
+    /// The rotation record in the body, if any.
     pub(crate) record: Option<Record>,
-    /// Whether it was said to lack a right.
+    /// Whether it was denied for lack of permission.
     pub(crate) refused: bool,
-    /// What it asks for: method and target.
-    pub(crate) asks: String,
-    /// When it was sent, and the length of the log then.
+    /// The method and target.
+    pub(crate) request_line: String,
+    /// When it was sent, and the log length at that time.
     pub(crate) at: Duration,
     pub(crate) length: usize,
 }
 
-/// A version that a watcher was told of.
+/// A version delivered to a watcher.
 #[derive(Clone, Debug)]
-pub(crate) struct ToldVersion {
+pub(crate) struct Notification {
     pub(crate) op: OpId,
     pub(crate) version: u64,
-    /// When that was written, by the log's clock.
+    /// When the version was written, in simulation time.
     pub(crate) created: Duration,
-    /// When the watcher had asked, and when it was told.
+    /// When the watcher requested it and when it was delivered.
     pub(crate) asked: Duration,
     pub(crate) at: Duration,
-    /// The length of the log when it was told.
+    /// The log length at delivery.
     pub(crate) length: usize,
 }
 
-/// What must never happen, by name; see [`crate::checker`] for the table.
+/// The invariants, named after their violations. See [`crate::checker`] for descriptions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Invariant {
     AcknowledgedWriteLost,
-    VersionMadeTwice,
+    DuplicateVersion,
     StaleRead,
     StaleAfterDelete,
     BehindIndex,
     UncommittedRead,
-    ServedAnother,
+    CrossPartitionRead,
     FalseConflict,
     FailedButExecuted,
     DeletedTwice,
     LateDelete,
     FalseRefusal,
-    TwoLogIns,
-    NeedlessLogIn,
+    ConcurrentLogins,
+    NeedlessLogin,
     StepAfterDone,
     LateEnd,
     WaitPastDeadline,
@@ -204,18 +204,18 @@ pub(crate) enum Invariant {
     RotationForgotten,
     FalseBusy,
     NeverFinished,
-    OutsideDiffers,
+    ExternalMismatch,
     CopiedOther,
     Overwrote,
     MoveLost,
     MoveKept,
     WentBack,
     GaveUp,
-    NeverTold,
-    TooManyLooks,
+    MissedUpdate,
+    TooManyPolls,
 }
 
-/// One breach.
+/// A violation of an invariant.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Violation {
     pub(crate) invariant: Invariant,
@@ -227,10 +227,10 @@ pub(crate) struct History {
     pub(crate) operations: Vec<Operation>,
     pub(crate) sent: Vec<Sent>,
     pub(crate) violations: Vec<Violation>,
-    /// For which partition an operation read that a cache may have answered, by the operation's number.
+    /// The cache partition of each read that may have been served from a cache, by operation ID.
     pub(crate) partitions: BTreeMap<usize, u64>,
-    /// What watchers were told, in this order.
-    pub(crate) told: Vec<ToldVersion>,
+    /// Watch notifications, in delivery order.
+    pub(crate) notified: Vec<Notification>,
 }
 
 impl History {
@@ -243,7 +243,7 @@ impl History {
         self.operations.get(id.0)
     }
 
-    /// The first end stays.
+    /// Records an operation's outcome, unless it has already ended.
     pub(crate) fn end(&mut self, id: OpId, at: Duration, length: usize, outcome: Outcome) {
         if let Some(operation) = self.operations.get_mut(id.0).filter(|operation| operation.end.is_none()) {
             operation.end = Some(at);
@@ -257,12 +257,12 @@ impl History {
         SendId(self.sent.len() - 1)
     }
 
-    /// The operation that a request went out for.
+    /// Returns the operation that sent a request.
     pub(crate) fn operation_of(&self, send: SendId) -> Option<OpId> {
         self.sent.get(send.0)?.op
     }
 
-    /// The recorded rotations of a key, by their calls.
+    /// Returns each call of a recorded rotation on `key`, with its outcome.
     pub(crate) fn rotations<'a>(&'a self, key: &'a str) -> impl Iterator<Item = (&'a Recorded, &'a Outcome)> {
         let of_key = self.operations.iter().filter(move |op| op.key == key);
         of_key.filter_map(|op| match &op.kind {

@@ -1,19 +1,19 @@
-//! A deterministic simulator: clients of baokit-core on virtual time, a cluster of dev server models
-//! that fails in every way that was measured on real ones, and a checker of everything that happened.
+//! A deterministic simulator. It runs baokit-core clients in virtual time against a cluster of dev server
+//! models, injects every failure measured on real clusters, and checks the resulting history.
 //!
-//! One seed is one run. The same seed gives the same run, byte for byte, on every machine.
+//! A seed produces the same run, byte for byte, on every machine.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | `random`, `profile` | random numbers, and the kind of run that a seed makes |
-//! | `cluster` | nodes, their log and their leader, and what each does with a request |
-//! | `network` | the host that core runs on, and what can happen to a request on its way |
-//! | `faults`, `foreign` | what is done to the cluster, and to the keys by another client |
-//! | `workload`, `operations`, `rotations`, `watches` | what the clients do |
-//! | `history`, `tally` | what happened, and how often |
-//! | `checker` | whether it may happen: the table of invariants |
-//! | `run` | one seed from its beginning to its verdict |
-//! | `campaign`, `command` | many seeds, and the command line |
+//! | `random`, `profile` | random numbers, and the run parameters derived from a seed |
+//! | `cluster` | nodes, the log, leadership and request handling |
+//! | `network` | the host that core runs on, and network faults |
+//! | `faults`, `foreign` | cluster faults, and changes by a third-party client |
+//! | `workload`, `operations`, `rotations`, `watches` | client behaviour |
+//! | `history`, `tally` | recorded operations and event counts |
+//! | `checker` | the invariants and their checks |
+//! | `run` | running and checking one seed |
+//! | `campaign`, `command` | running many seeds, and the command line |
 
 mod campaign;
 mod checker;

@@ -1,5 +1,5 @@
-//! Between clients and nodes: the host that core runs on, and everything that can happen to a request
-//! on its way there and back.
+//! The simulated network: the host that core runs on, and the faults that affect requests and responses
+//! in transit.
 
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -14,20 +14,20 @@ use zeroize::Zeroizing;
 
 use crate::cluster::answers;
 use crate::cluster::effect::Record;
-use crate::cluster::node::{Power, address};
+use crate::cluster::node::{ProcessState, address};
 use crate::cluster::serve::{Inbound, Reply, serve};
 use crate::history::{ClientId, Invariant, Sent};
 use crate::random::Random;
-use crate::tally::{Fault, Notable};
+use crate::tally::{Fault, Event};
 use crate::world::World;
 
 /// The address of the load balancer.
 pub(crate) const BALANCER: &str = "https://balancer.test:8200";
 
-/// How much later than promised something may happen: work takes no time here, and polls are rounded.
+/// The tolerance for deadline checks. Computation takes no virtual time, but polling intervals are rounded.
 pub(crate) const SLACK: Duration = Duration::from_millis(50);
 
-/// What core runs on: virtual clocks, a seeded source, the simulated network.
+/// A [`Host`] with virtual clocks, seeded randomness and the simulated network.
 pub(crate) struct SimulatedHost {
     world: Rc<World>,
     client: ClientId,
@@ -80,18 +80,18 @@ impl Host for SimulatedHost {
     }
 }
 
-/// How an answer begins that does not know the token.
-const DEAD: &[u8] = br#"{"errors":["permission denied"]}"#;
+/// The start of the response body for an unknown, expired or revoked token.
+const INVALID_TOKEN: &[u8] = br#"{"errors":["permission denied"]}"#;
 
-/// What happens to one request.
+/// How the network delivers a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delivery {
     Arrives,
     LostRequest,
-    LostAnswer,
+    LostResponse,
     Late,
     Twice,
-    /// As a proxy does that tries again by itself.
+    /// Delivered twice with only the second response returned, as when a proxy retries.
     TwiceAnswered,
     Truncated,
 }
@@ -104,12 +104,12 @@ impl Delivery {
                 return delivery;
             }
         }
-        if world.calm.get() {
+        if world.healed.get() {
             return Self::Arrives;
         }
         let all = [
             (Fault::LostRequest, Self::LostRequest),
-            (Fault::LostAnswer, Self::LostAnswer),
+            (Fault::LostResponse, Self::LostResponse),
             (Fault::LateExecution, Self::Late),
             (Fault::Duplicate, Self::Twice),
             (Fault::DuplicateAnswered, Self::TwiceAnswered),
@@ -126,12 +126,12 @@ impl Delivery {
     }
 }
 
-/// Counts a log-in as under way, until it is dropped.
+/// A guard that counts a login as in flight until it is dropped.
 pub(crate) struct LoggingIn<'a>(&'a World, ClientId);
 
 impl<'a> LoggingIn<'a> {
     pub(crate) fn begin(world: &'a World, client: ClientId) -> Self {
-        world.note(Notable::LoggedIn);
+        world.note(Event::LoggedIn);
         let others = world.state_of(client, |state| {
             state.logging_in += 1;
             state.logging_in - 1
@@ -139,10 +139,10 @@ impl<'a> LoggingIn<'a> {
         let now = world.now();
         let good = world.state_of(client, |state| state.token.as_ref().is_some_and(|(_, until)| now < *until));
         if good == Some(true) {
-            world.violate(Invariant::NeedlessLogIn, format!("client {} logs in with a good token at hand", client.0));
+            world.violate(Invariant::NeedlessLogin, format!("client {} logs in although its token is valid", client.0));
         }
         if others.is_some_and(|others| others > 0) {
-            world.violate(Invariant::TwoLogIns, format!("client {} logs in while it is logging in", client.0));
+            world.violate(Invariant::ConcurrentLogins, format!("client {} starts a second concurrent login", client.0));
         }
         Self(world, client)
     }
@@ -155,7 +155,7 @@ impl Drop for LoggingIn<'_> {
 }
 
 async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<Response, Failure> {
-    let (place, closes) = (choose(world, client, &request), request.closes_connection());
+    let (node_id, closes) = (choose(world, client, &request), request.closes_connection());
     let target = request.target().to_owned();
     let copy = translate(&request);
     let token = copy.headers.iter().find(|(name, _)| name == "x-vault-token").map(|(_, token)| token.clone());
@@ -166,71 +166,71 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
         op,
         cas,
         of_token: target.starts_with("/v1/auth/"),
-        node: place.filter(|_| request.node().as_str() != BALANCER),
+        node: node_id.filter(|_| request.node().as_str() != BALANCER),
         record: body.as_ref().and_then(Record::in_body),
         refused: false,
-        asks: format!("{} {target}", request.method().as_str()),
+        request_line: format!("{} {target}", request.method().as_str()),
         at: world.now(),
         length: world.log_length(),
     });
     let logging_in = target.ends_with("/login").then(|| LoggingIn::begin(world, client));
-    world.note(Notable::Sent);
+    world.note(Event::Sent);
     world.trace(|| {
-        let to = place.map_or_else(|| "nobody".to_owned(), |place| format!("node {}", place + 1));
+        let to = node_id.map_or_else(|| "no node".to_owned(), |node_id| format!("node {}", node_id + 1));
         let cas = cas.map_or_else(String::new, |cas| format!(" cas={cas}"));
         let op = op.map_or_else(|| "?".to_owned(), |op| op.0.to_string());
         format!("  send {} of op {op} to {to}: {} {target}{cas}", send.0, request.method().as_str())
     });
-    let Some(place) = place else {
+    let Some(node_id) = node_id else {
         world.pause(0, 1).await;
         return Ok(convert(answers::unavailable(None)));
     };
     let sent = world.now();
-    let outcome = travel(world, place, Rc::new(Inbound::new(copy, Some(send)))).await;
+    let outcome = travel(world, node_id, Rc::new(Inbound::new(copy, Some(send)))).await;
     if closes || outcome.is_err() {
         world.state_of(client, |state| state.connection = None);
     }
     match &outcome {
-        Ok(answer) if answer.status == 403 && answer.body.starts_with(DEAD) => {
-            world.note(Notable::TokenDead);
+        Ok(response) if response.status == 403 && response.body.starts_with(INVALID_TOKEN) => {
+            world.note(Event::TokenDead);
             let token = token.as_deref().unwrap_or_default();
             world.state_of(client, |state| state.token.take_if(|(held, _)| held == token));
         }
-        Ok(answer) if answer.status == 403 => {
+        Ok(response) if response.status == 403 => {
             world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.refused = true);
         }
-        Ok(answer) if logging_in.is_some() => {
-            if let Some(lease) = lease(sent, answer) {
+        Ok(response) if logging_in.is_some() => {
+            if let Some(lease) = lease(sent, response) {
                 world.state_of(client, |state| state.token = Some(lease));
             }
         }
         _ => {}
     }
     world.trace(|| match &outcome {
-        Ok(answer) => format!("  send {} answered {}", send.0, shown(answer)),
+        Ok(response) => format!("  send {} returned {}", send.0, summarize(response)),
         Err(failure) => format!("  send {} failed: {:?}", send.0, failure.kind()),
     });
     outcome.map(convert)
 }
 
-/// The token that a log-in's answer holds, and until when it can be used in any case. Its lease may have
-/// begun when the log-in was sent, and in its last third a client may look for another.
-fn lease(sent: Duration, answer: &model::Response) -> Option<(String, Duration)> {
-    let body: serde_json::Value = serde_json::from_slice(&answer.body).ok()?;
+/// Returns the token from a login response and the time until which it is certainly valid. The lease may have
+/// started when the login was sent, and a client may replace the token in the last third of it.
+fn lease(sent: Duration, response: &model::Response) -> Option<(String, Duration)> {
+    let body: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
     let (auth, lease) = (body.get("auth")?, body.pointer("/auth/lease_duration")?.as_u64()?);
     let good = Duration::from_secs(lease).mul_f64(0.6).saturating_sub(Duration::from_secs(1));
     Some((auth.get("client_token")?.as_str()?.to_owned(), sent.saturating_add(good)))
 }
 
-async fn travel(world: &Rc<World>, place: usize, inbound: Rc<Inbound>) -> Result<model::Response, Failure> {
-    let failed = |kind| Err(Failure::new(kind, "as the simulated network wants"));
-    let node = world.cluster.borrow().node(place).map(|node| (node.power, node.unreachable));
+async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Result<model::Response, Failure> {
+    let failed = |kind| Err(Failure::new(kind, "simulated network failure"));
+    let node = world.cluster.borrow().node(node_id).map(|node| (node.process, node.unreachable));
     match node {
-        None | Some((Power::Down, _)) => {
+        None | Some((ProcessState::Down, _)) => {
             world.pause(0, 1).await;
             return failed(FailureKind::Connect);
         }
-        // No connection is made; or one that was open swallows what is sent, and may bring it later.
+        // Either connecting fails, or an open connection swallows the request and may deliver it later.
         Some((_, true)) if world.draw(|random| random.chance(0.5)) => {
             world.clock.sleep(Duration::from_secs(2)).await;
             return failed(FailureKind::Connect);
@@ -238,7 +238,7 @@ async fn travel(world: &Rc<World>, place: usize, inbound: Rc<Inbound>) -> Result
         Some((_, true)) => {
             if world.draw(|random| random.chance(0.3)) {
                 let delay = world.draw(|random| random.millis(3000, 15_000));
-                let late = deliver(world.clone(), place, inbound, delay, Delivery::LostAnswer, Mailbox::new());
+                let late = deliver(world.clone(), node_id, inbound, delay, Delivery::LostResponse, Mailbox::new());
                 world.executor.spawn(async move {
                     late.await;
                 });
@@ -266,80 +266,80 @@ async fn travel(world: &Rc<World>, place: usize, inbound: Rc<Inbound>) -> Result
     };
     let later = world.clone();
     world.executor.spawn(async move {
-        let served = deliver(later.clone(), place, inbound.clone(), delay, delivery, first).await;
-        // Nobody sends again what was refused, or what had nothing to do.
+        let served = deliver(later.clone(), node_id, inbound.clone(), delay, delivery, first).await;
+        // Don't duplicate a request that was rejected or was a no-op.
         let changed = later.cluster.borrow().log.iter().any(|entry| entry.by.is_some() && entry.by == inbound.send);
-        let carried_out = served && (inbound.reads || changed);
-        if carried_out && matches!(delivery, Delivery::Twice | Delivery::TwiceAnswered) {
-            deliver(later, place, inbound, more, delivery, second).await;
+        let executed = served && (inbound.reads || changed);
+        if executed && matches!(delivery, Delivery::Twice | Delivery::TwiceAnswered) {
+            deliver(later, node_id, inbound, more, delivery, second).await;
         }
     });
     if delivery == Delivery::Late && world.draw(|random| random.chance(0.5)) {
-        // The connection breaks, and what was sent is on its way all the same.
+        // The connection breaks, but the request is still delivered.
         world.pause(1, 1500).await;
         return failed(FailureKind::AfterSend);
     }
     mailbox.take().await
 }
 
-/// Brings a request to a node and the answer back. False where it was refused at the door.
+/// Delivers a request to a node and the reply to `mailbox`. Returns `false` if it was rejected unexecuted.
 async fn deliver(
     world: Rc<World>,
-    place: usize,
+    node_id: usize,
     inbound: Rc<Inbound>,
     delay: Duration,
     delivery: Delivery,
     mailbox: Mailbox<Result<model::Response, Failure>>,
 ) -> bool {
     world.clock.sleep(delay).await;
-    let reply = serve(world.clone(), place, inbound, 0).await;
-    let carried_out = match &reply {
-        Reply::Answer(answer) => matches!(answer.status, 200 | 204 | 400 | 404),
+    let reply = serve(world.clone(), node_id, inbound, 0).await;
+    let executed = match &reply {
+        Reply::Response(response) => matches!(response.status, 200 | 204 | 400 | 404),
         Reply::Closed => true,
     };
     world.pause(0, 1).await;
-    if world.cluster.borrow().node(place).is_some_and(|node| node.unreachable) {
-        return carried_out;
+    if world.cluster.borrow().node(node_id).is_some_and(|node| node.unreachable) {
+        return executed;
     }
-    let broken = |kind| Err(Failure::new(kind, "as the simulated network wants"));
+    let broken = |kind| Err(Failure::new(kind, "simulated network failure"));
     let outcome = match (reply, delivery) {
         (Reply::Closed, _) => broken(FailureKind::AfterSend),
-        (Reply::Answer(_), Delivery::LostAnswer) => match world.draw(|random| random.below(3)) {
-            0 => return carried_out,
+        (Reply::Response(_), Delivery::LostResponse) => match world.draw(|random| random.below(3)) {
+            0 => return executed,
             1 => broken(FailureKind::Body),
             _ => broken(FailureKind::AfterSend),
         },
-        (Reply::Answer(mut answer), Delivery::Truncated) if answer.status == 200 => {
+        (Reply::Response(mut response), Delivery::Truncated) if response.status == 200 => {
             if world.draw(|random| random.chance(0.5)) {
                 broken(FailureKind::Body)
             } else {
-                // Cut off by a proxy that sends a length of its own.
-                let length = world.draw(|random| random.place(answer.body.len().saturating_sub(2)));
-                answer.body.truncate(length);
-                Ok(answer)
+                // Truncated by a proxy that sets its own `Content-Length`.
+                let length = world.draw(|random| random.index(response.body.len().saturating_sub(2)));
+                response.body.truncate(length);
+                Ok(response)
             }
         }
-        (Reply::Answer(answer), _) => Ok(answer),
+        (Reply::Response(response), _) => Ok(response),
     };
     mailbox.put(outcome);
-    carried_out
+    executed
 }
 
-/// The node that a request goes to: the one it names; or the one that the load balancer has connected the
-/// client with, which is another one that it believes to be up for each connection.
+/// Returns the node that receives a request: the one in its URL, or the one behind the client's load balancer
+/// connection. The load balancer assigns each new connection to a node that it considers up.
 fn choose(world: &World, client: ClientId, request: &Request) -> Option<usize> {
     let cluster = world.cluster.borrow();
     let named = request.node().as_str();
     if named != BALANCER {
-        return (0..cluster.nodes.len()).find(|place| address(*place) == named);
+        return (0..cluster.nodes.len()).find(|node_id| address(*node_id) == named);
     }
-    let up = |place: &usize| cluster.node(*place).is_some_and(|node| node.power != Power::Down && !node.unreachable);
+    let up = |node_id: &usize| cluster.node(*node_id).is_some_and(|node| node.process != ProcessState::Down && !node.unreachable);
     let kept = world.state_of(client, |state| state.connection).flatten().filter(up);
     let up: Vec<_> = (0..cluster.nodes.len()).filter(up).collect();
-    // Each connection to the next one.
-    let turn = world.turn.get();
+    // Round robin.
+    let turn = world.balanced_connections.get();
     let next = || {
-        world.turn.set(turn.wrapping_add(1));
+        world.balanced_connections.set(turn.wrapping_add(1));
         up.get(turn.checked_rem(up.len())?).copied()
     };
     let chosen = kept.or_else(next);
@@ -350,7 +350,7 @@ fn choose(world: &World, client: ClientId, request: &Request) -> Option<usize> {
 fn translate(request: &Request) -> model::Request {
     let mut copy = model::Request::new(request.method().as_str(), request.target());
     for header in request.headers() {
-        // The rest plays no part in an answer.
+        // The model doesn't use `X-Vault-Request`.
         if header.name() != "x-vault-request" {
             copy = copy.header(header.name(), header.expose());
         }
@@ -361,25 +361,25 @@ fn translate(request: &Request) -> model::Request {
     }
 }
 
-fn convert(answer: model::Response) -> Response {
-    let start = Response::new(answer.status, Zeroizing::new(answer.body));
-    answer.headers.iter().fold(start, |response, (name, value)| response.header(name, value.as_bytes()))
+fn convert(response: model::Response) -> Response {
+    let start = Response::new(response.status, Zeroizing::new(response.body));
+    response.headers.iter().fold(start, |response, (name, value)| response.header(name, value.as_bytes()))
 }
 
-/// An answer in the trace: of a success, what it holds; else what it says.
-fn shown(answer: &model::Response) -> String {
-    let index = answer.headers.iter().find(|(name, _)| name == "X-Vault-Index").and_then(|(_, text)| {
+/// Summarises a response for the trace: its status, index, and data or errors.
+fn summarize(response: &model::Response) -> String {
+    let index = response.headers.iter().find(|(name, _)| name == "X-Vault-Index").and_then(|(_, text)| {
         use base64ct::{Base64, Encoding};
         let value: serde_json::Value = serde_json::from_slice(&Base64::decode_vec(text).ok()?).ok()?;
         Some(format!(" (index {})", value.get("value")?.as_str()?))
     });
-    let body = serde_json::from_slice::<serde_json::Value>(&answer.body).unwrap_or_default();
+    let body = serde_json::from_slice::<serde_json::Value>(&response.body).unwrap_or_default();
     let data = body.get("data").filter(|data| !data.is_null()).or(body.get("errors")).map(ToString::to_string);
     let data: String = data.unwrap_or_default().chars().take(160).collect();
-    format!("{}{} {data}", answer.status, index.unwrap_or_default())
+    format!("{}{} {data}", response.status, index.unwrap_or_default())
 }
 
-/// A place for one value that one task puts down and another waits for.
+/// A one-shot channel between two tasks.
 pub(crate) struct Mailbox<T>(Rc<RefCell<(Option<T>, Option<Waker>)>>);
 
 impl<T> Mailbox<T> {
@@ -387,7 +387,7 @@ impl<T> Mailbox<T> {
         Self(Rc::new(RefCell::new((None, None))))
     }
 
-    /// The first value stays.
+    /// Stores `value`, unless a value is already waiting.
     pub(crate) fn put(&self, value: T) {
         let waker = {
             let mut inner = self.0.borrow_mut();

@@ -1,4 +1,4 @@
-//! The only place that calls the client under test, and the place for what it learns to do.
+//! Runs operations on the client under test. Add new client operations here.
 
 use baokit_core::{Client, Error, Partition, ReadOptions, Secret, SecretValue};
 use serde_json::json;
@@ -10,19 +10,19 @@ use crate::watches::Watcher;
 
 const MOUNT: &str = "secret";
 
-/// What an operation has beside its kind.
+/// An operation's inputs, other than its kind.
 pub(crate) struct Task<'a> {
     pub(crate) key: &'a str,
-    /// What it writes holds this text.
+    /// The marker to include in written values.
     pub(crate) mark: &'a str,
-    /// On whose behalf it reads, where the client has a cache.
+    /// The cache partition to read for, if the client has a cache.
     pub(crate) partition: Option<u64>,
-    pub(crate) outside: Database,
+    pub(crate) external: Database,
     pub(crate) watcher: Watcher,
 }
 
-/// Carries one operation out.
-pub(crate) async fn carry_out(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -> Outcome {
+/// Executes one operation.
+pub(crate) async fn execute(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -> Outcome {
     attempt(client, kind, task).await.unwrap_or_else(|error| failed(&error))
 }
 
@@ -44,7 +44,7 @@ async fn attempt(client: &Client<SimulatedHost>, kind: &Kind, task: &Task<'_>) -
         Kind::Recorded(recorded) => {
             let uri = if recorded.whole { uri } else { format!("{uri}#f") };
             let done = match recorded.applied {
-                true => client.rotate_applied(&uri, recorded.rotation(), &task.outside).await?,
+                true => client.rotate_applied(&uri, recorded.rotation(), &task.external).await?,
                 false => client.rotate_with(&uri, recorded.rotation()).await?,
             };
             let (old, new) = (done.old_version, done.new_version);

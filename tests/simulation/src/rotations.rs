@@ -1,4 +1,4 @@
-//! Recorded rotations as the clients make them, and what they change outside OpenBao.
+//! Recorded rotations in the workload, and the external system that they update.
 
 use std::fmt;
 use std::rc::Rc;
@@ -13,34 +13,34 @@ use crate::random::Random;
 use crate::tally::Fault;
 use crate::world::World;
 
-/// The longest that a step outside takes.
+/// The maximum duration of a step on the external system.
 const STEP: Duration = Duration::from_millis(1500);
 
-/// How much longer than its deadline a rotation takes at most that changes something outside: a step that
-/// was under way, and an undo after it.
-pub(crate) const OUTSIDE: Duration = STEP.saturating_mul(2);
+/// How far a rotation that updates the external system may overrun its deadline: one in-flight step plus
+/// an undo.
+pub(crate) const EXTERNAL_GRACE: Duration = STEP.saturating_mul(2);
 
-/// What a call of a recorded rotation asks for.
+/// The arguments for one call of a recorded rotation.
 #[derive(Clone)]
 pub(crate) struct Recorded {
     rotation: Rotation,
-    /// Whether it goes on with one that was begun before.
+    /// Whether it resumes an earlier rotation.
     pub(crate) resumes: bool,
-    /// Whether its value is given, and then holds its mark; else it is generated.
+    /// Whether the caller supplies the value, which then contains the marker. Otherwise it is generated.
     pub(crate) given: bool,
-    /// Whether it makes the whole secret; else one key of it.
+    /// Whether it replaces the whole secret rather than one field.
     pub(crate) whole: bool,
-    /// Whether it changes something outside as well.
+    /// Whether it also updates the external system.
     pub(crate) applied: bool,
 }
 
 impl Recorded {
-    /// A new one.
+    /// Creates a new rotation.
     pub(crate) fn begin(client: &Client<SimulatedHost>, given: bool, whole: bool, applied: bool) -> Self {
         Self { rotation: client.rotation(), resumes: false, given, whole, applied }.with_value()
     }
 
-    /// The same again, to be resumed by this client.
+    /// Returns a copy for `client` to resume.
     pub(crate) fn resumed(&self, client: &Client<SimulatedHost>) -> Self {
         Self { rotation: client.resume_rotation(self.id()), resumes: true, ..self.clone() }.with_value()
     }
@@ -60,12 +60,12 @@ impl Recorded {
         &self.rotation
     }
 
-    /// Its operation id.
+    /// Returns the operation ID.
     pub(crate) fn id(&self) -> &str {
         self.rotation.operation_id()
     }
 
-    /// What its value contains where it is given.
+    /// Returns the marker in a caller-supplied value.
     pub(crate) fn mark(&self) -> String {
         format!("given-{}", self.id())
     }
@@ -75,8 +75,8 @@ impl fmt::Debug for Recorded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names =
             [("resumes", self.resumes), ("given", self.given), ("whole", self.whole), ("applied", self.applied)];
-        let told: Vec<_> = names.iter().filter(|(_, is)| *is).map(|(name, _)| *name).collect();
-        write!(f, "rotation {} ({})", self.id(), told.join(", "))
+        let flags: Vec<_> = names.iter().filter(|(_, is)| *is).map(|(name, _)| *name).collect();
+        write!(f, "rotation {} ({})", self.id(), flags.join(", "))
     }
 }
 
@@ -86,14 +86,14 @@ impl PartialEq for Recorded {
     }
 }
 
-/// A rotation of this key to be resumed: as a rule one that was left.
+/// Picks a rotation of `key` to resume, usually an unfinished one.
 ///
-/// Who resumes one says that whoever was at work on it is gone. Where that is not so, what is outside can
-/// be undone behind the back of the one who goes on, and so nobody says it falsely there.
+/// Resuming asserts that the previous caller is gone. If it isn't, it could undo the external change behind the
+/// new caller's back, so nothing is picked while a rotation that updates the external system is running.
 pub(crate) fn to_resume(history: &History, key: &str, random: &mut Random) -> Option<Recorded> {
     let mut calls: Vec<(&Recorded, &Outcome)> = Vec::new();
     for (recorded, outcome) in history.rotations(key) {
-        // Of several calls the last one counts.
+        // Keep only the last call of each rotation.
         calls.retain(|(before, _)| before.id() != recorded.id());
         calls.push((recorded, outcome));
     }
@@ -102,14 +102,14 @@ pub(crate) fn to_resume(history: &History, key: &str, random: &mut Random) -> Op
     }
     let is_open = |outcome: &Outcome| match outcome {
         Outcome::Failed(code, _) => !matches!(*code, "CAS_CONFLICT" | "ROTATION_UNKNOWN"),
-        outcome => matches!(outcome, Outcome::Cut | Outcome::Running),
+        outcome => matches!(outcome, Outcome::Cancelled | Outcome::Running),
     };
     let any = random.chance(0.1);
     calls.retain(|(_, outcome)| any || is_open(outcome));
     random.pick(&calls).map(|(recorded, _)| (*recorded).clone())
 }
 
-/// What is outside OpenBao: it takes the value of one secret, until that is rotated.
+/// The external system, which accepts one secret's value until that is rotated.
 pub(crate) struct Database {
     world: Rc<World>,
     key: String,
@@ -120,21 +120,21 @@ impl Database {
         Self { world: world.clone(), key: key.to_owned() }
     }
 
-    /// One step, which may fail before it has done anything or after.
+    /// Runs one step, which may fail before or after taking effect.
     async fn step(&self, name: &str, set: Option<Value>) -> Result<(), ApplyError> {
         let world = &self.world;
-        let is_slow = !world.calm.get() && world.draw(|random| random.chance(0.25));
+        let is_slow = !world.healed.get() && world.draw(|random| random.chance(0.25));
         let most = if is_slow { 700 } else { 5 };
         world.pause(0, most).await;
-        let share = if world.calm.get() { 0.0 } else { world.profile.share(Fault::OutsideFails) };
+        let share = if world.healed.get() { 0.0 } else { world.profile.share(Fault::ExternalFailure) };
         let (fails, is_done) = world.draw(|random| (random.chance(share), random.chance(0.5)));
         if let Some(value) = set.filter(|_| !fails || is_done) {
-            world.trace(|| format!("  OUTSIDE {name} of {}: {value}", self.key));
-            world.outside.borrow_mut().insert(self.key.clone(), value);
+            world.trace(|| format!("  EXTERNAL {name} of {}: {value}", self.key));
+            world.external.borrow_mut().insert(self.key.clone(), value);
         }
         world.pause(0, most).await;
         if fails {
-            world.fault(Fault::OutsideFails);
+            world.fault(Fault::ExternalFailure);
             return Err(ApplyError::new(format!("{name} fails")));
         }
         Ok(())
@@ -148,9 +148,9 @@ impl Apply for Database {
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
         self.step("test", None).await?;
-        match self.world.outside.borrow().get(&self.key) == Some(new.expose()) {
+        match self.world.external.borrow().get(&self.key) == Some(new.expose()) {
             true => Ok(()),
-            false => Err(ApplyError::new("another value is in place")),
+            false => Err(ApplyError::new("the external system has a different value")),
         }
     }
 

@@ -1,4 +1,4 @@
-//! One seed from its beginning to its verdict.
+//! Runs and checks a single seed.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -19,46 +19,44 @@ use crate::tally::Tally;
 use crate::workload::{Script, User, name_of};
 use crate::world::World;
 
-/// Faults go on for so long at most; a run whose clients are done sooner ends sooner.
-const TROUBLE: Duration = Duration::from_secs(90);
-/// So long after the last fault, nothing that was sent before is on its way any more.
+/// The maximum time for which faults are injected. The phase ends earlier if the clients finish.
+const FAULT_PHASE: Duration = Duration::from_secs(90);
+/// The time after the last fault by which no earlier request is still in flight.
 const SETTLING: Duration = Duration::from_secs(40);
-/// The longest deadline, and some more.
+/// The longest client deadline, plus a margin.
 const LAST_READS: Duration = Duration::from_secs(35);
 
 #[cfg(feature = "broken-rules")]
 pub(crate) use baokit_core::Rule;
 
-/// A rule of core that clients can leave out: in this build there is none.
+/// A core rule that clients can disable. This build has none.
 #[cfg(not(feature = "broken-rules"))]
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Rule {}
 
 #[cfg(not(feature = "broken-rules"))]
 impl Rule {
-    /// All of them.
     pub(crate) const ALL: &[Self] = &[];
 
-    /// Its name.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {}
     }
 }
 
-/// How runs are made, beside their seed.
+/// Run options other than the seed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Plan {
-    /// The rule that clients leave out.
+    /// The rule that clients disable.
     pub(crate) without: Option<Rule>,
-    /// Whether invariants are checked that core is not expected to keep yet.
+    /// Whether to also check invariants that core isn't expected to uphold yet.
     pub(crate) all: bool,
-    /// Whether a trace is kept.
+    /// Whether to record a trace.
     pub(crate) traced: bool,
 }
 
 impl Plan {
-    /// Takes a rule away from a client where one is to be left out.
-    pub(crate) fn spoil(&self, client: Client<SimulatedHost>) -> Client<SimulatedHost> {
+    /// Disables the selected rule in `client`, if any.
+    pub(crate) fn apply_to(&self, client: Client<SimulatedHost>) -> Client<SimulatedHost> {
         #[cfg(feature = "broken-rules")]
         if let Some(rule) = self.without {
             return client.without(rule);
@@ -67,16 +65,15 @@ impl Plan {
     }
 }
 
-/// What came of one seed.
+/// The result of one seed.
 #[derive(Debug)]
 pub(crate) struct Report {
-    /// The seed.
     pub(crate) seed: u64,
-    /// How often what happened.
+    /// The fault and event counts.
     pub(crate) tally: Tally,
-    /// The invariants that were breached, by name, with what happened.
+    /// The name of each violated invariant, with details.
     pub(crate) violations: Vec<(&'static str, String)>,
-    /// What happened, in the order in which it did, where it was asked for.
+    /// The trace, if one was requested.
     pub(crate) trace: Vec<String>,
 }
 
@@ -93,7 +90,7 @@ pub(crate) fn run(seed: u64, plan: &Plan) -> Report {
     }
 }
 
-/// Plays a profile and judges what happened.
+/// Simulates a profile and checks the history.
 pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<World>, Vec<Violation>) {
     let cluster = Cluster::new(profile.era, profile.nodes, profile.lease, random.fork());
     let world = Rc::new(World::new(profile, cluster, random.fork(), plan.traced));
@@ -110,7 +107,7 @@ pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<Wor
     }
     world.executor.spawn(faults::inject(world.clone(), random.fork()));
     let busy = |world: &World| world.client_states.borrow().iter().any(|state| state.running > 0);
-    while busy(&world) && world.executor.turn(TROUBLE) {
+    while busy(&world) && world.executor.turn(FAULT_PHASE) {
         replace_dead_clients(&world, &mut users, &mut scripts, plan, &mut random);
     }
     faults::heal(&world);
@@ -121,11 +118,11 @@ pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<Wor
     world.clock.pass(settled);
     let spare = world.profile.clients.first().and_then(|profile| User::new(&world, profile, plan, random.fork()));
     finish(&world, spare.as_ref());
-    // One who was there all along, and one who knows nothing yet, must find the same.
+    // Long-running clients and a new one must all read the same state.
     for user in users.iter().cloned().chain(spare) {
         let world = user.world.clone();
         world.executor.clone().spawn(async move {
-            // Of those that nobody has copied anything to, there is nothing to say.
+            // Skip spare keys that were never written.
             let profile = &user.world.profile;
             let is_used = |key: &usize| *key < profile.all_keys() || user.world.is_written(&name_of(*key));
             for key in (0..profile.keys_and_spares()).filter(is_used) {
@@ -139,12 +136,12 @@ pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<Wor
     while world.executor.turn(end) {}
     world.clock.pass(end);
     let found = checker::check(&world, plan.all);
-    // Tasks hold the world and the world holds the tasks.
+    // Break the reference cycle between the world and its tasks.
     world.executor.clear();
     (world, found)
 }
 
-/// Has all rotations finished that were left.
+/// Resumes all unfinished rotations.
 fn finish(world: &Rc<World>, by: Option<&Rc<User>>) {
     let left: Vec<_> = {
         let (cluster, history) = (world.cluster.borrow(), world.history.borrow());
@@ -169,7 +166,7 @@ fn finish(world: &Rc<World>, by: Option<&Rc<User>>) {
     });
     let end = world.now().saturating_add(SETTLING).saturating_add(LAST_READS);
     while world.executor.turn(end) {}
-    // Every standby hears of it.
+    // Let every standby catch up.
     world.clock.pass(world.now().saturating_add(Duration::from_secs(1)));
 }
 
@@ -179,7 +176,7 @@ fn begin(world: &Rc<World>, script: &Rc<Script>, plan: &Plan, random: &mut Rando
     Some(user)
 }
 
-/// Ends the tasks of clients that died, and makes new ones that go on with their work.
+/// Kills the tasks of crashed clients and starts new clients to continue their scripts.
 fn replace_dead_clients(
     world: &Rc<World>,
     users: &mut Vec<Rc<User>>,
@@ -188,20 +185,20 @@ fn replace_dead_clients(
     random: &mut Random,
 ) {
     let died = |world: &World| world.client_states.borrow().iter().position(|state| state.dead && !state.is_replaced);
-    while let Some(place) = died(world) {
-        let tasks = world.client_states.borrow_mut().get_mut(place).map(|state| {
+    while let Some(client_id) = died(world) {
+        let tasks = world.client_states.borrow_mut().get_mut(client_id).map(|state| {
             (state.is_replaced, state.running) = (true, 0);
             std::mem::take(&mut state.tasks)
         });
         tasks.into_iter().flatten().for_each(|task| world.executor.kill(task));
-        world.trace(|| format!("client {place} is dead"));
-        let cut: Vec<_> = {
+        world.trace(|| format!("client {client_id} is dead"));
+        let unfinished: Vec<_> = {
             let history = world.history.borrow();
             let mine = history.operations.iter().enumerate();
-            mine.filter(|(_, op)| op.client.0 == place && op.end.is_none()).map(|(id, _)| id).collect()
+            mine.filter(|(_, op)| op.client.0 == client_id && op.end.is_none()).map(|(id, _)| id).collect()
         };
-        cut.into_iter().for_each(|id| world.end(crate::history::OpId(id), Outcome::Cut));
-        let Some(at) = users.iter().position(|user| user.id.0 == place) else { continue };
+        unfinished.into_iter().for_each(|id| world.end(crate::history::OpId(id), Outcome::Cancelled));
+        let Some(at) = users.iter().position(|user| user.id.0 == client_id) else { continue };
         users.remove(at);
         let script = scripts.remove(at);
         if let Some(user) = begin(world, &script, plan, random) {

@@ -1,5 +1,5 @@
-//! How often each fault was put in and each notable thing happened: a rule that was never put to the
-//! test was not proved by a run.
+//! Counts of injected faults and notable events. They show coverage: a run proves nothing about a rule
+//! that it never exercised.
 
 use std::fmt::Write as _;
 
@@ -20,26 +20,26 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// What is done to the cluster, the network, the clients and the keys.
+    /// A fault injected into the cluster, the network, a client or a key.
     Fault {
         Crash = "node crashed",
-        CrashAtCommit = "leader crashed between commit and answer",
-        Restart = "node started again",
-        NodePartition = "node cut off from the nodes",
-        ClientPartition = "node cut off from the clients",
+        CrashAtCommit = "leader crashed between commit and response",
+        Restart = "node restarted",
+        NodePartition = "node partitioned from its peers",
+        ClientPartition = "node partitioned from the clients",
         SlowLink = "slow link",
         SlowReplication = "slow replication",
         LostRequest = "request lost",
-        LostAnswer = "answer lost",
-        LostForward = "answer lost between leader and standby",
+        LostResponse = "response lost",
+        LostForward = "response lost between leader and standby",
         LateExecution = "request executed late",
         Duplicate = "request delivered twice",
-        DuplicateAnswered = "request delivered twice, and the second answered",
-        TruncatedBody = "body cut off",
+        DuplicateAnswered = "request delivered twice, second response returned",
+        TruncatedBody = "body truncated",
         StepDown = "leader changed",
         Freeze = "node frozen",
         Resume = "node resumed",
-        Deposed = "deposed leader that believes it leads",
+        Deposed = "deposed leader still acting as leader",
         Removed = "removed node that still serves",
         Sealed = "node sealed",
         TokenRevoked = "token revoked",
@@ -54,49 +54,49 @@ kinds! {
         ForeignDelete = "another client deleted",
         ForeignUndelete = "another client undeleted",
         ForeignDestroy = "another client destroyed",
-        ForeignRecreate = "another client made a key anew",
+        ForeignRecreate = "another client recreated a key",
         ForeignRestore = "snapshot restored",
         ForeignPrune = "another client pruned by max_versions",
-        OutsideFails = "step outside OpenBao failed",
+        ExternalFailure = "step on the external system failed",
     }
 }
 
 kinds! {
-    /// What came of it.
-    Notable {
+    /// A notable event in a run.
+    Event {
         OperationSucceeded = "operations that succeeded",
         OperationAbsent = "operations that found nothing",
         OperationConflicted = "operations that ended with a conflict",
         OperationIndeterminate = "operations that ended as indeterminate",
         OperationFailed = "operations that failed otherwise",
-        OperationCut = "operations cut short by their caller",
+        OperationCancelled = "operations cancelled by their caller",
         Sent = "requests sent",
-        LoggedIn = "log-ins sent",
-        TokenDead = "dead tokens refused",
+        LoggedIn = "logins sent",
+        TokenDead = "invalid tokens rejected",
         Elected = "leaders elected",
-        PassedOn = "requests passed on by a standby",
-        PassedOnForIndex = "reads passed on for their index",
-        RefusedForIndex = "reads refused for their index",
-        StaleAtStandby = "stale answers of standbys",
-        StaleAtDeposed = "stale answers of deposed leaders",
-        FalseMismatch = "mismatches said by deposed leaders",
-        JudgedBehind = "refusals of standbys that were behind",
-        DidNothing = "deletions that a standby behind took for nothing to do",
+        Forwarded = "requests forwarded by a standby",
+        ForwardedForIndex = "reads forwarded for their index",
+        RefusedForIndex = "reads rejected for their index",
+        StaleAtStandby = "stale responses from standbys",
+        StaleAtDeposed = "stale responses from deposed leaders",
+        FalseMismatch = "CAS mismatches reported by deposed leaders",
+        RejectedWhileBehind = "requests rejected by lagging standbys",
+        IgnoredDelete = "deletes that a lagging standby treated as no-ops",
         SelfRedirect = "redirects of a node to itself",
-        FailedForward = "redirects after passing on failed",
-        ExecutedUnanswered = "changes committed and not answered",
+        FailedForward = "redirects after forwarding failed",
+        ExecutedUnanswered = "changes committed without a response",
         ExecutedAfterEnd = "changes executed after their operation's end",
         WrappedRead = "wrapped reads served",
         WrappedReadRefused = "wrapped reads that could not be written",
-        CopyMade = "copies that were made",
-        MoveMade = "moves that were made",
-        MoveHalved = "moves that made the copy and not the deletion",
-        VersionTold = "versions that watchers were told of",
-        RotationMade = "recorded rotations that ended well",
-        RotationResumed = "recorded rotations that were resumed and ended well",
-        RotationTakenUp = "recorded rotations of others that were finished first",
-        RotationBusy = "recorded rotations that met another one",
-        OldEpoch = "reads of what was there before a key was made anew",
+        CopyMade = "copies completed",
+        MoveMade = "moves completed",
+        PartialMove = "moves that copied but didn't delete",
+        VersionNotified = "versions delivered to watchers",
+        RotationMade = "recorded rotations that succeeded",
+        RotationResumed = "recorded rotations that were resumed and succeeded",
+        RotationTakenUp = "recorded rotations that another rotation finished first",
+        RotationBusy = "recorded rotations that found another in progress",
+        OldEpoch = "reads from before a key was recreated",
     }
 }
 
@@ -104,12 +104,12 @@ kinds! {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Tally {
     faults: Vec<u64>,
-    notable: Vec<u64>,
+    events: Vec<u64>,
 }
 
 impl Default for Tally {
     fn default() -> Self {
-        Self { faults: vec![0; Fault::ALL.len()], notable: vec![0; Notable::ALL.len()] }
+        Self { faults: vec![0; Fault::ALL.len()], events: vec![0; Event::ALL.len()] }
     }
 }
 
@@ -120,8 +120,8 @@ impl Tally {
         }
     }
 
-    pub(crate) fn note(&mut self, notable: Notable) {
-        if let Some(count) = self.notable.get_mut(notable as usize) {
+    pub(crate) fn note(&mut self, event: Event) {
+        if let Some(count) = self.events.get_mut(event as usize) {
             *count += 1;
         }
     }
@@ -131,11 +131,11 @@ impl Tally {
     }
 
     #[cfg(test)]
-    pub(crate) fn of(&self, notable: Notable) -> u64 {
-        self.notable.get(notable as usize).copied().unwrap_or_default()
+    pub(crate) fn of(&self, event: Event) -> u64 {
+        self.events.get(event as usize).copied().unwrap_or_default()
     }
 
-    /// The faults that never came up.
+    /// Returns the faults that were never injected.
     pub(crate) fn never(&self) -> Vec<&'static str> {
         let all = Fault::ALL.iter().zip(&self.faults);
         all.filter(|(_, count)| **count == 0).map(|(fault, _)| fault.as_str()).collect()
@@ -144,19 +144,19 @@ impl Tally {
     /// Adds another run's counts.
     pub(crate) fn add(&mut self, other: &Self) {
         self.faults.iter_mut().zip(&other.faults).for_each(|(mine, theirs)| *mine += theirs);
-        self.notable.iter_mut().zip(&other.notable).for_each(|(mine, theirs)| *mine += theirs);
+        self.events.iter_mut().zip(&other.events).for_each(|(mine, theirs)| *mine += theirs);
     }
 
-    /// The counts as two tables.
+    /// Formats the counts as two tables.
     pub(crate) fn table(&self) -> String {
         let mut out = String::from("faults\n");
         let faults = Fault::ALL.iter().map(|fault| fault.as_str()).zip(&self.faults);
-        let notable = Notable::ALL.iter().map(|notable| notable.as_str()).zip(&self.notable);
+        let events = Event::ALL.iter().map(|event| event.as_str()).zip(&self.events);
         for (name, count) in faults {
             let _ = writeln!(out, "  {count:>10}  {name}");
         }
         out.push_str("events\n");
-        for (name, count) in notable {
+        for (name, count) in events {
             let _ = writeln!(out, "  {count:>10}  {name}");
         }
         out

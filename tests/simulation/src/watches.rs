@@ -1,4 +1,4 @@
-//! How the clients watch secrets: each version that they are told of is recorded, and every watch comes to an end.
+//! Watches in the workload. Every delivered version is recorded, and every watch eventually stops.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -8,25 +8,25 @@ use std::time::Duration;
 
 use baokit_core::{Client, Code};
 
-use crate::cluster::moment;
-use crate::history::{OpId, Outcome, ToldVersion};
+use crate::cluster::simulation_time;
+use crate::history::{OpId, Outcome, Notification};
 use crate::network::SimulatedHost;
 use crate::operations::failed;
-use crate::tally::Notable;
+use crate::tally::Event;
 use crate::world::World;
 
-/// How long one goes on watching after everything was mended: till the last rotation was finished, and then so long
-/// that the newest version must have been told.
-const REST: Duration = Duration::from_secs(80);
+/// How long a watch continues after healing: enough for the last rotation to finish and for the latest
+/// version to be delivered.
+const WATCH_AFTER_HEALING: Duration = Duration::from_secs(80);
 
-/// How long until one who was refused asks again.
+/// The delay before retrying after an error.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Errors that core takes for lasting and that pass here all the same: a node had not heard of policy or mount, a body
-/// was cut off, a standby behind the load balancer named a node that the client does not know.
-const PASSING: [Code; 4] = [Code::PermissionDenied, Code::MountNotFound, Code::MalformedAnswer, Code::RedirectRefused];
+/// Errors that core treats as permanent but that are transient here: a node lacked the policy or mount, a body
+/// was truncated, or a standby behind the load balancer redirected to a node that the client doesn't know.
+const TRANSIENT: [Code; 4] = [Code::PermissionDenied, Code::MountNotFound, Code::MalformedAnswer, Code::RedirectRefused];
 
-/// Records what one watch tells its client.
+/// Records the versions that one watch delivers.
 pub(crate) struct Watcher {
     world: Rc<World>,
     op: OpId,
@@ -37,7 +37,7 @@ impl Watcher {
         Self { world: world.clone(), op }
     }
 
-    /// Watches a secret for so long, or until everything has come to rest.
+    /// Watches a secret for `lasts`, or until the end of the run if that is `None`.
     pub(crate) async fn watch(
         &self,
         client: &Client<SimulatedHost>,
@@ -56,15 +56,15 @@ impl Watcher {
 
     async fn end(&self, lasts: Option<Duration>) {
         let Some(lasts) = lasts else {
-            while !self.world.calm.get() {
+            while !self.world.healed.get() {
                 self.world.clock.sleep(PAUSE).await;
             }
-            return self.world.clock.sleep(REST).await;
+            return self.world.clock.sleep(WATCH_AFTER_HEALING).await;
         };
         self.world.clock.sleep(lasts).await;
     }
 
-    /// Records each version, until there is an error that a second try does not mend.
+    /// Records each version until a permanent error occurs.
     async fn follow(&self, client: &Client<SimulatedHost>, uri: &str, every: Duration) -> Outcome {
         let mut watch = match client.watch(uri) {
             Ok(watch) => watch.every(every),
@@ -74,7 +74,7 @@ impl Watcher {
             let asked = self.world.now();
             match client.next_version(&mut watch).await {
                 Ok(version) => self.record(version.version(), version.created_time(), asked),
-                Err(error) if PASSING.contains(&error.code()) => self.world.clock.sleep(PAUSE).await,
+                Err(error) if TRANSIENT.contains(&error.code()) => self.world.clock.sleep(PAUSE).await,
                 Err(error) => return failed(&error),
             }
         }
@@ -82,11 +82,11 @@ impl Watcher {
 
     fn record(&self, version: u64, created_time: &str, asked: Duration) {
         let world = &self.world;
-        world.note(Notable::VersionTold);
-        world.trace(|| format!("op {} is told of version {version} of {created_time}", self.op.0));
-        // What is not of this run is of no moment in it.
-        let created = moment(created_time).unwrap_or(Duration::MAX);
-        let told = ToldVersion { op: self.op, version, created, asked, at: world.now(), length: world.log_length() };
-        world.history.borrow_mut().told.push(told);
+        world.note(Event::VersionNotified);
+        world.trace(|| format!("op {} receives version {version}, created {created_time}", self.op.0));
+        // A timestamp that doesn't parse must not match any log entry.
+        let created = simulation_time(created_time).unwrap_or(Duration::MAX);
+        let notified = Notification { op: self.op, version, created, asked, at: world.now(), length: world.log_length() };
+        world.history.borrow_mut().notified.push(notified);
     }
 }

@@ -1,5 +1,5 @@
-//! The clients: what they are set up with, what they do, and how their callers and their processes
-//! fail them.
+//! The simulated clients: their settings, the operations they run, and injected cancellations and
+//! crashes.
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;
@@ -21,50 +21,50 @@ use crate::profile::{ClientProfile, SPARES};
 use crate::random::Random;
 use crate::rotations::{self, Database, Recorded};
 use crate::run::Plan;
-use crate::tally::{Fault, Notable};
+use crate::tally::{Fault, Event};
 use crate::watches::Watcher;
 use crate::world::{ClientState, World};
 
 /// Longer than any run.
-const ALWAYS: Duration = Duration::from_secs(1000);
+const FOREVER: Duration = Duration::from_secs(1000);
 
-/// The version that a move which failed says to have made before.
+/// Parses the version that a failed move reports having created.
 pub(crate) fn copied(text: &str) -> Option<u64> {
     number_after(text, "it was copied to version ")
 }
 
-/// The number that follows these words.
+/// Parses the number that follows `words` in `text`.
 pub(crate) fn number_after(text: &str, words: &str) -> Option<u64> {
     let digits = text.split_once(words)?.1;
     digits.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 
-/// The path of a key below its mount.
+/// Returns a key's path within the mount.
 pub(crate) fn name_of(key: usize) -> String {
     format!("key-{key}")
 }
 
-/// What is left to do for the clients of one profile: one that is made anew goes on with it.
+/// The remaining work for one client profile. After a crash, the replacement client continues it.
 pub(crate) struct Script {
     pub(crate) profile: ClientProfile,
     pub(crate) left: Cell<usize>,
 }
 
-/// A client and what its process knows.
+/// A client and the state of the application that uses it.
 pub(crate) struct User {
     pub(crate) world: Rc<World>,
     pub(crate) id: ClientId,
     pub(crate) client: Client<SimulatedHost>,
     deadline: Duration,
-    /// Whether it keeps what it reads.
+    /// Whether the client has a cache.
     is_cached: bool,
     random: RefCell<Random>,
-    /// The version of each key that was seen last.
+    /// The last seen version of each key.
     known: RefCell<Vec<u64>>,
 }
 
 impl User {
-    /// A client; none where its settings are refused, which tests would show at once.
+    /// Creates a client. Returns `None` if its settings are invalid, which the tests would catch.
     pub(crate) fn new(world: &Rc<World>, profile: &ClientProfile, plan: &Plan, mut random: Random) -> Option<Rc<Self>> {
         let id = ClientId(world.client_states.borrow().len());
         let urls = if profile.knows_nodes {
@@ -80,7 +80,7 @@ impl User {
             .urls(urls)
             .credential(credential)
             .deadline(profile.deadline)
-            .max_concurrent(profile.places)
+            .max_concurrent(profile.max_concurrent)
             .allowed_mounts(["secret"]);
         let cache = world.profile.cache.filter(|_| id.0.is_multiple_of(2));
         if let Some((ttl, stale)) = cache {
@@ -102,7 +102,7 @@ impl User {
         Some(Rc::new(Self {
             world: world.clone(),
             id,
-            client: plan.spoil(Client::new(host, settings)),
+            client: plan.apply_to(Client::new(host, settings)),
             deadline: profile.deadline,
             is_cached: cache.is_some(),
             random: RefCell::new(random),
@@ -114,18 +114,18 @@ impl User {
         draw(&mut self.random.borrow_mut())
     }
 
-    /// What to do with this key, or on its behalf with another one.
+    /// Picks an operation and its target, which is `key` except for some copies and moves.
     fn choose(&self, key: usize) -> (Kind, usize) {
         let is_transfer = key < self.world.profile.keys && self.draw(|random| random.chance(0.09));
         if is_transfer { self.transfer(key) } else { (self.choose_for(key), key) }
     }
 
-    /// A copy or a move from this key to another one, or the other way round.
+    /// Picks a copy or move between `key` and another key, in either direction.
     fn transfer(&self, key: usize) -> (Kind, usize) {
         let profile = &self.world.profile;
         let random = &mut self.random.borrow_mut();
         let others: Vec<_> = (0..profile.keys).filter(|other| *other != key).collect();
-        let spare = profile.all_keys() + random.place(SPARES);
+        let spare = profile.all_keys() + random.index(SPARES);
         let other = random.pick(&others).copied().filter(|_| random.chance(0.4)).unwrap_or(spare);
         let (from, to) = if random.chance(0.25) { (other, key) } else { (key, other) };
         let (overwrite, moves) = (random.chance(0.6), random.chance(0.5));
@@ -136,12 +136,12 @@ impl User {
     }
 
     fn choose_for(&self, key: usize) -> Kind {
-        let (rotates, is_outside) = (self.world.profile.rotates, key == self.world.profile.keys);
-        let share = if is_outside || rotates { 0.6 } else { 0.08 };
+        let (rotates, is_external) = (self.world.profile.rotates, key == self.world.profile.keys);
+        let share = if is_external || rotates { 0.6 } else { 0.08 };
         if self.draw(|random| random.chance(share)) {
-            return Kind::Recorded(self.rotation(key, is_outside));
+            return Kind::Recorded(self.rotation(key, is_external));
         }
-        if is_outside {
+        if is_external {
             return if self.draw(|random| random.chance(0.7)) { Kind::Read } else { Kind::Versions };
         }
         let known = self.known.borrow().get(key).copied().unwrap_or_default();
@@ -165,11 +165,11 @@ impl User {
         }
     }
 
-    /// A recorded rotation, or one that was left.
+    /// Starts a recorded rotation or resumes an unfinished one.
     fn rotation(&self, key: usize, applied: bool) -> Recorded {
         let random = &mut self.random.borrow_mut();
         let history = self.world.history.borrow();
-        // Where leases end, another rotation does it as well, if it is of the same kind.
+        // If leases expire, a new rotation of the same kind can also finish an abandoned one.
         let (resumes, given, whole) = if self.world.profile.lingers { (0.3, 0.15, 0.15) } else { (0.7, 0.4, 0.5) };
         let resumed = random.chance(resumes).then(|| rotations::to_resume(&history, &name_of(key), random)).flatten();
         match resumed {
@@ -178,14 +178,14 @@ impl User {
         }
     }
 
-    /// Resumes a rotation that was left, now that everything was mended.
+    /// Resumes an unfinished rotation after healing.
     pub(crate) async fn finish(&self, left: &Recorded, key: usize) {
         self.perform(Kind::Recorded(left.resumed(&self.client)), key, Some(0)).await;
     }
 
-    /// Carries out one operation and records it. A fresh one is left alone.
+    /// Runs and records one operation. Operations after healing (`fresh`) are never interrupted.
     pub(crate) async fn perform(&self, kind: Kind, key: usize, fresh: Option<usize>) {
-        // A rotation has more steps than others.
+        // A rotation takes more polls than other operations.
         let (is_rotation, profile) = (matches!(kind, Kind::Recorded(_)), &self.world.profile);
         let last = match kind {
             Kind::Recorded(_) => 30,
@@ -201,11 +201,11 @@ impl User {
             self.draw(|random| if random.chance(share) { Some(random.between(2, last)) } else { None })
         };
         let (dropped_at, crashed_at) = (at_poll(Fault::Cancelled), at_poll(Fault::ClientCrash));
-        self.cut(kind, key, fresh, dropped_at, crashed_at).await;
+        self.perform_with_faults(kind, key, fresh, dropped_at, crashed_at).await;
     }
 
-    /// The same, cut off at a poll where one is named.
-    pub(crate) async fn cut(
+    /// Like `perform`, but drops the future at poll `dropped_at` or crashes the client at poll `crashed_at`.
+    pub(crate) async fn perform_with_faults(
         &self,
         kind: Kind,
         key: usize,
@@ -227,8 +227,8 @@ impl User {
             start_length: length,
             end_length: length,
             limit: self.deadline.saturating_add(match &kind {
-                Kind::Recorded(recorded) if recorded.applied => rotations::OUTSIDE,
-                Kind::Watch { every, lasts } => every.saturating_mul(2).saturating_add(lasts.unwrap_or(ALWAYS)),
+                Kind::Recorded(recorded) if recorded.applied => rotations::EXTERNAL_GRACE,
+                Kind::Watch { every, lasts } => every.saturating_mul(2).saturating_add(lasts.unwrap_or(FOREVER)),
                 _ => Duration::ZERO,
             }),
             fresh,
@@ -241,10 +241,10 @@ impl User {
         if let Some(partition) = partition {
             world.history.borrow_mut().partitions.insert(op.0, partition);
         }
-        let (outside, watcher) = (Database::new(world, &name), Watcher::new(world, op));
-        let task = Task { key: &name, mark: &mark, partition, outside, watcher };
-        let work = Box::pin(operations::carry_out(&self.client, &kind, &task));
-        let outcome = Watched { user: self, op, polls: 0, dropped_at, crashed_at, work }.await;
+        let (external, watcher) = (Database::new(world, &name), Watcher::new(world, op));
+        let task = Task { key: &name, mark: &mark, partition, external, watcher };
+        let work = Box::pin(operations::execute(&self.client, &kind, &task));
+        let outcome = TrackedOp { user: self, op, polls: 0, dropped_at, crashed_at, work }.await;
         match (&outcome, self.known.borrow_mut().get_mut(key)) {
             (Outcome::Read { version, .. }, Some(known)) if kind == Kind::Read => *known = *version,
             (
@@ -258,21 +258,21 @@ impl User {
             _ => {}
         }
         match (&kind, &outcome) {
-            (Kind::Transfer(transfer), Outcome::Copied { .. }) if transfer.moves => world.note(Notable::MoveMade),
-            (Kind::Transfer(_), Outcome::Copied { .. }) => world.note(Notable::CopyMade),
-            (Kind::Transfer(_), Outcome::Failed(_, text)) if copied(text).is_some() => world.note(Notable::MoveHalved),
+            (Kind::Transfer(transfer), Outcome::Copied { .. }) if transfer.moves => world.note(Event::MoveMade),
+            (Kind::Transfer(_), Outcome::Copied { .. }) => world.note(Event::CopyMade),
+            (Kind::Transfer(_), Outcome::Failed(_, text)) if copied(text).is_some() => world.note(Event::PartialMove),
             _ => {}
         }
         if let (Kind::Recorded(recorded), Outcome::Rotated { .. }) = (&kind, &outcome) {
-            world.note(Notable::RotationMade);
+            world.note(Event::RotationMade);
             if recorded.resumes {
-                world.note(Notable::RotationResumed);
+                world.note(Event::RotationResumed);
             }
             let history = world.history.borrow();
             let mut records =
                 history.sent.iter().filter(|sent| sent.op == Some(op)).filter_map(|sent| sent.record.as_ref());
             if records.any(|record| record.id != recorded.id()) {
-                world.note(Notable::RotationTakenUp);
+                world.note(Event::RotationTakenUp);
             }
         }
         world.end(op, outcome);
@@ -287,33 +287,33 @@ impl User {
             if world.profile.lingers && self.draw(|random| random.chance(0.3)) {
                 let rest = self.draw(|random| random.millis(30_000, 62_000));
                 world.clock.sleep(rest).await;
-                if world.calm.get() {
+                if world.healed.get() {
                     break;
                 }
             }
-            let key = self.draw(|random| random.place(world.profile.all_keys()));
+            let key = self.draw(|random| random.index(world.profile.all_keys()));
             let (kind, key) = self.choose(key);
-            let looks_back = kind != Kind::Read && self.draw(|random| random.chance(0.3));
+            let reads_back = kind != Kind::Read && self.draw(|random| random.chance(0.3));
             self.perform(kind, key, None).await;
-            // Many programs read at once what they have just changed.
-            if looks_back {
+            // Applications often read a key right after changing it.
+            if reads_back {
                 self.perform(Kind::Read, key, None).await;
             }
         }
         world.state_of(self.id, |state| state.running -= 1);
     }
 
-    /// Watches a key until everything has come to rest.
+    /// Watches a key until the end of the run.
     async fn watch(self: Rc<Self>, every: Duration, key: usize) {
         self.perform(Kind::Watch { every, lasts: None }, key, None).await;
     }
 
-    /// Starts its tasks, which share what is left of the script.
+    /// Spawns the client's tasks, which share the rest of the script.
     pub(crate) fn start(self: Rc<Self>, script: &Rc<Script>) {
-        // Some programs watch what others change; several parts of one may watch the same.
+        // Some applications watch for changes, possibly with several watchers on one key.
         let count = self.draw(|random| random.pick(&[0, 0, 1, 2]).copied().unwrap_or_default());
         for _ in 0..count {
-            let key = self.draw(|random| random.place(self.world.profile.keys_and_spares()));
+            let key = self.draw(|random| random.index(self.world.profile.keys_and_spares()));
             let every = self.draw(|random| random.pick(&[1, 3, 10]).copied().unwrap_or(3));
             let watch = self.clone().watch(Duration::from_secs(every), key);
             let task = self.world.executor.spawn(watch);
@@ -329,9 +329,9 @@ impl User {
     }
 }
 
-/// An operation under way: it says whose requests are sent, and ends where its caller drops it, or its
-/// process dies, between two polls. These are all the places where a future can be dropped.
-struct Watched<'a> {
+/// An in-flight operation. It attributes requests to the operation, and injects a cancellation or crash
+/// between two polls, which covers every point at which a future can be dropped.
+struct TrackedOp<'a> {
     user: &'a User,
     op: OpId,
     polls: u64,
@@ -340,26 +340,26 @@ struct Watched<'a> {
     work: Pin<Box<dyn Future<Output = Outcome> + 'a>>,
 }
 
-impl Future for Watched<'_> {
+impl Future for TrackedOp<'_> {
     type Output = Outcome;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Outcome> {
         let world = self.user.world.clone();
         let is_dead = |world: &World, id| world.state_of(id, |state| state.dead).unwrap_or_default();
         self.polls += 1;
-        // When the faults are over nobody fails any more: who watches is at it for long.
-        let is_calm = world.calm.get();
-        if self.crashed_at == Some(self.polls) && !is_calm {
+        // A long-running watch can reach its chosen poll after healing, when faults must no longer be injected.
+        let is_healed = world.healed.get();
+        if self.crashed_at == Some(self.polls) && !is_healed {
             world.fault(Fault::ClientCrash);
             world.state_of(self.user.id, |state| state.dead = true);
         }
         if is_dead(&world, self.user.id) {
-            // `replace_dead_clients` ends this task.
+            // `replace_dead_clients` kills this task.
             return Poll::Pending;
         }
-        if self.dropped_at == Some(self.polls) && !is_calm {
+        if self.dropped_at == Some(self.polls) && !is_healed {
             world.fault(Fault::Cancelled);
-            return Poll::Ready(Outcome::Cut);
+            return Poll::Ready(Outcome::Cancelled);
         }
         world.current.set(Some(self.op));
         let result = self.work.as_mut().poll(context);

@@ -1,4 +1,4 @@
-//! What all parts of one run share: time, random numbers, the cluster, the history, the counts and the trace.
+//! The state shared by one run: clock, random numbers, cluster, history, counts and trace.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -8,29 +8,29 @@ use baokit_core_testing::time::{Clock, Executor, TaskId};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::cluster::node::{Belief, Power};
+use crate::cluster::node::{LeaderView, ProcessState};
 use crate::history::{ClientId, History, Invariant, OpId, Outcome};
 use crate::network::Delivery;
 use crate::profile::Profile;
 use crate::random::Random;
-use crate::tally::{Fault, Notable, Tally};
+use crate::tally::{Fault, Event, Tally};
 
 /// A client's tasks, and whether it is still alive.
 #[derive(Debug, Default)]
 pub(crate) struct ClientState {
     pub(crate) tasks: Vec<TaskId>,
     pub(crate) dead: bool,
-    /// Log-ins that wait for their answer.
+    /// The number of logins in flight.
     pub(crate) logging_in: usize,
-    /// The token that it was given last, and until when it is good beyond doubt.
+    /// Its latest token, and the time until which that is certainly valid.
     pub(crate) token: Option<(String, Duration)>,
     /// The node behind its connection to the load balancer.
     pub(crate) connection: Option<usize>,
-    /// How far its wall clock is off, in seconds.
+    /// The offset of its wall clock, in seconds.
     pub(crate) clock: i64,
-    /// Whether its tasks were ended, and another client goes on with its work.
+    /// Whether its tasks were killed and another client has taken over its work.
     pub(crate) is_replaced: bool,
-    /// Tasks that still have something to do.
+    /// The number of tasks that still have work.
     pub(crate) running: usize,
 }
 
@@ -44,16 +44,16 @@ pub(crate) struct World {
     /// Random numbers for the network and the servers.
     pub(crate) random: RefCell<Random>,
     pub(crate) client_states: RefCell<Vec<ClientState>>,
-    /// How many connections the load balancer has passed on.
-    pub(crate) turn: Cell<usize>,
-    /// Which operation runs at this moment.
+    /// The number of connections that the load balancer has assigned.
+    pub(crate) balanced_connections: Cell<usize>,
+    /// The operation being polled.
     pub(crate) current: Cell<Option<OpId>>,
-    /// What a test wants to happen to a request of an operation, after so many others of it.
+    /// A delivery fault scheduled by a test: the operation, the number of its requests to skip, and the fault.
     pub(crate) planned: Cell<Option<(OpId, usize, Delivery)>>,
-    /// What is outside OpenBao, by the key of its secret: the value that it takes.
-    pub(crate) outside: RefCell<BTreeMap<String, Value>>,
-    /// Set when the faults are over.
-    pub(crate) calm: Cell<bool>,
+    /// The value that the external system accepts, by secret key.
+    pub(crate) external: RefCell<BTreeMap<String, Value>>,
+    /// Set once fault injection has stopped.
+    pub(crate) healed: Cell<bool>,
     trace: Option<RefCell<Vec<String>>>,
 }
 
@@ -69,11 +69,11 @@ impl World {
             tally: RefCell::default(),
             random: RefCell::new(random),
             client_states: RefCell::default(),
-            turn: Cell::default(),
+            balanced_connections: Cell::default(),
             current: Cell::new(None),
             planned: Cell::new(None),
-            outside: RefCell::default(),
-            calm: Cell::new(false),
+            external: RefCell::default(),
+            healed: Cell::new(false),
             trace: traced.then(RefCell::default),
         }
     }
@@ -82,7 +82,7 @@ impl World {
         self.clock.now()
     }
 
-    /// Adds a line to the trace, where one is kept.
+    /// Appends a line to the trace, if tracing is enabled.
     pub(crate) fn trace(&self, line: impl FnOnce() -> String) {
         if let Some(trace) = &self.trace {
             let now = self.now();
@@ -98,8 +98,8 @@ impl World {
         self.tally.borrow_mut().fault(fault);
     }
 
-    pub(crate) fn note(&self, notable: Notable) {
-        self.tally.borrow_mut().note(notable);
+    pub(crate) fn note(&self, event: Event) {
+        self.tally.borrow_mut().note(event);
     }
 
     pub(crate) fn violate(&self, invariant: Invariant, text: String) {
@@ -121,7 +121,7 @@ impl World {
         self.cluster.borrow().log.len()
     }
 
-    /// Whether anything was ever written to this key.
+    /// Returns `true` if `key` was ever changed.
     pub(crate) fn is_written(&self, key: &str) -> bool {
         self.cluster.borrow().log.iter().any(|entry| entry.effect.key() == Some(key))
     }
@@ -129,76 +129,76 @@ impl World {
     pub(crate) fn end(&self, op: OpId, outcome: Outcome) {
         self.trace(|| format!("op {} ends: {}", op.0, describe(&outcome)));
         self.note(match &outcome {
-            Outcome::Cut | Outcome::Running => Notable::OperationCut,
-            Outcome::Failed("CAS_CONFLICT", _) => Notable::OperationConflicted,
-            Outcome::Failed("INDETERMINATE", _) => Notable::OperationIndeterminate,
-            Outcome::Failed("ROTATION_IN_PROGRESS", _) => Notable::RotationBusy,
+            Outcome::Cancelled | Outcome::Running => Event::OperationCancelled,
+            Outcome::Failed("CAS_CONFLICT", _) => Event::OperationConflicted,
+            Outcome::Failed("INDETERMINATE", _) => Event::OperationIndeterminate,
+            Outcome::Failed("ROTATION_IN_PROGRESS", _) => Event::RotationBusy,
             Outcome::Failed("SECRET_NOT_FOUND" | "SECRET_DELETED" | "SECRET_DESTROYED", _)
             | Outcome::Failed("VERSION_NOT_FOUND" | "VERSION_DELETED" | "VERSION_DESTROYED", _) => {
-                Notable::OperationAbsent
+                Event::OperationAbsent
             }
-            Outcome::Failed(..) => Notable::OperationFailed,
-            _ => Notable::OperationSucceeded,
+            Outcome::Failed(..) => Event::OperationFailed,
+            _ => Event::OperationSucceeded,
         });
         let (now, length) = (self.now(), self.log_length());
         self.history.borrow_mut().end(op, now, length, outcome);
     }
 
-    /// Looks at the state of a client, and may change it.
-    pub(crate) fn state_of<T>(&self, client: ClientId, look: impl FnOnce(&mut ClientState) -> T) -> Option<T> {
-        self.client_states.borrow_mut().get_mut(client.0).map(look)
+    /// Calls `f` with a client's mutable state.
+    pub(crate) fn state_of<T>(&self, client: ClientId, f: impl FnOnce(&mut ClientState) -> T) -> Option<T> {
+        self.client_states.borrow_mut().get_mut(client.0).map(f)
     }
 
-    /// Waits until a node's process goes on, and says which start of it this is; none where it is down.
-    pub(crate) async fn awake(&self, place: usize) -> Option<u32> {
+    /// Waits while the node is frozen, then returns its restart count, or `None` if it is down.
+    pub(crate) async fn wait_until_running(&self, node_id: usize) -> Option<u32> {
         loop {
-            let (power, starts) = self.cluster.borrow().node(place).map(|node| (node.power, node.starts))?;
-            match power {
-                Power::Up => return Some(starts),
-                Power::Down => return None,
-                Power::Frozen => self.clock.sleep(Duration::from_millis(200)).await,
+            let (process, starts) = self.cluster.borrow().node(node_id).map(|node| (node.process, node.starts))?;
+            match process {
+                ProcessState::Up => return Some(starts),
+                ProcessState::Down => return None,
+                ProcessState::Frozen => self.clock.sleep(Duration::from_millis(200)).await,
             }
         }
     }
 
-    /// Ends a node's process: connections to it break.
-    pub(crate) fn crash(&self, place: usize) {
+    /// Kills a node's process, which breaks its connections.
+    pub(crate) fn crash(&self, node_id: usize) {
         let now = self.now();
         let mut cluster = self.cluster.borrow_mut();
-        cluster.catch_up(place, now);
-        cluster.depose_if_leader(place, now);
-        if let Some(node) = cluster.nodes.get_mut(place) {
-            node.power = Power::Down;
-            node.belief = Belief::Alone;
+        cluster.catch_up(node_id, now);
+        cluster.depose_if_leader(node_id, now);
+        if let Some(node) = cluster.nodes.get_mut(node_id) {
+            node.process = ProcessState::Down;
+            node.view = LeaderView::NoLeader;
             node.dies_at_commit = false;
             node.storm = None;
         }
         drop(cluster);
-        self.trace(|| format!("node {} is down", place + 1));
+        self.trace(|| format!("node {} is down", node_id + 1));
     }
 
-    /// Starts a node that is down: it joins as a standby.
-    pub(crate) fn start(&self, place: usize) {
+    /// Restarts a node, which rejoins as a standby.
+    pub(crate) fn start(&self, node_id: usize) {
         let now = self.now();
         let mut cluster = self.cluster.borrow_mut();
-        if let Some(node) = cluster.nodes.get_mut(place) {
-            node.power = Power::Up;
+        if let Some(node) = cluster.nodes.get_mut(node_id) {
+            node.process = ProcessState::Up;
             node.starts += 1;
             node.sealed = false;
         }
-        cluster.link(place, now);
+        cluster.link(node_id, now);
         drop(cluster);
-        self.trace(|| format!("node {} is up", place + 1));
+        self.trace(|| format!("node {} is up", node_id + 1));
     }
 }
 
-/// An outcome as a line of the trace shows it.
+/// Formats an outcome for the trace.
 pub(crate) fn describe(outcome: &Outcome) -> String {
     match outcome {
         Outcome::Read { version, value } => format!("version {version} {value}"),
         Outcome::Written { version } => format!("wrote version {version}"),
         Outcome::Rotated { id, old, new, is_recorded } => {
-            format!("rotation {id} made version {new} of {old}{}", if *is_recorded { "" } else { ", without a record" })
+            format!("rotation {id} created version {new} from {old}{}", if *is_recorded { "" } else { ", without a record" })
         }
         Outcome::Copied { source, old, new } => format!("copied version {source} as version {new} after {old}"),
         Outcome::Versions { current } => format!("current version {current}"),

@@ -1,8 +1,8 @@
-//! The judge: it reads the whole history and the cluster's authoritative log, and says which
-//! invariants were breached.
+//! The checker: compares the client history with the cluster's authoritative log and reports invariant
+//! violations.
 //!
-//! It trusts nothing that a client was told: what was committed, when, and by which request stands in
-//! the log. Each check has a hand-made history in the tests that breaches it.
+//! It doesn't trust the responses that clients received: only the log says what was committed, when, and by
+//! which request. The tests have a history that violates each invariant.
 
 mod reads;
 mod rotations;
@@ -21,62 +21,61 @@ use crate::cluster::{Entry, Era};
 use crate::history::{History, Invariant, Kind, Operation, Sent, Violation};
 use crate::network::SLACK;
 use crate::world::World;
-pub(crate) use rotations::outside;
+pub(crate) use rotations::external;
 use timeline::Timeline;
 
-/// Every invariant: whether core is expected to keep it already, its name, and what it says. One that it
-/// does not keep yet is switched off here, and nowhere else, so that the others can still be seen to
-/// hold; a plan for all of them checks it nevertheless.
+/// Each invariant, whether core is expected to uphold it yet, its name and its description. This is the only
+/// place where an invariant is disabled, so that the others can still be verified. `--all` checks them all.
 ///
-/// A false refusal is told of with `--all` only: where the other nodes are suspect, nobody is there to
-/// confirm it, and a suspect one must not overrule it: a removed node goes on serving by policies that were
-/// withdrawn.
+/// `false-refusal` is reported only with `--all`. If the other nodes are suspect, none can confirm a denial,
+/// and a suspect node must not override it, because a removed node keeps serving with policies that have
+/// since been withdrawn.
 const TABLE: &[(Invariant, bool, &str, &str)] = &[
-    (Invariant::AcknowledgedWriteLost, true, "acknowledged-write-lost", "what was acknowledged was committed"),
-    (Invariant::VersionMadeTwice, true, "version-made-twice", "one operation makes one version"),
-    (Invariant::StaleRead, true, "stale-read", "no read is older than what its client has seen"),
-    (Invariant::StaleAfterDelete, true, "stale-after-delete", "nor than what its client has deleted (2.7)"),
-    (Invariant::BehindIndex, true, "behind-its-index", "nor than anything else that its client has seen (2.7)"),
-    (Invariant::UncommittedRead, true, "uncommitted-read", "what is read was committed"),
-    (Invariant::ServedAnother, true, "served-another", "what a cache serves was read for the same partition"),
-    (Invariant::FalseConflict, true, "false-conflict", "a conflict is another writer's doing"),
-    (Invariant::FailedButExecuted, true, "failed-but-executed", "what failed does not happen after all"),
-    (Invariant::DeletedTwice, true, "deleted-twice", "one delete of the newest version deletes once"),
-    (Invariant::LateDelete, true, "late-delete", "what was said to be deleted is not deleted later"),
+    (Invariant::AcknowledgedWriteLost, true, "acknowledged-write-lost", "every acknowledged write was committed"),
+    (Invariant::DuplicateVersion, true, "duplicate-version", "an operation creates at most one version"),
+    (Invariant::StaleRead, true, "stale-read", "no read is older than a version its client has seen"),
+    (Invariant::StaleAfterDelete, true, "stale-after-delete", "no read predates its client's own delete (2.7)"),
+    (Invariant::BehindIndex, true, "behind-its-index", "no read is behind the index its client has seen (2.7)"),
+    (Invariant::UncommittedRead, true, "uncommitted-read", "reads return only committed values"),
+    (Invariant::CrossPartitionRead, true, "cross-partition-read", "a cached value was fetched for the same partition"),
+    (Invariant::FalseConflict, true, "false-conflict", "a conflict is always caused by another writer"),
+    (Invariant::FailedButExecuted, true, "failed-but-executed", "a failed operation never takes effect"),
+    (Invariant::DeletedTwice, true, "deleted-twice", "a delete of the latest version executes at most once"),
+    (Invariant::LateDelete, true, "late-delete", "a delete doesn't execute after it was acknowledged"),
     (
         Invariant::FalseRefusal,
         false,
         "false-refusal",
-        "no refusal of a single node is believed where another can be asked",
+        "a denial from one node is confirmed with another, if possible",
     ),
-    (Invariant::TwoLogIns, true, "two-log-ins", "a client logs in once at a time"),
-    (Invariant::NeedlessLogIn, true, "needless-log-in", "and not while it has a token that nobody refused"),
-    (Invariant::StepAfterDone, true, "step-after-done", "no machine is driven past its end"),
-    (Invariant::LateEnd, true, "late-end", "an operation is over at its deadline"),
-    (Invariant::WaitPastDeadline, true, "wait-past-deadline", "no wait reaches beyond it"),
-    (Invariant::NoAgreement, true, "no-agreement", "when all is mended, every client reads what is there"),
-    (Invariant::NeverSettles, true, "never-settles", "and a read that follows another is one request again"),
-    (Invariant::RotatedTwice, true, "rotated-twice", "one operation id makes one version, whoever goes on with it"),
-    (Invariant::IntentLast, true, "intent-last", "the intent is recorded before the version is made"),
-    (Invariant::RotationLost, true, "rotation-lost", "the version that a rotation reports is there and is its own"),
-    (Invariant::FalseFinish, true, "false-finish", "so is that of a rotation that is recorded as finished"),
-    (Invariant::OtherValue, true, "other-value", "and it holds the value that was given"),
-    (Invariant::RotationForgotten, true, "rotation-forgotten", "a rotation that is recorded can be resumed"),
-    (Invariant::FalseBusy, true, "false-busy", "a rotation under way is one that is recorded"),
-    (Invariant::NeverFinished, true, "never-finished", "when all is mended, every rotation comes to its end"),
-    (Invariant::OutsideDiffers, true, "outside-differs", "and what is outside has the value of the secret"),
-    (Invariant::CopiedOther, true, "copied-other", "a copy is of what its source held meanwhile"),
-    (Invariant::Overwrote, true, "overwrote", "a copy that may not replace what is there does not"),
-    (Invariant::MoveLost, true, "move-lost", "a move takes away nothing that it has not copied"),
-    (Invariant::MoveKept, true, "move-kept", "and where it is done, its source is gone"),
-    (Invariant::WentBack, true, "went-back", "a watcher is told versions in their order, each once"),
-    (Invariant::GaveUp, true, "gave-up", "and goes on while no node serves"),
-    (Invariant::NeverTold, true, "never-told", "and when all is mended, it is told the newest in time"),
-    (Invariant::TooManyLooks, true, "too-many-looks", "and all who watch a key share one look for each interval"),
+    (Invariant::ConcurrentLogins, true, "concurrent-logins", "a client has at most one login in flight"),
+    (Invariant::NeedlessLogin, true, "needless-login", "a client doesn't log in while its token is valid"),
+    (Invariant::StepAfterDone, true, "step-after-done", "no state machine is stepped after it finishes"),
+    (Invariant::LateEnd, true, "late-end", "an operation finishes by its deadline"),
+    (Invariant::WaitPastDeadline, true, "wait-past-deadline", "no sleep extends past the deadline"),
+    (Invariant::NoAgreement, true, "no-agreement", "after healing, every client reads the current state"),
+    (Invariant::NeverSettles, true, "never-settles", "after healing, a repeated read takes one request"),
+    (Invariant::RotatedTwice, true, "rotated-twice", "an operation ID creates one version, even if resumed"),
+    (Invariant::IntentLast, true, "intent-last", "a rotation records its intent before writing the version"),
+    (Invariant::RotationLost, true, "rotation-lost", "a rotation wrote the version that it reports"),
+    (Invariant::FalseFinish, true, "false-finish", "a rotation recorded as finished wrote its version"),
+    (Invariant::OtherValue, true, "other-value", "a rotation writes the value that the caller supplied"),
+    (Invariant::RotationForgotten, true, "rotation-forgotten", "a recorded rotation can be resumed"),
+    (Invariant::FalseBusy, true, "false-busy", "a rotation reported as in progress has a record"),
+    (Invariant::NeverFinished, true, "never-finished", "after healing, every rotation finishes"),
+    (Invariant::ExternalMismatch, true, "external-mismatch", "the external system ends up with the secret's value"),
+    (Invariant::CopiedOther, true, "copied-other", "a copy writes a value its source held during the call"),
+    (Invariant::Overwrote, true, "overwrote", "a copy without overwrite doesn't replace an existing secret"),
+    (Invariant::MoveLost, true, "move-lost", "a move deletes only what it has copied"),
+    (Invariant::MoveKept, true, "move-kept", "after a successful move, the source is deleted"),
+    (Invariant::WentBack, true, "went-back", "a watcher receives versions in order, without duplicates"),
+    (Invariant::GaveUp, true, "gave-up", "a watcher keeps running while no node is available"),
+    (Invariant::MissedUpdate, true, "missed-update", "after healing, a watcher receives the latest version in time"),
+    (Invariant::TooManyPolls, true, "too-many-polls", "a client's watchers of a key share one poll per interval"),
 ];
 
 impl Invariant {
-    /// Its name, as reports and the command line use it.
+    /// Returns the name used in reports and on the command line.
     pub(crate) fn as_str(self) -> &'static str {
         TABLE.iter().find(|row| row.0 == self).map_or("unknown", |row| row.2)
     }
@@ -86,12 +85,12 @@ impl Invariant {
     }
 }
 
-/// The invariants by name, with what each says.
+/// Returns each invariant's name, whether it is checked by default, and its description.
 pub(crate) fn table() -> impl Iterator<Item = (&'static str, bool, &'static str)> {
     TABLE.iter().map(|(_, checked, name, text)| (*name, *checked, *text))
 }
 
-/// What the checks look at, and what they have found.
+/// The input to the checks, and the violations found so far.
 pub(crate) struct Case<'a> {
     era: Era,
     log: &'a [Entry],
@@ -109,99 +108,99 @@ impl<'a> Case<'a> {
         case
     }
 
-    fn operations(&self) -> impl Iterator<Item = Judged<'_, 'a>> {
-        self.history.operations.iter().enumerate().map(|(id, op)| Judged { case: self, id, op })
+    fn operations(&self) -> impl Iterator<Item = CheckedOp<'_, 'a>> {
+        self.history.operations.iter().enumerate().map(|(id, op)| CheckedOp { case: self, id, op })
     }
 
-    /// The operation with this number.
-    fn operation(&self, id: usize) -> Option<Judged<'_, 'a>> {
-        self.history.operations.get(id).map(|op| Judged { case: self, id, op })
+    /// Returns the operation with this ID.
+    fn operation(&self, id: usize) -> Option<CheckedOp<'_, 'a>> {
+        self.history.operations.get(id).map(|op| CheckedOp { case: self, id, op })
     }
 
-    /// What an entry of the log wrote: key, version, value.
-    fn wrote(&self, place: usize) -> Option<(&'a str, u64, &'a Value)> {
-        match &self.log.get(place)?.effect {
+    /// Returns the key, version and value written by the log entry at `pos`, if it is a write.
+    fn wrote(&self, pos: usize) -> Option<(&'a str, u64, &'a Value)> {
+        match &self.log.get(pos)?.effect {
             Effect::Wrote { key, version, value } => Some((key, *version, value)),
             _ => None,
         }
     }
 
-    /// Whether an entry of the log wrote this version of this key.
-    fn is_version(&self, place: usize, key: &str, version: u64) -> bool {
-        self.wrote(place).is_some_and(|(of, number, _)| (of, number) == (key, version))
+    /// Returns `true` if the log entry at `pos` wrote `version` of `key`.
+    fn is_version(&self, pos: usize, key: &str, version: u64) -> bool {
+        self.wrote(pos).is_some_and(|(of, number, _)| (of, number) == (key, version))
     }
 }
 
-/// One operation, with all that it is judged by.
+/// An operation together with the context needed to check it.
 #[derive(Clone, Copy)]
-struct Judged<'c, 'a> {
+struct CheckedOp<'c, 'a> {
     case: &'c Case<'a>,
     id: usize,
     op: &'a Operation,
 }
 
-impl<'c, 'a> Judged<'c, 'a> {
-    /// Puts down that the operation breaches an invariant.
-    fn breach(&self, invariant: Invariant, text: impl AsRef<str>) {
+impl<'c, 'a> CheckedOp<'c, 'a> {
+    /// Records that this operation violates `invariant`.
+    fn violate(&self, invariant: Invariant, text: impl AsRef<str>) {
         let Operation { client, kind, key, outcome, .. } = self.op;
         let outcome = crate::world::describe(outcome);
         let text = format!("op {} of client {} ({kind:?} {key}: {outcome}): {}", self.id, client.0, text.as_ref());
         self.case.found.borrow_mut().push(Violation { invariant, text });
     }
 
-    /// Its requests that were not about the token.
+    /// Returns the operation's requests, excluding token requests.
     fn requests(&self) -> impl Iterator<Item = &'a Sent> + use<'a> {
         let id = self.id;
         self.case.history.sent.iter().filter(move |sent| !sent.of_token && sent.op.is_some_and(|op| op.0 == id))
     }
 
-    /// The entries of the log that its requests made: place, request, entry.
-    fn made(&self) -> impl Iterator<Item = (usize, usize, &'a Entry)> + use<'a> {
+    /// Returns the log entries that the operation's requests created, as `(position, send ID, entry)`.
+    fn entries(&self) -> impl Iterator<Item = (usize, usize, &'a Entry)> + use<'a> {
         let (id, history) = (self.id, self.case.history);
-        self.case.log.iter().enumerate().filter_map(move |(place, entry)| {
+        self.case.log.iter().enumerate().filter_map(move |(pos, entry)| {
             let send = entry.by?;
-            (history.operation_of(send)?.0 == id).then_some((place, send.0, entry))
+            (history.operation_of(send)?.0 == id).then_some((pos, send.0, entry))
         })
     }
 
-    /// The places of the log from just before its beginning to its end.
-    fn moments(&self) -> Range<usize> {
+    /// Returns the log positions from just before the operation's start to its end.
+    fn span(&self) -> Range<usize> {
         self.op.start_length.saturating_sub(1)..self.op.end_length
     }
 
-    /// The life of its key after an entry of the log.
-    fn epoch(&self, place: usize) -> usize {
-        self.case.timeline.epoch(&self.op.key, place)
+    /// Returns the key's epoch after the log entry at `pos`.
+    fn epoch(&self, pos: usize) -> usize {
+        self.case.timeline.epoch(&self.op.key, pos)
     }
 
-    /// Whether its key showed what it was answered after this entry of the log.
-    fn was_so_at(&self, place: usize) -> bool {
+    /// Returns `true` if the outcome matches the key's state after the log entry at `pos`.
+    fn matches_at(&self, pos: usize) -> bool {
         let Operation { key, kind, outcome, .. } = self.op;
-        self.case.timeline.shows(self.case.log, key, place, kind, outcome)
+        self.case.timeline.shows(self.case.log, key, pos, kind, outcome)
     }
 
-    /// Whether it did so at any moment from this entry to the operation's end.
-    fn was_so_since(&self, place: usize) -> bool {
-        (place..self.op.end_length).any(|place| self.was_so_at(place))
+    /// Returns `true` if the outcome matches the key's state at any point from `pos` to the operation's end.
+    fn matches_since(&self, pos: usize) -> bool {
+        (pos..self.op.end_length).any(|pos| self.matches_at(pos))
     }
 }
 
-/// Judges a run that is over.
+/// Checks a finished run.
 pub(crate) fn check(world: &World, all: bool) -> Vec<Violation> {
     let (cluster, history) = (world.cluster.borrow(), world.history.borrow());
     let case = Case::new(cluster.era, &cluster.log, &history);
-    judge(&case);
-    endings(&case, |op| world.client_states.borrow().get(op.client.0).is_some_and(|state| !state.dead));
-    outside(&case, &world.outside.borrow(), &world.tally.borrow());
+    check_history(&case);
+    deadlines(&case, |op| world.client_states.borrow().get(op.client.0).is_some_and(|state| !state.dead));
+    external(&case, &world.external.borrow(), &world.tally.borrow());
     let mut found = case.found.take();
     found.extend(history.violations.iter().cloned());
     found.retain(|violation| all || violation.invariant.is_expected());
-    (0..reads::old_epochs(&case)).for_each(|_| world.note(crate::tally::Notable::OldEpoch));
+    (0..reads::old_epochs(&case)).for_each(|_| world.note(crate::tally::Event::OldEpoch));
     found
 }
 
-/// All that can be told from history and log.
-pub(crate) fn judge(case: &Case<'_>) {
+/// Runs the checks that need only the history and the log.
+pub(crate) fn check_history(case: &Case<'_>) {
     for it in case.operations() {
         reads::check(&it);
         writes::check(&it);
@@ -211,54 +210,54 @@ pub(crate) fn judge(case: &Case<'_>) {
         agreement(&it);
     }
     rotations::check(case);
-    watches::shared_looks(case);
+    watches::shared_polls(case);
 }
 
-/// Policy and mount are there all the time: who says otherwise has not heard of them yet. A client that
-/// knows several nodes has another one confirm it; behind one address there is nobody to ask, and two
-/// standbys may both be late.
-fn refusals(it: &Judged<'_, '_>) {
+/// The policy and mount always exist, so a node that denies access is lagging. A client with several
+/// nodes must confirm the denial with a second one. That isn't possible behind a single address, and both
+/// standbys may be lagging.
+fn refusals(it: &CheckedOp<'_, '_>) {
     let mut nodes: Vec<_> = it.requests().map(|sent| sent.node).collect();
     nodes.sort_unstable();
     nodes.dedup();
     match it.op.code() {
         Some("PERMISSION_DENIED" | "MOUNT_NOT_FOUND") if matches!(nodes.as_slice(), [Some(_)]) => {
-            it.breach(Invariant::FalseRefusal, "policy and mount were there all the time");
+            it.violate(Invariant::FalseRefusal, "the policy and mount existed throughout");
         }
-        Some("INTERNAL") => it.breach(Invariant::StepAfterDone, "a state that should not be possible"),
+        Some("INTERNAL") => it.violate(Invariant::StepAfterDone, "reached a state that should be impossible"),
         _ => {}
     }
 }
 
-/// Operations end in time, and none is forgotten.
-pub(crate) fn endings(case: &Case<'_>, is_alive: impl Fn(&Operation) -> bool) {
+/// Checks that every operation of a live client finishes by its deadline.
+pub(crate) fn deadlines(case: &Case<'_>, is_alive: impl Fn(&Operation) -> bool) {
     for it in case.operations() {
         let (start, limit) = (it.op.start, it.op.limit);
         match it.op.end {
             Some(end) if end > start.saturating_add(limit).saturating_add(SLACK) => {
-                it.breach(
+                it.violate(
                     Invariant::LateEnd,
-                    format!("took {} ms of {}", (end - start).as_millis(), limit.as_millis()),
+                    format!("took {} ms, limit {} ms", (end - start).as_millis(), limit.as_millis()),
                 );
             }
-            None if is_alive(it.op) => it.breach(Invariant::LateEnd, "never ended"),
+            None if is_alive(it.op) => it.violate(Invariant::LateEnd, "never ended"),
             _ => {}
         }
     }
 }
 
-/// What is read after everything was mended is what is there.
-fn agreement(it: &Judged<'_, '_>) {
-    // A token that was given to a client may have been revoked for good.
+/// Checks that reads after healing return the cluster's current state.
+fn agreement(it: &CheckedOp<'_, '_>) {
+    // A static token may have been revoked, and the client can't replace it.
     let has_token = it.op.code() != Some("AUTHENTICATION_FAILED");
     if it.op.fresh.is_none() || matches!(it.op.kind, Kind::Recorded(_)) || !has_token {
         return;
     }
-    if !it.was_so_at(it.case.log.len().saturating_sub(1)) {
-        it.breach(Invariant::NoAgreement, "the cluster holds something else");
+    if !it.matches_at(it.case.log.len().saturating_sub(1)) {
+        it.violate(Invariant::NoAgreement, "the result differs from the cluster's state");
     }
     let count = it.requests().count();
     if it.op.fresh > Some(1) && count > 1 {
-        it.breach(Invariant::NeverSettles, format!("it took {count} requests"));
+        it.violate(Invariant::NeverSettles, format!("it took {count} requests"));
     }
 }

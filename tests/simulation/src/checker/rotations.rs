@@ -1,61 +1,61 @@
-//! Recorded rotations: one version for each operation id, whoever goes on with it and however often; what
-//! is said of it and recorded of it is so.
+//! Checks for recorded rotations: each operation ID creates one version, however often and by whichever client
+//! it is resumed, and its result and record are accurate.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Case, Judged};
+use super::{Case, CheckedOp};
 use crate::cluster::effect::{Effect, Phase, Record};
 use crate::history::{Invariant, Kind, Outcome, Violation};
 use crate::rotations::Recorded;
 use crate::tally::{Fault, Tally};
 
-/// The versions that rotations made.
-struct Made {
-    /// The operation ids that they were made for, by the entries that wrote them.
+/// The versions that rotations created.
+struct RotationVersions {
+    /// The operation ID for each log entry that wrote such a version.
     ids: BTreeMap<usize, String>,
-    /// Those of which something came late, in another life of the key than its call began in: that passes every guard there
-    /// is.
+    /// Rotations with a request that executed late, in a different epoch than its call started in. No guard can
+    /// prevent that.
     late: BTreeSet<String>,
 }
 
-impl Made {
+impl RotationVersions {
     fn new(case: &Case<'_>) -> Self {
         let ids: BTreeMap<_, _> =
-            (0..case.log.len()).filter_map(|place| Some((place, maker(case, place)?.1))).collect();
-        let recorded = case.log.iter().enumerate().filter_map(|(place, entry)| match &entry.effect {
-            Effect::Metadata { record: Some(record), .. } => Some((place, &record.id)),
+            (0..case.log.len()).filter_map(|pos| Some((pos, writer_of(case, pos)?.1))).collect();
+        let recorded = case.log.iter().enumerate().filter_map(|(pos, entry)| match &entry.effect {
+            Effect::Metadata { record: Some(record), .. } => Some((pos, &record.id)),
             _ => None,
         });
-        let all = ids.iter().map(|(place, id)| (*place, id)).chain(recorded);
-        let late = all.filter(|(place, _)| is_late(case, *place)).map(|(_, id)| id.clone()).collect();
+        let all = ids.iter().map(|(pos, id)| (*pos, id)).chain(recorded);
+        let late = all.filter(|(pos, _)| is_late(case, *pos)).map(|(_, id)| id.clone()).collect();
         Self { ids, late }
     }
 
-    fn is_for(&self, place: usize, id: &str) -> bool {
-        self.ids.get(&place).is_some_and(|made| made == id)
+    fn is_for(&self, pos: usize, id: &str) -> bool {
+        self.ids.get(&pos).is_some_and(|written| written == id)
     }
 
-    /// The entries among these that were made for a rotation.
-    fn of(&self, id: &str, places: impl IntoIterator<Item = usize>) -> Vec<usize> {
-        places.into_iter().filter(|place| self.is_for(*place, id)).collect()
+    /// Returns the entries among `positions` that were written for rotation `id`.
+    fn of(&self, id: &str, positions: impl IntoIterator<Item = usize>) -> Vec<usize> {
+        positions.into_iter().filter(|pos| self.is_for(*pos, id)).collect()
     }
 }
 
-/// Whether the call that made this entry began in another life of the key.
-fn is_late(case: &Case<'_>, place: usize) -> bool {
-    let Some(entry) = case.log.get(place) else { return false };
+/// Returns `true` if the call that created this entry started in a different epoch of the key.
+fn is_late(case: &Case<'_>, pos: usize) -> bool {
+    let Some(entry) = case.log.get(pos) else { return false };
     let op = entry.by.and_then(|send| case.history.get(case.history.operation_of(send)?));
     op.zip(entry.effect.key()).is_some_and(|(op, key)| {
-        case.timeline.epoch(key, op.start_length.saturating_sub(1)) != case.timeline.epoch(key, place)
+        case.timeline.epoch(key, op.start_length.saturating_sub(1)) != case.timeline.epoch(key, pos)
     })
 }
 
-/// The call that made the version of this entry, and the rotation that it was made for: the one that the
-/// call had last said to carry out, since it may finish another's before its own.
-fn maker(case: &Case<'_>, place: usize) -> Option<(usize, String)> {
-    let ((key, ..), send) = (case.wrote(place)?, case.log.get(place)?.by?);
+/// Returns the call that wrote this entry and the ID of the rotation it was for. That is the call's most recent
+/// intent, because a call may finish another rotation before its own.
+fn writer_of(case: &Case<'_>, pos: usize) -> Option<(usize, String)> {
+    let ((key, ..), send) = (case.wrote(pos)?, case.log.get(pos)?.by?);
     let id = case.history.operation_of(send)?;
     let op = case.history.get(id).filter(|op| op.key == key)?;
     let Kind::Recorded(recorded) = &op.kind else { return None };
@@ -64,154 +64,154 @@ fn maker(case: &Case<'_>, place: usize) -> Option<(usize, String)> {
     Some((id.0, intent.map_or(recorded.id(), |record| &record.id).to_owned()))
 }
 
-/// The calls of a rotation.
-fn calls<'c, 'a>(case: &'c Case<'a>, id: &str) -> impl Iterator<Item = Judged<'c, 'a>> {
+/// Returns the calls that started or resumed rotation `id`.
+fn calls<'c, 'a>(case: &'c Case<'a>, id: &str) -> impl Iterator<Item = CheckedOp<'c, 'a>> {
     case.operations().filter(move |it| matches!(&it.op.kind, Kind::Recorded(recorded) if recorded.id() == id))
 }
 
 pub(super) fn check(case: &Case<'_>) {
-    let made = Made::new(case);
-    for place in made.ids.keys() {
-        version(case, &made, *place);
+    let written = RotationVersions::new(case);
+    for pos in written.ids.keys() {
+        version(case, &written, *pos);
     }
-    finished(case, &made);
+    finished(case, &written);
     for it in case.operations() {
         let Kind::Recorded(recorded) = &it.op.kind else { continue };
         match &it.op.outcome {
             Outcome::Rotated { id, old, new, .. } => {
-                let is_it = |place| made.is_for(place, id) && case.is_version(place, &it.op.key, *new);
-                // Whoever finishes another's rotation first makes its own after that.
+                let is_it = |pos| written.is_for(pos, id) && case.is_version(pos, &it.op.key, *new);
+                // A call that first finishes another rotation must still create its own version afterwards.
                 if *new != old + 1 || id != recorded.id() || !(0..it.op.end_length).any(is_it) {
-                    it.breach(Invariant::RotationLost, "no such version was made for it");
+                    it.violate(Invariant::RotationLost, "no such version was written for this rotation");
                 }
             }
-            Outcome::Failed(code, _) => failed(&it, &made, recorded, code),
+            Outcome::Failed(code, _) => failed(&it, &written, recorded, code),
             _ => {}
         }
         let ends = ["CAS_CONFLICT", "INDETERMINATE", "ROTATION_UNKNOWN", "AUTHENTICATION_FAILED"];
         let is_over =
             matches!(it.op.outcome, Outcome::Rotated { .. }) || it.op.code().is_some_and(|it| ends.contains(&it));
         if it.op.fresh.is_some() && !is_over {
-            it.breach(Invariant::NeverFinished, "all was mended");
+            it.violate(Invariant::NeverFinished, "the rotation failed after healing");
         }
     }
 }
 
-/// Whether it lacked a right.
-fn was_refused(it: &Judged<'_, '_>) -> bool {
+/// Returns `true` if any of the operation's requests was denied.
+fn was_refused(it: &CheckedOp<'_, '_>) -> bool {
     it.requests().any(|sent| sent.refused)
 }
 
-/// A version that was made for a rotation: the only one, announced, and with the value that was given.
-fn version(case: &Case<'_>, made: &Made, place: usize) {
-    let Some(((by, id), (key, _, value))) = maker(case, place).zip(case.wrote(place)) else { return };
+/// Checks that a rotation's version is its only one, follows a recorded intent and has the supplied value.
+fn version(case: &Case<'_>, written: &RotationVersions, pos: usize) {
+    let Some(((by, id), (key, _, value))) = writer_of(case, pos).zip(case.wrote(pos)) else { return };
     let Some(it) = case.operation(by) else { return };
-    let all = made.of(&id, case.timeline.made(key, place).iter().copied());
-    if all.len() > 1 && !made.late.contains(&id) {
-        it.breach(Invariant::RotatedTwice, format!("the entries {all:?} were all made for rotation {id}"));
+    let all = written.of(&id, case.timeline.writes(key, pos).iter().copied());
+    if all.len() > 1 && !written.late.contains(&id) {
+        it.violate(Invariant::RotatedTwice, format!("the entries {all:?} were all written for rotation {id}"));
     }
     let is_intent = |record: &Record| record.id == id && record.phase == Phase::Begun;
-    let is_announced = it.made().take_while(|(at, ..)| *at < place).any(|(.., entry)| match &entry.effect {
+    let is_announced = it.entries().take_while(|(at, ..)| *at < pos).any(|(.., entry)| match &entry.effect {
         Effect::Metadata { record: Some(record), .. } => is_intent(record),
         _ => false,
     });
-    // Without a right on the metadata there is no record.
+    // Without permission on the metadata, no record can be written.
     if !is_announced && !was_refused(&it) {
-        it.breach(Invariant::IntentLast, format!("entry {place} was made without an intent"));
+        it.violate(Invariant::IntentLast, format!("entry {pos} was written without a recorded intent"));
     }
     let mut asked = case.history.rotations(key).map(|(recorded, _)| recorded).filter(|recorded| recorded.id() == id);
     if asked.next().is_some_and(|asked| asked.given && !value.to_string().contains(&asked.mark())) {
-        let text = format!("entry {place} was made for rotation {id}, which gave another value");
-        it.breach(Invariant::OtherValue, text);
+        let text = format!("entry {pos} was written for rotation {id}, which supplied a different value");
+        it.violate(Invariant::OtherValue, text);
     }
 }
 
-/// What is recorded as finished has its version, unless the key began another life while that was recorded.
-fn finished(case: &Case<'_>, made: &Made) {
-    for (place, entry) in case.log.iter().enumerate() {
+/// Checks that a rotation recorded as finished has its version, unless the epoch changed during the call.
+fn finished(case: &Case<'_>, written: &RotationVersions) {
+    for (pos, entry) in case.log.iter().enumerate() {
         let Effect::Metadata { key, record: Some(record), .. } = &entry.effect else { continue };
         let by = entry.by.and_then(|send| case.operation(case.history.operation_of(send)?.0));
         let Some(it) = by.filter(|_| record.phase == Phase::Finished) else { continue };
-        let versions = made.of(&record.id, case.timeline.made(key, place).iter().copied());
-        let has_version = versions.iter().any(|place| case.is_version(*place, key, record.base + 1));
-        if !has_version && !is_late(case, place) {
-            it.breach(Invariant::FalseFinish, format!("entry {place} says that rotation {} is finished", record.id));
+        let versions = written.of(&record.id, case.timeline.writes(key, pos).iter().copied());
+        let has_version = versions.iter().any(|pos| case.is_version(*pos, key, record.base + 1));
+        if !has_version && !is_late(case, pos) {
+            it.violate(Invariant::FalseFinish, format!("entry {pos} marks rotation {} as finished", record.id));
         }
     }
 }
 
-fn failed(it: &Judged<'_, '_>, made: &Made, recorded: &Recorded, code: &str) {
+fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorded, code: &str) {
     let (case, key, id) = (it.case, &it.op.key, recorded.id());
     let end = it.op.end_length.saturating_sub(1);
-    // A snapshot brings back what was recorded and made before, and takes away what was since.
-    let is_restored = it.moments().any(|place| it.epoch(place) != it.epoch(end));
-    let records = || it.moments().map(|place| case.timeline.record(key, place));
-    let own = |place| made.of(id, case.timeline.made(key, place).iter().copied());
+    // Restoring a snapshot brings back earlier records and versions, and discards later ones.
+    let is_restored = it.span().any(|pos| it.epoch(pos) != it.epoch(end));
+    let records = || it.span().map(|pos| case.timeline.record(key, pos));
+    let own = |pos| written.of(id, case.timeline.writes(key, pos).iter().copied());
     let before = own(end);
-    let after = made.of(id, (it.op.end_length..case.log.len()).filter(|place| it.epoch(*place) == it.epoch(end)));
+    let after = written.of(id, (it.op.end_length..case.log.len()).filter(|pos| it.epoch(*pos) == it.epoch(end)));
     match code {
         "CAS_CONFLICT" => {
-            if !before.is_empty() && !is_restored && !made.late.contains(id) {
-                it.breach(Invariant::FalseConflict, format!("its own version was made by the entries {before:?}"));
+            if !before.is_empty() && !is_restored && !written.late.contains(id) {
+                it.violate(Invariant::FalseConflict, format!("its own version was written by entries {before:?}"));
             }
-            // What it says is about the life of the key in which it looked; in the next one another call may begin anew.
+            // The conflict applies only to the epoch that the call saw. In the next one, another call may start over.
             if !after.is_empty() && !is_restored {
-                it.breach(Invariant::FailedButExecuted, format!("the entries {after:?} were made for it afterwards"));
+                it.violate(Invariant::FailedButExecuted, format!("the entries {after:?} were written for it afterwards"));
             }
-            if before.is_empty() && after.is_empty() && !recorded.applied && !has_rival(it, made, id) {
-                it.breach(Invariant::FalseConflict, "nobody else has changed the secret");
+            if before.is_empty() && after.is_empty() && !recorded.applied && !has_rival(it, written, id) {
+                it.violate(Invariant::FalseConflict, "no other writer changed the secret");
             }
         }
         "ROTATION_UNKNOWN" => {
             if records().all(|record| record.is_some_and(|record| record.id == id)) {
-                it.breach(Invariant::RotationForgotten, "it was recorded all the time");
+                it.violate(Invariant::RotationForgotten, "its record existed throughout");
             }
-            let is_made = it.moments().all(|place| !own(place).is_empty()) && !made.late.contains(id);
+            let is_made = it.span().all(|pos| !own(pos).is_empty()) && !written.late.contains(id);
             if is_made && !calls(case, id).any(|it| was_refused(&it)) && records().all(|record| record.is_none()) {
-                it.breach(Invariant::RotationForgotten, "its version is there, and no record");
+                it.violate(Invariant::RotationForgotten, "its version exists without a record");
             }
         }
         "ROTATION_IN_PROGRESS" => {
             let is_begun = |record: Option<&Record>| record.is_some_and(|record| record.phase == Phase::Begun);
             if !records().any(is_begun) && !is_restored {
-                it.breach(Invariant::FalseBusy, "none is recorded as begun");
+                it.violate(Invariant::FalseBusy, "no rotation is recorded as begun");
             }
         }
         "INDETERMINATE" => {}
         _ => {
-            let by_this = |place: &usize| maker(case, *place).is_some_and(|(by, _)| by == it.id);
+            let by_this = |pos: &usize| writer_of(case, *pos).is_some_and(|(by, _)| by == it.id);
             let executed: Vec<_> = before.into_iter().chain(after).filter(by_this).collect();
             if !executed.is_empty() {
-                it.breach(Invariant::FailedButExecuted, format!("it made the entries {executed:?}"));
+                it.violate(Invariant::FailedButExecuted, format!("it wrote entries {executed:?}"));
             }
         }
     }
 }
 
-/// Whether anybody else made a version, or the key began another life, since the rotation began.
-fn has_rival(it: &Judged<'_, '_>, made: &Made, id: &str) -> bool {
+/// Returns `true` if another writer created a version, or the epoch changed, since the rotation started.
+fn has_rival(it: &CheckedOp<'_, '_>, written: &RotationVersions, id: &str) -> bool {
     let begun = calls(it.case, id).map(|call| call.op.start_length).min().unwrap_or_default();
     let mut since = it.case.log.iter().enumerate().take(it.op.end_length).skip(begun);
-    since.any(|(place, entry)| match &entry.effect {
-        Effect::Wrote { key, .. } => *key == it.op.key && !made.is_for(place, id),
+    since.any(|(pos, entry)| match &entry.effect {
+        Effect::Wrote { key, .. } => *key == it.op.key && !written.is_for(pos, id),
         Effect::Gone { key } => *key == it.op.key,
         Effect::Restored { .. } => true,
         _ => false,
     })
 }
 
-/// What is outside has the value of the newest version of its secret when everything has come to its end.
-/// A snapshot that is restored does not reach it, and leases are of no use where clocks jump.
-pub(crate) fn outside(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &Tally) {
-    let is_spoilt = tally.of_fault(Fault::ClockJump) + tally.of_fault(Fault::ForeignRestore) > 0;
+/// Checks that the external system has the secret's latest value at the end of the run. Skipped after a snapshot
+/// restore, which doesn't affect the external system, or a clock jump, which defeats leases.
+pub(crate) fn external(case: &Case<'_>, held: &BTreeMap<String, Value>, tally: &Tally) {
+    let is_disrupted = tally.of_fault(Fault::ClockJump) + tally.of_fault(Fault::ForeignRestore) > 0;
     let last = case.log.len().saturating_sub(1);
-    for (key, value) in held.iter().filter(|_| !is_spoilt) {
+    for (key, value) in held.iter().filter(|_| !is_disrupted) {
         let is_open = case.timeline.record(key, last).is_none_or(|record| record.phase == Phase::Begun);
-        let newest = case.timeline.made(key, last).last().and_then(|place| case.wrote(*place));
+        let newest = case.timeline.writes(key, last).last().and_then(|pos| case.wrote(*pos));
         let wanted = newest.map_or(&Value::Null, |(.., value)| value);
         if value != wanted && !is_open {
-            let text = format!("{key} holds {wanted}, and outside there is {value}");
-            case.found.borrow_mut().push(Violation { invariant: Invariant::OutsideDiffers, text });
+            let text = format!("{key} holds {wanted}, but the external system has {value}");
+            case.found.borrow_mut().push(Violation { invariant: Invariant::ExternalMismatch, text });
         }
     }
 }

@@ -1,5 +1,5 @@
-//! What each key was after each entry of the log, worked out from the log alone: a second opinion on
-//! KVv2, apart from the dev server's.
+//! The state of each key after each log entry, derived from the log alone. This implementation of KVv2 is
+//! independent of the dev server's.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::cluster::Entry;
 use crate::cluster::effect::{Effect, Record};
 use crate::history::{Kind, Outcome};
 
-/// How many versions OpenBao keeps where nothing says otherwise.
+/// OpenBao's default for `max_versions`.
 const DEFAULT_VERSIONS: u64 = 10;
 
 #[derive(Clone, Debug)]
@@ -18,19 +18,19 @@ struct Version {
     destroyed: bool,
 }
 
-/// A key at one moment.
+/// The state of a key at one log position.
 #[derive(Clone, Debug, Default)]
 struct State {
-    /// Changes when the key is deleted whole and when a snapshot is restored: version numbers begin
-    /// again then.
+    /// Changes when the whole key is deleted or a snapshot is restored, after which version numbers are
+    /// reused.
     epoch: usize,
     exists: bool,
     current: u64,
     oldest: u64,
     max: u64,
     versions: BTreeMap<u64, Version>,
-    /// The entries that wrote its versions, those that were pruned too.
-    made: Vec<usize>,
+    /// The entries that wrote its versions, including pruned ones.
+    writes: Vec<usize>,
     /// The record of the last rotation.
     record: Option<Record>,
 }
@@ -39,7 +39,7 @@ impl State {
     fn add(&mut self, number: u64, entry: usize) {
         self.exists = true;
         self.current = number;
-        self.made.push(entry);
+        self.writes.push(entry);
         self.versions.insert(number, Version { entry, deleted: false, destroyed: false });
         let max = if self.max == 0 { DEFAULT_VERSIONS } else { self.max };
         if self.current - self.oldest >= max {
@@ -54,15 +54,15 @@ impl State {
         }
     }
 
-    fn apply(&mut self, place: usize, effect: &Effect) {
+    fn apply(&mut self, pos: usize, effect: &Effect) {
         let current = self.current;
         match effect {
-            Effect::Wrote { version, .. } => self.add(*version, place),
+            Effect::Wrote { version, .. } => self.add(*version, pos),
             Effect::DeletedLatest { .. } => self.change(&[current], |version| version.deleted = true),
             Effect::Deleted { versions, .. } => self.change(versions, |version| version.deleted = true),
             Effect::Undeleted { versions, .. } => self.change(versions, |version| version.deleted = false),
             Effect::Destroyed { versions, .. } => self.change(versions, |version| version.destroyed = true),
-            Effect::Gone { .. } => *self = Self { epoch: place, ..Self::default() },
+            Effect::Gone { .. } => *self = Self { epoch: pos, ..Self::default() },
             Effect::Metadata { max_versions, record, .. } => {
                 self.exists = true;
                 self.max = max_versions.unwrap_or(self.max);
@@ -73,69 +73,69 @@ impl State {
     }
 }
 
-/// The states of every key, each from the entry on that made it.
+/// Each key's successive states, with the log position at which each one starts.
 pub(crate) struct Timeline(BTreeMap<String, Vec<(usize, State)>>);
 
 impl Timeline {
     pub(crate) fn new(log: &[Entry]) -> Self {
         let mut keys: BTreeMap<String, Vec<(usize, State)>> = BTreeMap::new();
-        for (place, entry) in log.iter().enumerate() {
+        for (pos, entry) in log.iter().enumerate() {
             if let Effect::Restored { length } = entry.effect {
                 for states in keys.values_mut() {
                     let then = states.iter().rev().find(|(since, _)| *since < length).map(|(_, state)| state.clone());
-                    states.push((place, State { epoch: place, ..then.unwrap_or_default() }));
+                    states.push((pos, State { epoch: pos, ..then.unwrap_or_default() }));
                 }
             }
             let Some(key) = entry.effect.key() else { continue };
             let states = keys.entry(key.to_owned()).or_default();
             let mut state = states.last().map(|(_, state)| state.clone()).unwrap_or_default();
-            state.apply(place, &entry.effect);
-            states.push((place, state));
+            state.apply(pos, &entry.effect);
+            states.push((pos, state));
         }
         Self(keys)
     }
 
-    fn at(&self, key: &str, place: usize) -> Option<&State> {
+    fn at(&self, key: &str, pos: usize) -> Option<&State> {
         let states = self.0.get(key)?;
-        states.iter().rev().find(|(since, _)| *since <= place).map(|(_, state)| state)
+        states.iter().rev().find(|(since, _)| *since <= pos).map(|(_, state)| state)
     }
 
-    /// The epoch of a key after an entry of the log.
-    pub(crate) fn epoch(&self, key: &str, place: usize) -> usize {
-        self.at(key, place).map_or(0, |state| state.epoch)
+    /// Returns the epoch of `key` as of `pos`.
+    pub(crate) fn epoch(&self, key: &str, pos: usize) -> usize {
+        self.at(key, pos).map_or(0, |state| state.epoch)
     }
 
-    /// The entries that wrote the versions that a key has had, in this life of it, after an entry of the log.
-    pub(crate) fn made(&self, key: &str, place: usize) -> &[usize] {
-        self.at(key, place).map_or(&[], |state| &state.made)
+    /// Returns the entries that wrote versions of `key` in its current epoch, as of `pos`.
+    pub(crate) fn writes(&self, key: &str, pos: usize) -> &[usize] {
+        self.at(key, pos).map_or(&[], |state| &state.writes)
     }
 
-    /// The record of the last rotation of a key after an entry of the log.
-    pub(crate) fn record(&self, key: &str, place: usize) -> Option<&Record> {
-        self.at(key, place)?.record.as_ref()
+    /// Returns the latest rotation record of `key` as of `pos`.
+    pub(crate) fn record(&self, key: &str, pos: usize) -> Option<&Record> {
+        self.at(key, pos)?.record.as_ref()
     }
 
-    /// The entry that wrote the version of a key that can be read after an entry of the log: this one, or the newest.
-    pub(crate) fn holds(&self, key: &str, place: usize, version: Option<u64>) -> Option<usize> {
-        let state = self.at(key, place)?;
+    /// Returns the entry that wrote `version` (by default the latest) of `key`, if it is readable as of `pos`.
+    pub(crate) fn holds(&self, key: &str, pos: usize, version: Option<u64>) -> Option<usize> {
+        let state = self.at(key, pos)?;
         let held = state.versions.get(&version.unwrap_or(state.current))?;
         (!held.deleted && !held.destroyed).then_some(held.entry)
     }
 
-    /// The entry that wrote the newest version that is listed of a key after an entry of the log.
-    pub(crate) fn newest(&self, key: &str, place: usize) -> Option<usize> {
-        self.at(key, place)?.versions.last_key_value().map(|(_, version)| version.entry)
+    /// Returns the entry that wrote the latest listed version of `key` as of `pos`.
+    pub(crate) fn newest(&self, key: &str, pos: usize) -> Option<usize> {
+        self.at(key, pos)?.versions.last_key_value().map(|(_, version)| version.entry)
     }
 
-    /// The newest version of a key after an entry of the log, 0 where there was none.
-    pub(crate) fn current(&self, key: &str, place: usize) -> u64 {
-        self.at(key, place).map_or(0, |state| state.current)
+    /// Returns the current version of `key` as of `pos`, or 0 if there is none.
+    pub(crate) fn current(&self, key: &str, pos: usize) -> u64 {
+        self.at(key, pos).map_or(0, |state| state.current)
     }
 
-    /// Whether a read of this kind would have seen this after this entry of the log.
-    pub(crate) fn shows(&self, log: &[Entry], key: &str, place: usize, kind: &Kind, outcome: &Outcome) -> bool {
+    /// Returns `true` if a read of `kind` would have returned `outcome` as of `pos`.
+    pub(crate) fn shows(&self, log: &[Entry], key: &str, pos: usize, kind: &Kind, outcome: &Outcome) -> bool {
         let nothing = State::default();
-        let state = self.at(key, place).unwrap_or(&nothing);
+        let state = self.at(key, pos).unwrap_or(&nothing);
         let pin = match kind {
             Kind::ReadPinned(version) => Some(*version),
             _ => None,

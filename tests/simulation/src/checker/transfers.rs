@@ -1,24 +1,24 @@
-//! Copies and moves: what is made is what the source held meanwhile, nothing is replaced unasked, and a move takes
-//! away no more than what it has copied. That one operation makes one version at most is in [`super::writes`].
+//! Checks for copies and moves: the copy is a value that the source held during the call, nothing is overwritten
+//! unless requested, and a move deletes only what it copied. [`super::writes`] checks for duplicate versions.
 
 use serde_json::Value;
 
-use super::{Judged, reads};
+use super::{CheckedOp, reads};
 use crate::cluster::effect::Effect;
 use crate::history::{Invariant, Kind, Outcome, Transfer};
 use crate::workload::{copied, number_after};
 
 /// One copy or move.
-struct Copying<'c, 'a> {
-    it: Judged<'c, 'a>,
+struct TransferCheck<'c, 'a> {
+    it: CheckedOp<'c, 'a>,
     transfer: &'a Transfer,
 }
 
-pub(super) fn check(it: &Judged<'_, '_>) {
+pub(super) fn check(it: &CheckedOp<'_, '_>) {
     let Kind::Transfer(transfer) = &it.op.kind else { return };
-    let copying = Copying { it: *it, transfer };
-    copying.made();
-    copying.deleted();
+    let copying = TransferCheck { it: *it, transfer };
+    copying.check_writes();
+    copying.check_deletions();
     match &it.op.outcome {
         Outcome::Copied { source, old, new } => copying.done(*source, *old, *new),
         Outcome::Failed(code, text) => copying.failed(code, text),
@@ -26,139 +26,139 @@ pub(super) fn check(it: &Judged<'_, '_>) {
     }
 }
 
-impl<'a> Copying<'_, 'a> {
-    fn value(&self, place: usize) -> Option<&'a Value> {
-        self.it.case.wrote(place).map(|(.., value)| value)
+impl<'a> TransferCheck<'_, 'a> {
+    fn value(&self, pos: usize) -> Option<&'a Value> {
+        self.it.case.wrote(pos).map(|(.., value)| value)
     }
 
-    /// The entry that wrote what the source held at a moment.
-    fn held(&self, place: usize, version: Option<u64>) -> Option<usize> {
-        self.it.case.timeline.holds(&self.transfer.from, place, version)
+    /// Returns the entry that wrote the source's value as of `pos`.
+    fn held(&self, pos: usize, version: Option<u64>) -> Option<usize> {
+        self.it.case.timeline.holds(&self.transfer.from, pos, version)
     }
 
-    /// The entries that wrote what the source held, from just before the operation's beginning to this moment.
+    /// Returns the entries that wrote the source's values from just before the operation's start to `end`.
     fn sources(&self, end: usize) -> impl Iterator<Item = usize> {
-        (self.it.moments().start..end).filter_map(|place| self.held(place, self.transfer.pin))
+        (self.it.span().start..end).filter_map(|pos| self.held(pos, self.transfer.pin))
     }
 
-    /// The entries that wrote the versions that it made.
+    /// Returns the operation's writes to the destination.
     fn versions(&self) -> impl Iterator<Item = usize> {
-        let is_it = |place: &usize| self.it.case.wrote(*place).is_some_and(|(key, ..)| key == self.it.op.key);
-        self.it.made().map(|(place, ..)| place).filter(is_it)
+        let is_it = |pos: &usize| self.it.case.wrote(*pos).is_some_and(|(key, ..)| key == self.it.op.key);
+        self.it.entries().map(|(pos, ..)| pos).filter(is_it)
     }
 
-    /// What it wrote is what the source held at a moment between its beginning and then.
-    fn made(&self) {
-        for place in self.versions() {
-            if !self.sources(place).any(|source| self.value(source) == self.value(place)) {
-                let text = format!("entry {place} holds what the source did not hold meanwhile");
-                self.it.breach(Invariant::CopiedOther, text);
+    /// Checks that each write is a value the source held between the operation's start and that write.
+    fn check_writes(&self) {
+        for pos in self.versions() {
+            if !self.sources(pos).any(|source| self.value(source) == self.value(pos)) {
+                let text = format!("entry {pos} has a value that the source never held during the call");
+                self.it.violate(Invariant::CopiedOther, text);
             }
-            if !self.transfer.overwrite && self.it.case.timeline.current(&self.it.op.key, place - 1) != 0 {
-                self.it.breach(Invariant::Overwrote, format!("entry {place} follows what was there"));
+            if !self.transfer.overwrite && self.it.case.timeline.current(&self.it.op.key, pos - 1) != 0 {
+                self.it.violate(Invariant::Overwrote, format!("entry {pos} overwrites an existing secret"));
             }
         }
     }
 
-    /// What it reports is there. Where it was sent again, the same value of another writer counts as well: nobody
-    /// can tell.
+    /// Checks that the reported copy exists. After a retry, another writer's identical value also counts, because
+    /// the two are indistinguishable.
     fn done(&self, source: u64, old: u64, new: u64) {
         let (case, end) = (self.it.case, self.it.op.end_length);
         let is_in_doubt = self.it.requests().filter(|sent| sent.cas == Some(old)).count() > 1;
         let own: Vec<_> = self.versions().collect();
         let is_made =
-            |place: &usize| case.is_version(*place, &self.it.op.key, new) && (is_in_doubt || own.contains(place));
-        let made: Vec<_> = (0..end).filter(is_made).filter_map(|place| self.value(place)).collect();
-        let is_copied = |place: &usize| {
-            case.wrote(*place).is_some_and(|(_, version, value)| version == source && made.contains(&value))
+            |pos: &usize| case.is_version(*pos, &self.it.op.key, new) && (is_in_doubt || own.contains(pos));
+        let made: Vec<_> = (0..end).filter(is_made).filter_map(|pos| self.value(pos)).collect();
+        let is_copied = |pos: &usize| {
+            case.wrote(*pos).is_some_and(|(_, version, value)| version == source && made.contains(&value))
         };
         let copied: Vec<_> = self.sources(end).filter(is_copied).collect();
         let is_guarded = new == old + 1 && (self.transfer.overwrite || old == 0);
         if !is_guarded || copied.is_empty() {
-            self.it.breach(Invariant::AcknowledgedWriteLost, "no such copy of that version was committed");
+            self.it.violate(Invariant::AcknowledgedWriteLost, "no such copy of that version was committed");
         }
-        // A source that came meanwhile is there from its writing on. Where several with this number would do, one
-        // that is gone is enough.
+        // A source written during the call only counts from its write onwards. If several entries match this
+        // version number, it is enough that one was deleted.
         let stays = |entry: &usize| {
-            let mut since = self.it.moments().filter(|place| place >= entry);
-            since.all(|place| self.held(place, Some(source)) == Some(*entry))
+            let mut since = self.it.span().filter(|pos| pos >= entry);
+            since.all(|pos| self.held(pos, Some(source)) == Some(*entry))
         };
         if self.transfer.moves && copied.iter().all(stays) {
-            self.it.breach(Invariant::MoveKept, "its source was there all the time");
+            self.it.violate(Invariant::MoveKept, "the source was never deleted");
         }
     }
 
-    /// What it took away is what it had copied.
-    fn deleted(&self) {
-        for (place, send, entry) in self.it.made() {
-            let before = place.saturating_sub(1);
+    /// Checks that the operation deleted only what it had copied.
+    fn check_deletions(&self) {
+        for (pos, send, entry) in self.it.entries() {
+            let before = pos.saturating_sub(1);
             let newest = [self.it.case.timeline.current(&self.transfer.from, before)];
             let versions: &[u64] = match &entry.effect {
                 Effect::Deleted { key, versions } if *key == self.transfer.from => versions,
                 Effect::DeletedLatest { key } if *key == self.transfer.from => &newest,
                 Effect::Deleted { .. } | Effect::DeletedLatest { .. } => {
-                    self.it.breach(Invariant::MoveLost, format!("entry {place} deletes another secret"));
+                    self.it.violate(Invariant::MoveLost, format!("entry {pos} deletes another secret"));
                     continue;
                 }
                 _ => continue,
             };
             for version in versions {
                 let Some(held) = self.held(before, Some(*version)) else { continue };
-                let may_go = self.is_copied(held, place) || self.was_made_late(*version, held, send, place);
+                let may_go = self.is_copied(held, pos) || self.was_replaced(*version, held, send, pos);
                 if !self.transfer.moves || !may_go {
-                    let text = format!("entry {place} deletes version {version}, which it has not copied");
-                    self.it.breach(Invariant::MoveLost, text);
+                    let text = format!("entry {pos} deletes version {version}, which it has not copied");
+                    self.it.violate(Invariant::MoveLost, text);
                 }
             }
         }
     }
 
-    /// Whether what the entry `held` wrote was the source, and at the destination, before this place of the log.
-    fn is_copied(&self, held: usize, place: usize) -> bool {
+    /// Returns `true` if the value written by entry `held` was copied to the destination before `pos`.
+    fn is_copied(&self, held: usize, pos: usize) -> bool {
         let is_in_doubt = self.it.requests().filter(|sent| sent.cas.is_some()).count() > 1;
         let own: Vec<_> = self.versions().collect();
         let is_copy = |at: &usize| {
             let wrote = self.it.case.wrote(*at).filter(|(key, ..)| *key == self.it.op.key);
             wrote.is_some_and(|(.., value)| self.value(held) == Some(value)) && (is_in_doubt || own.contains(at))
         };
-        let made = (0..place).rfind(is_copy);
+        let made = (0..pos).rfind(is_copy);
         made.is_some_and(|made| self.sources(made.max(self.it.op.start_length)).any(|source| source == held))
     }
 
-    /// Whether this version came after the last look at it before the deletion: OpenBao deletes by number alone.
-    fn was_made_late(&self, version: u64, held: usize, send: usize, place: usize) -> bool {
-        let asks = format!("GET /v1/secret/data/{}?version={version}", self.transfer.from);
-        let is_look = |sent: &&crate::history::Sent| sent.op.is_some_and(|op| op.0 == self.it.id) && sent.asks == asks;
-        let look = self.it.case.history.sent.iter().take(send).rfind(is_look);
+    /// Returns `true` if the version was replaced after the final read before the delete. OpenBao deletes by number.
+    fn was_replaced(&self, version: u64, held: usize, send: usize, pos: usize) -> bool {
+        let request_line = format!("GET /v1/secret/data/{}?version={version}", self.transfer.from);
+        let is_source_read = |sent: &&crate::history::Sent| sent.op.is_some_and(|op| op.0 == self.it.id) && sent.request_line == request_line;
+        let last_read = self.it.case.history.sent.iter().take(send).rfind(is_source_read);
         let is_other = |at: usize| self.held(at, Some(version)) != Some(held);
-        look.is_some_and(|look| (look.length.saturating_sub(1)..place).any(is_other))
+        last_read.is_some_and(|last_read| (last_read.length.saturating_sub(1)..pos).any(is_other))
     }
 
     fn failed(&self, code: &str, text: &str) {
         let (case, from, end) = (self.it.case, &self.transfer.from, self.it.op.end_length);
         let Some(new) = copied(text) else {
-            let look = self.transfer.look();
-            let shown = |place| case.timeline.shows(case.log, from, place, &look, &self.it.op.outcome);
-            if reads::is_absent(code) && !self.it.moments().any(shown) {
-                self.it.breach(Invariant::StaleRead, "the source was there all the time");
+            let source_read = self.transfer.source_read();
+            let shown = |pos| case.timeline.shows(case.log, from, pos, &source_read, &self.it.op.outcome);
+            if reads::is_absent(code) && !self.it.span().any(shown) {
+                self.it.violate(Invariant::StaleRead, "the source existed throughout");
             }
             return;
         };
-        if !(0..end).any(|place| case.is_version(place, &self.it.op.key, new)) {
-            self.it.breach(Invariant::AcknowledgedWriteLost, "no such copy was committed");
+        if !(0..end).any(|pos| case.is_version(pos, &self.it.op.key, new)) {
+            self.it.violate(Invariant::AcknowledgedWriteLost, "no such copy was committed");
         }
         let source = number_after(text, "deleting version ");
-        let first = self.held(self.it.moments().start, source);
-        if code == "CAS_CONFLICT" && self.it.moments().all(|place| self.held(place, source) == first) {
-            self.it.breach(Invariant::FalseConflict, "the source was the same all the time");
+        let first = self.held(self.it.span().start, source);
+        if code == "CAS_CONFLICT" && self.it.span().all(|pos| self.held(pos, source) == first) {
+            self.it.violate(Invariant::FalseConflict, "the source never changed");
         }
-        let epoch = |place: usize| case.timeline.epoch(from, place);
+        let epoch = |pos: usize| case.timeline.epoch(from, pos);
         let is_deletion = |effect: &Effect| matches!(effect, Effect::Deleted { .. } | Effect::DeletedLatest { .. });
-        let mut deletions = self.it.made().filter(|(.., entry)| is_deletion(&entry.effect));
+        let mut deletions = self.it.entries().filter(|(.., entry)| is_deletion(&entry.effect));
         if code != "INDETERMINATE"
-            && let Some((place, ..)) = deletions.find(|(place, ..)| epoch(*place) == epoch(end.saturating_sub(1)))
+            && let Some((pos, ..)) = deletions.find(|(pos, ..)| epoch(*pos) == epoch(end.saturating_sub(1)))
         {
-            self.it.breach(Invariant::FailedButExecuted, format!("entry {place} deletes the source"));
+            self.it.violate(Invariant::FailedButExecuted, format!("entry {pos} deletes the source"));
         }
     }
 }

@@ -1,41 +1,41 @@
-//! Watchers: each is told versions that were written, in the order in which they came, each once, nothing older than
-//! what its client has seen, and when all is mended the newest one in time. And all who watch share one look.
+//! Watch checks: a watcher receives committed versions in order, without duplicates, nothing older than its client
+//! has seen, and the latest version soon after healing. A client's watchers of one key share their polls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Case, Judged, reads};
+use super::{Case, CheckedOp, reads};
 use crate::cluster::Era;
-use crate::history::{ClientId, Invariant, Kind, Operation, Outcome, ToldVersion};
+use crate::history::{ClientId, Invariant, Kind, Operation, Outcome, Notification};
 
-/// How much longer than two intervals it may take until the newest version is told, when all is mended.
-const MORE: Duration = Duration::from_secs(5);
+/// Time allowed beyond two intervals for the latest version to arrive after healing.
+const GRACE: Duration = Duration::from_secs(5);
 
-/// How many requests for looks at one key a client sends in a second at most. Looks are a second apart, and one in doubt
-/// asks ten times, 100 ms apart, at two nodes: the one it doubts, and the leader.
-const BUSY: usize = 20;
+/// The maximum poll requests per second for one client and key. Polls are a second apart, and one with a doubtful
+/// result makes ten attempts, 100 ms apart, at two nodes: the suspect node and the leader.
+const MAX_POLL_REQUESTS: usize = 20;
 
-pub(super) fn check(it: &Judged<'_, '_>) {
+pub(super) fn check(it: &CheckedOp<'_, '_>) {
     let Kind::Watch { every, lasts } = &it.op.kind else { return };
-    let told: Vec<_> = it.case.history.told.iter().filter(|told| told.op.0 == it.id).collect();
-    in_order(it, &told);
-    for told in &told {
-        since_seen(it, told);
+    let notified: Vec<_> = it.case.history.notified.iter().filter(|notified| notified.op.0 == it.id).collect();
+    in_order(it, &notified);
+    for notified in &notified {
+        since_seen(it, notified);
     }
-    // Everything else is waited out.
+    // A watcher must retry after any other error.
     if it.op.code().is_some_and(|code| code != "AUTHENTICATION_FAILED") {
-        it.breach(Invariant::GaveUp, "it should have gone on");
+        it.violate(Invariant::GaveUp, "the watch should have continued");
     }
     if lasts.is_none() && it.op.outcome == Outcome::Done {
-        in_time(it, *every, told.last());
+        in_time(it, *every, notified.last());
     }
 }
 
-/// Those who watch a key through one client share one look for each interval.
-pub(super) fn shared_looks(case: &Case<'_>) {
-    // By client and key: the first who watches it, the shortest interval, and when the first of them is at the end.
+/// Checks that a client's watchers of one key share one poll per interval.
+pub(super) fn shared_polls(case: &Case<'_>) {
+    // Per client and key: the first watcher, the shortest interval, and when the first full-run watcher ended.
     let mut watched: BTreeMap<(ClientId, &str), (usize, Duration, Duration)> = BTreeMap::new();
-    for Judged { id, op, .. } in case.operations() {
+    for CheckedOp { id, op, .. } in case.operations() {
         if let Kind::Watch { every, .. } = op.kind {
             let of_key = watched.entry((op.client, &op.key));
             let (_, shortest, first_end) = of_key.or_insert((id, every, Duration::MAX));
@@ -47,102 +47,102 @@ pub(super) fn shared_looks(case: &Case<'_>) {
     }
     let rest = rest(case);
     for ((client, key), (id, every, first_end)) in watched {
-        let is_look = |op: &Operation| op.client == client && op.key == key && matches!(op.kind, Kind::Watch { .. });
-        let looks = case.history.sent.iter().filter(|sent| {
+        let is_poll = |op: &Operation| op.client == client && op.key == key && matches!(op.kind, Kind::Watch { .. });
+        let polls = case.history.sent.iter().filter(|sent| {
             let op = sent.op.and_then(|op| case.history.get(op));
-            op.is_some_and(is_look) && sent.asks.starts_with("GET /v1/secret/metadata/")
+            op.is_some_and(is_poll) && sent.request_line.starts_with("GET /v1/secret/metadata/")
         });
-        let looks: Vec<_> = looks.map(|sent| sent.at).collect();
-        let come_within = |looks: &[Duration], count: usize, time: Duration| {
+        let polls: Vec<_> = polls.map(|sent| sent.at).collect();
+        let come_within = |polls: &[Duration], count: usize, time: Duration| {
             let span =
                 |many: &[Duration]| many.last().zip(many.first()).map(|(last, first)| last.saturating_sub(*first));
-            looks.windows(count).filter_map(span).any(|span| span < time)
+            polls.windows(count).filter_map(span).any(|span| span < time)
         };
-        let from = rest.map_or(looks.len(), |rest| looks.partition_point(|at| *at <= rest));
-        // Who goes away while it looks leaves its look to another.
-        let to = looks.partition_point(|at| *at < first_end);
-        let at_rest = looks.get(from..to).unwrap_or_default();
-        let text = if come_within(&looks, BUSY + 1, Duration::from_secs(1)) {
-            format!("more than {BUSY} requests within a second")
+        let from = rest.map_or(polls.len(), |rest| polls.partition_point(|at| *at <= rest));
+        // A watcher that stops during a poll hands it to another, which may then poll early.
+        let to = polls.partition_point(|at| *at < first_end);
+        let at_rest = polls.get(from..to).unwrap_or_default();
+        let text = if come_within(&polls, MAX_POLL_REQUESTS + 1, Duration::from_secs(1)) {
+            format!("more than {MAX_POLL_REQUESTS} requests within a second")
         } else if come_within(at_rest, 2, every.saturating_mul(3) / 4) {
-            "two looks in one interval, with everything at rest".to_owned()
+            "two polls in one interval in a quiet cluster".to_owned()
         } else {
             continue;
         };
-        case.operation(id).into_iter().for_each(|it| it.breach(Invariant::TooManyLooks, &text));
+        case.operation(id).into_iter().for_each(|it| it.violate(Invariant::TooManyPolls, &text));
     }
 }
 
-/// Whether this is to watch to the end.
+/// Returns `true` if `op` watches until the end of the run.
 fn lasts(op: &Operation) -> bool {
     matches!(op.kind, Kind::Watch { lasts: None, .. })
 }
 
-/// When everything was mended and nobody did anything any more, but for those who watch to the end.
+/// Returns the time after healing when the last operation ended, not counting full-run watchers.
 fn rest(case: &Case<'_>) -> Option<Duration> {
-    let is_mended = case.operations().any(|it| it.op.fresh.is_some());
+    let has_healed = case.operations().any(|it| it.op.fresh.is_some());
     let ends = case.operations().filter(|it| !lasts(it.op)).filter_map(|it| it.op.end);
-    ends.max().filter(|_| is_mended)
+    ends.max().filter(|_| has_healed)
 }
 
-/// The entry that wrote what was told.
-pub(super) fn source(case: &Case<'_>, key: &str, told: &ToldVersion) -> Option<usize> {
-    let is_then = |place: usize| case.log.get(place).is_some_and(|entry| entry.at == told.created);
-    (0..told.length).find(|place| case.is_version(*place, key, told.version) && is_then(*place))
+/// Returns the entry that wrote the notified version.
+pub(super) fn source(case: &Case<'_>, key: &str, notified: &Notification) -> Option<usize> {
+    let is_then = |pos: usize| case.log.get(pos).is_some_and(|entry| entry.at == notified.created);
+    (0..notified.length).find(|pos| case.is_version(*pos, key, notified.version) && is_then(*pos))
 }
 
-/// Each version was the newest at a moment after the one at which the version told before was. The same one is told
-/// again only where another was the newest in between, or none: a snapshot can bring it back.
-fn in_order(it: &Judged<'_, '_>, told: &[&ToldVersion]) {
-    // The entry told last, and the first moment at which it can have been seen.
+/// Checks that versions arrive in the order in which they were the latest. A version may repeat only if it stopped
+/// being the latest in between, as when a snapshot restores it.
+fn in_order(it: &CheckedOp<'_, '_>, notified: &[&Notification]) {
+    // The last notified entry, and the earliest position at which it could have been seen.
     let mut last: Option<(usize, usize)> = None;
-    for told in told {
-        let Some(entry) = source(it.case, &it.op.key, told) else {
-            let text = format!("nobody has written version {} at {} ms", told.version, told.created.as_millis());
-            it.breach(Invariant::UncommittedRead, text);
+    for notified in notified {
+        let Some(entry) = source(it.case, &it.op.key, notified) else {
+            let text = format!("no version {} was written at {} ms", notified.version, notified.created.as_millis());
+            it.violate(Invariant::UncommittedRead, text);
             continue;
         };
-        let is_newest = |place: &usize| it.case.timeline.newest(&it.op.key, *place) == Some(entry);
+        let is_newest = |pos: &usize| it.case.timeline.newest(&it.op.key, *pos) == Some(entry);
         let from = match last {
-            Some((before, at)) if before == entry => (at..told.length).find(|place| !is_newest(place)),
+            Some((before, at)) if before == entry => (at..notified.length).find(|pos| !is_newest(pos)),
             Some((_, at)) => Some(at),
             None => Some(0),
         };
-        let seen = from.and_then(|from| (from..told.length).find(is_newest));
-        let is_one_life =
+        let seen = from.and_then(|from| (from..notified.length).find(is_newest));
+        let is_comparable =
             |(before, _): (usize, usize)| it.case.era == Era::Indexed || it.epoch(before) == it.epoch(entry);
-        if seen.is_none() && last.is_none_or(is_one_life) {
-            let text = format!("version {} of entry {entry} came before what was told last", told.version);
-            it.breach(Invariant::WentBack, text);
+        if seen.is_none() && last.is_none_or(is_comparable) {
+            let text = format!("version {} of entry {entry} is older than the previous notification", notified.version);
+            it.violate(Invariant::WentBack, text);
         }
         last = Some((entry, seen.unwrap_or(entry)));
     }
 }
 
-/// What is told is no older than what its client had seen when it was asked for, as far as it can tell.
-fn since_seen(it: &Judged<'_, '_>, told: &ToldVersion) {
-    let Some(entry) = source(it.case, &it.op.key, told) else { return };
-    let Some(seen) = reads::last_seen(it, told.asked, entry) else { return };
+/// Checks that a notification isn't detectably older than what the client had seen when the watcher requested it.
+fn since_seen(it: &CheckedOp<'_, '_>, notified: &Notification) {
+    let Some(entry) = source(it.case, &it.op.key, notified) else { return };
+    let Some(seen) = reads::last_seen(it, notified.asked, entry) else { return };
     let seen = match it.case.era {
-        // An index tells of another life as well.
+        // The index also orders entries across epochs.
         Era::Indexed => Some(seen),
-        Era::Silent if it.epoch(entry) == it.epoch(seen) => Some(seen),
-        Era::Silent => reads::known_to_be_over(it, told.asked, entry, told.version),
+        Era::Unindexed if it.epoch(entry) == it.epoch(seen) => Some(seen),
+        Era::Unindexed => reads::known_to_be_over(it, notified.asked, entry, notified.version),
     };
-    let is_newest = |place| it.case.timeline.newest(&it.op.key, place) == Some(entry);
-    if let Some(seen) = seen.filter(|seen| !(*seen..told.length).any(is_newest)) {
-        let text = format!("it is told of entry {entry}, and its client has seen entry {seen} before");
-        it.breach(Invariant::StaleRead, text);
+    let is_newest = |pos| it.case.timeline.newest(&it.op.key, pos) == Some(entry);
+    if let Some(seen) = seen.filter(|seen| !(*seen..notified.length).any(is_newest)) {
+        let text = format!("it received entry {entry} after its client had seen entry {seen}");
+        it.violate(Invariant::StaleRead, text);
     }
 }
 
-/// What was told last is what was the newest shortly before the end, if there was any.
-fn in_time(it: &Judged<'_, '_>, every: Duration, told: Option<&&ToldVersion>) {
-    let since = it.op.end.unwrap_or_default().saturating_sub(every.saturating_mul(2)).saturating_sub(MORE);
+/// Checks that the last notification is the version that was the latest shortly before the end, if there was one.
+fn in_time(it: &CheckedOp<'_, '_>, every: Duration, notified: Option<&&Notification>) {
+    let since = it.op.end.unwrap_or_default().saturating_sub(every.saturating_mul(2)).saturating_sub(GRACE);
     let from = it.case.log.partition_point(|entry| entry.at <= since).saturating_sub(1);
-    let entry = told.and_then(|told| source(it.case, &it.op.key, told));
-    let newest = |place| it.case.timeline.newest(&it.op.key, place);
-    if !(from..it.op.end_length).any(|place| newest(place).is_none_or(|newest| Some(newest) == entry)) {
-        it.breach(Invariant::NeverTold, format!("it knows entry {entry:?}"));
+    let entry = notified.and_then(|notified| source(it.case, &it.op.key, notified));
+    let newest = |pos| it.case.timeline.newest(&it.op.key, pos);
+    if !(from..it.op.end_length).any(|pos| newest(pos).is_none_or(|newest| Some(newest) == entry)) {
+        it.violate(Invariant::MissedUpdate, format!("it knows entry {entry:?}"));
     }
 }

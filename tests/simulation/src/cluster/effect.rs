@@ -1,10 +1,10 @@
-//! What a committed request changed, read from the request and its answer: the authoritative log, by
-//! which the checker judges what clients were told.
+//! The effect of a committed request, derived from the request and its response. Effects form the
+//! authoritative log that the checker compares client results against.
 
 use baokit_devserver::model::{Request, Response};
 use serde_json::Value;
 
-/// How far a rotation has come.
+/// The phase of a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Begun,
@@ -12,18 +12,18 @@ pub(crate) enum Phase {
     Abandoned,
 }
 
-/// The record of a rotation, as far as it matters here.
+/// The fields of a rotation record that the checker needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// The operation id.
+    /// The operation ID.
     pub(crate) id: String,
-    /// The version that was the newest when it began.
+    /// The latest version when the rotation started.
     pub(crate) base: u64,
     pub(crate) phase: Phase,
 }
 
 impl Record {
-    /// The one that a change of the metadata brings.
+    /// Parses the record from the body of a metadata update.
     pub(crate) fn in_body(body: &Value) -> Option<Self> {
         let text = body.pointer("/custom_metadata/baokit_rotation")?.as_str()?;
         let record: Value = serde_json::from_str(text).ok()?;
@@ -36,10 +36,10 @@ impl Record {
     }
 }
 
-/// One change of the cluster's state.
+/// A change to the cluster's state.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Effect {
-    /// The cluster as it was set up.
+    /// The initial state.
     Setup,
     Wrote {
         key: String,
@@ -62,37 +62,37 @@ pub(crate) enum Effect {
         key: String,
         versions: Vec<u64>,
     },
-    /// The key with all that there was of it.
+    /// The key was deleted with all its versions and metadata.
     Gone {
         key: String,
     },
-    /// Its metadata; with a new limit of its versions, and a new record of its rotation, where one is given.
+    /// The key's metadata was updated, optionally with a new version limit or rotation record.
     Metadata {
         key: String,
         max_versions: Option<u64>,
         record: Option<Record>,
     },
-    /// The state became again what it was after so many entries of the log.
+    /// The state was rolled back to the first `length` log entries.
     Restored {
         length: usize,
     },
     LoggedIn {
         token: String,
     },
-    /// Tokens, wrapping, settings: nothing that reads of secrets show.
+    /// A change that secret reads can't observe, such as to tokens, wrapping or settings.
     Other,
 }
 
 impl Effect {
-    /// What a request that was answered with a success has changed.
-    pub(crate) fn of(request: &Request, answer: &Response) -> Self {
+    /// Returns the effect of a successful request.
+    pub(crate) fn of(request: &Request, response: &Response) -> Self {
         let path = request.target.split_once('?').map_or(request.target.as_str(), |(path, _)| path);
         let body: Value = serde_json::from_slice(&request.body).unwrap_or_default();
-        let said = || serde_json::from_slice::<Value>(&answer.body).unwrap_or_default();
+        let response_body = || serde_json::from_slice::<Value>(&response.body).unwrap_or_default();
         let versions = || at(&body, "/versions").as_array().map(|all| all.iter().filter_map(Value::as_u64).collect());
         let delete = request.method == "DELETE";
         if path.starts_with("/v1/auth/") && path.ends_with("/login") {
-            let token = at(&said(), "/auth/client_token").as_str().unwrap_or_default().to_owned();
+            let token = at(&response_body(), "/auth/client_token").as_str().unwrap_or_default().to_owned();
             return Self::LoggedIn { token };
         }
         let wrapped = request.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("x-vault-wrap-ttl"));
@@ -104,7 +104,7 @@ impl Effect {
             _ if wrapped => Self::Other,
             "data" if delete => Self::DeletedLatest { key },
             "data" => {
-                let version = at(&said(), "/data/version").as_u64().unwrap_or_default();
+                let version = at(&response_body(), "/data/version").as_u64().unwrap_or_default();
                 Self::Wrote { key, version, value: body.get("data").cloned().unwrap_or_default() }
             }
             "delete" => Self::Deleted { key, versions: versions().unwrap_or_default() },
@@ -120,7 +120,7 @@ impl Effect {
         }
     }
 
-    /// The key that it concerns, where it is of one.
+    /// Returns the affected key, if any.
     pub(crate) fn key(&self) -> Option<&str> {
         match self {
             Self::Wrote { key, .. }
@@ -135,7 +135,7 @@ impl Effect {
     }
 }
 
-/// What a document holds at a place, null where it holds nothing.
+/// Returns the value at `pointer`, or null if there is none.
 fn at<'a>(document: &'a Value, pointer: &str) -> &'a Value {
     document.pointer(pointer).unwrap_or(&Value::Null)
 }

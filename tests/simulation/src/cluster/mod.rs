@@ -1,8 +1,8 @@
-//! The cluster: nodes over one replicated log, each entry of which keeps the dev server's model as it
-//! was then. A standby reads an older entry's model than the leader, so all answers are the dev server's
-//! own, and stale ones are stale in just the way that a real node's are.
+//! The cluster: nodes that share a replicated log, with a snapshot of the dev server model for each entry.
+//! A lagging standby reads from an older snapshot than the leader, so all responses come from the dev server
+//! and are stale in the same way as a real node's.
 //!
-//! What a node does with a request is in [`serve`]; what becomes of leadership is here.
+//! This module handles leadership. [`serve`] handles requests.
 
 pub(crate) mod answers;
 pub(crate) mod effect;
@@ -18,31 +18,31 @@ use base64ct::{Base64, Encoding};
 use crate::history::SendId;
 use crate::random::Random;
 use effect::Effect;
-use node::{Belief, Node, Power};
+use node::{LeaderView, Node, ProcessState};
 
 pub(crate) const ROOT: &str = "root-token";
-/// The token of clients that have no other way in.
+/// The static token for clients that don't log in.
 pub(crate) const FIXED: &str = "fixed-token";
 pub(crate) const ROLE_ID: &str = "role-id";
 pub(crate) const SECRET_ID: &str = "secret-id";
 const CLUSTER_ID: &str = "c0ffee00-0000-4000-8000-000000000001";
-/// The servers' clock when the run begins. Clients' clocks may jump; this one does not.
+/// The servers' wall clock at the start of a run. Unlike client clocks, it never jumps.
 const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 
-/// Whether servers say how far they are.
+/// Whether the simulated OpenBao version reports its replication index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Era {
     /// 2.7: `X-Vault-Index` in both directions.
     Indexed,
-    /// 2.6 and before: nothing is said.
-    Silent,
+    /// 2.6 and earlier: no index.
+    Unindexed,
 }
 
-/// One committed change.
+/// A committed change.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) at: Duration,
-    /// The request that made it; none of an operator's or a foreign writer's.
+    /// The request that caused it, or `None` for an operator or a foreign client.
     pub(crate) by: Option<SendId>,
     pub(crate) effect: Effect,
 }
@@ -60,9 +60,9 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(era: Era, count: usize, lease: u64, mut random: Random) -> Self {
         let model = set_up(random.next(), lease);
-        let nodes = (0..count).map(|place| {
-            let belief = if place == 0 { Belief::Leads } else { Belief::Follows(0) };
-            Node::new(belief, random.millis(20, 120))
+        let nodes = (0..count).map(|node_id| {
+            let view = if node_id == 0 { LeaderView::Leads } else { LeaderView::Follows(0) };
+            Node::new(view, random.millis(20, 120))
         });
         let mut nodes: Vec<_> = nodes.collect();
         nodes.iter_mut().for_each(|node| node.applied = 1);
@@ -70,31 +70,31 @@ impl Cluster {
         Self { era, nodes, leader: Some(0), log, states: vec![model], random }
     }
 
-    pub(crate) fn node(&self, place: usize) -> Option<&Node> {
-        self.nodes.get(place)
+    pub(crate) fn node(&self, node_id: usize) -> Option<&Node> {
+        self.nodes.get(node_id)
     }
 
-    /// Whether a majority of the members can reach each other.
+    /// Returns `true` if a majority of the members can reach each other.
     pub(crate) fn has_quorum(&self) -> bool {
         let members = self.nodes.iter().filter(|node| node.member).count();
         self.nodes.iter().filter(|node| node.votes()).count() * 2 > members
     }
 
-    /// Whether this node leads and can commit.
-    pub(crate) fn commits(&self, place: usize) -> bool {
-        self.leader == Some(place) && self.node(place).is_some_and(Node::votes) && self.has_quorum()
+    /// Returns `true` if the node is the leader and can commit.
+    pub(crate) fn commits(&self, node_id: usize) -> bool {
+        self.leader == Some(node_id) && self.node(node_id).is_some_and(Node::votes) && self.has_quorum()
     }
 
-    /// Brings a standby as far as it has come by now.
-    pub(crate) fn catch_up(&mut self, place: usize, now: Duration) {
-        let leads = self.leader == Some(place);
+    /// Applies the entries that have replicated to the node by `now`.
+    pub(crate) fn catch_up(&mut self, node_id: usize, now: Duration) {
+        let leads = self.leader == Some(node_id);
         let has_leader = self.leader.is_some();
-        let Some(node) = self.nodes.get_mut(place) else { return };
+        let Some(node) = self.nodes.get_mut(node_id) else { return };
         if leads {
             node.applied = self.log.len();
             return;
         }
-        if !node.votes() || node.belief == Belief::Leads || !has_leader {
+        if !node.votes() || node.view == LeaderView::Leads || !has_leader {
             return;
         }
         let here = |entry: &Entry| entry.at.max(node.linked).saturating_add(node.lag) <= now;
@@ -103,79 +103,79 @@ impl Cluster {
         }
     }
 
-    /// The node gets entries again from now on, as one that follows the leader.
-    pub(crate) fn link(&mut self, place: usize, now: Duration) {
+    /// Resumes replication to the node and makes it follow the current leader.
+    pub(crate) fn link(&mut self, node_id: usize, now: Duration) {
         let leader = self.leader;
-        if let Some(node) = self.nodes.get_mut(place) {
+        if let Some(node) = self.nodes.get_mut(node_id) {
             node.linked = now;
-            if leader != Some(place) {
-                node.belief = leader.map_or(Belief::Alone, Belief::Follows);
+            if leader != Some(node_id) {
+                node.view = leader.map_or(LeaderView::NoLeader, LeaderView::Follows);
             }
         }
     }
 
-    /// The leader is no more. What it was is still believed by the others for a while.
+    /// Removes the leader. The other nodes don't notice until later.
     pub(crate) fn depose(&mut self, now: Duration) {
-        let places = 0..self.nodes.len();
-        places.for_each(|place| self.catch_up(place, now));
+        let node_ids = 0..self.nodes.len();
+        node_ids.for_each(|node_id| self.catch_up(node_id, now));
         self.leader = None;
     }
 
-    /// Takes the leadership from a node where it has it, and says whether it had.
-    pub(crate) fn depose_if_leader(&mut self, place: usize, now: Duration) -> bool {
-        let led = self.leader == Some(place);
+    /// Deposes the node if it is the leader, and returns whether it was.
+    pub(crate) fn depose_if_leader(&mut self, node_id: usize, now: Duration) -> bool {
+        let led = self.leader == Some(node_id);
         if led {
             self.depose(now);
         }
         led
     }
 
-    /// The others have noticed that there is no leader.
+    /// Makes the followers notice that there is no leader.
     pub(crate) fn notice_absence(&mut self) {
         if self.leader.is_none() {
-            self.nodes.iter_mut().filter(|node| node.votes() && node.belief != Belief::Leads).for_each(|node| {
-                node.belief = Belief::Alone;
+            self.nodes.iter_mut().filter(|node| node.votes() && node.view != LeaderView::Leads).for_each(|node| {
+                node.view = LeaderView::NoLeader;
             });
         }
     }
 
-    /// Elects one of those that can vote, where they are a majority. Raft lets only one win that has
-    /// every committed entry.
+    /// Elects one of the voting nodes, if they have a quorum. The winner gets every committed entry, as Raft
+    /// guarantees.
     pub(crate) fn elect(&mut self, now: Duration) -> Option<usize> {
         if self.leader.is_some() || !self.has_quorum() {
             return None;
         }
-        let able = |node: &Node| node.votes() && node.belief != Belief::Leads;
+        let able = |node: &Node| node.votes() && node.view != LeaderView::Leads;
         let able: Vec<_> = self.nodes.iter().enumerate().filter(|(_, node)| able(node)).map(|(i, _)| i).collect();
         let winner = *self.random.pick(&able)?;
         self.leader = Some(winner);
         let length = self.log.len();
-        for (place, node) in self.nodes.iter_mut().enumerate() {
-            if place == winner {
-                (node.belief, node.applied) = (Belief::Leads, length);
-            } else if node.votes() && node.belief != Belief::Leads {
-                (node.belief, node.linked) = (Belief::Follows(winner), now);
+        for (node_id, node) in self.nodes.iter_mut().enumerate() {
+            if node_id == winner {
+                (node.view, node.applied) = (LeaderView::Leads, length);
+            } else if node.votes() && node.view != LeaderView::Leads {
+                (node.view, node.linked) = (LeaderView::Follows(winner), now);
             }
         }
         Some(winner)
     }
 
-    /// Whether this node believes that it leads, and is wrong.
-    pub(crate) fn is_deposed(&self, place: usize) -> bool {
-        self.leader != Some(place)
-            && self.node(place).is_some_and(|node| node.belief == Belief::Leads && node.power != Power::Down)
+    /// Returns `true` if the node wrongly believes that it is the leader.
+    pub(crate) fn is_deposed(&self, node_id: usize) -> bool {
+        self.leader != Some(node_id)
+            && self.node(node_id).is_some_and(|node| node.view == LeaderView::Leads && node.process != ProcessState::Down)
     }
 
-    /// Carries a request out at the leader, and commits what it changes.
+    /// Executes a request on the leader and commits its changes.
     pub(crate) fn execute(&mut self, now: Duration, request: &Request, by: Option<SendId>) -> Response {
         let Some(latest) = self.states.last() else { return answers::no_leader() };
         let mut next = latest.clone();
-        let answer = next.handle(EPOCH.saturating_add(now), request);
-        if (200..300).contains(&answer.status) {
-            let effect = Effect::of(request, &answer);
+        let response = next.handle(EPOCH.saturating_add(now), request);
+        if (200..300).contains(&response.status) {
+            let effect = Effect::of(request, &response);
             self.commit(now, next, by, effect);
         }
-        answer
+        response
     }
 
     fn commit(&mut self, at: Duration, state: Model, by: Option<SendId>, effect: Effect) {
@@ -187,45 +187,45 @@ impl Cluster {
         }
     }
 
-    /// Puts an older state in place, as `raft snapshot restore` does: the log goes on.
+    /// Restores the state after `length` entries. As with `raft snapshot restore`, the log keeps growing.
     pub(crate) fn restore(&mut self, now: Duration, length: usize) {
-        let Some(mut state) = length.checked_sub(1).and_then(|place| self.states.get(place)).cloned() else { return };
+        let Some(mut state) = length.checked_sub(1).and_then(|pos| self.states.get(pos)).cloned() else { return };
         state.reseed(self.random.next());
         self.commit(now, state, None, Effect::Restored { length });
     }
 
-    /// Answers a read from the state that the node has.
-    pub(crate) fn look(&mut self, place: usize, now: Duration, request: &Request) -> Response {
-        let Some(applied) = self.node(place).map(|node| node.applied) else { return answers::no_leader() };
-        let state = applied.checked_sub(1).and_then(|place| self.states.get_mut(place));
+    /// Serves a read from the node's applied state.
+    pub(crate) fn read_local(&mut self, node_id: usize, now: Duration, request: &Request) -> Response {
+        let Some(applied) = self.node(node_id).map(|node| node.applied) else { return answers::no_leader() };
+        let state = applied.checked_sub(1).and_then(|pos| self.states.get_mut(pos));
         match state {
-            // Only the ids of later answers are changed by it; no entry depends on them.
+            // Mutating the snapshot only changes later request IDs, which no entry depends on.
             Some(state) => state.handle(EPOCH.saturating_add(now), request),
             None => answers::no_leader(),
         }
     }
 
-    /// Whether a request would pass at this node's state: without any effect on it.
-    pub(crate) fn try_out(&self, place: usize, now: Duration, request: &Request) -> Option<Response> {
-        let applied = self.node(place)?.applied;
+    /// Runs a request against a copy of the node's state.
+    pub(crate) fn dry_run(&self, node_id: usize, now: Duration, request: &Request) -> Option<Response> {
+        let applied = self.node(node_id)?.applied;
         let mut state = self.states.get(applied.checked_sub(1)?)?.clone();
         Some(state.handle(EPOCH.saturating_add(now), request))
     }
 
-    /// Whether a deletion concerns nothing that the node knows: no such key, none of those versions.
-    pub(crate) fn is_nothing_to(&self, place: usize, now: Duration, request: &Request) -> bool {
+    /// Returns `true` if a deletion targets a key or versions that the node doesn't have.
+    pub(crate) fn is_noop_delete(&self, node_id: usize, now: Duration, request: &Request) -> bool {
         let mut parts = request.target.trim_start_matches("/v1/secret/").splitn(2, '/');
         let (Some(kind), Some(key)) = (parts.next(), parts.next()) else { return false };
         if !matches!((request.method.as_str(), kind), ("DELETE", _) | ("POST", "delete" | "undelete" | "destroy")) {
             return false;
         }
-        let look = Request {
+        let metadata_read = Request {
             method: "GET".to_owned(),
             target: format!("/v1/secret/metadata/{key}"),
             body: Vec::new(),
             ..request.clone()
         };
-        let Some(known) = self.try_out(place, now, &look) else { return false };
+        let Some(known) = self.dry_run(node_id, now, &metadata_read) else { return false };
         let parse = |bytes: &[u8]| serde_json::from_slice::<serde_json::Value>(bytes).unwrap_or_default();
         let versions = parse(&known.body).pointer("/data/versions").and_then(|it| it.as_object().cloned());
         let Some(versions) = versions else { return known.status == 404 };
@@ -235,25 +235,25 @@ impl Cluster {
         }
     }
 
-    /// How far a node is, as `X-Vault-Index` counts.
-    pub(crate) fn index(&self, place: usize) -> u64 {
-        // Raft's own entries count as well, so the numbers are not those of the log.
-        self.node(place).map_or(0, |node| 96 + node.applied as u64 * 2)
+    /// Returns the node's `X-Vault-Index` value.
+    pub(crate) fn index(&self, node_id: usize) -> u64 {
+        // Raft's internal entries also count, so the index differs from the log position.
+        self.node(node_id).map_or(0, |node| 96 + node.applied as u64 * 2)
     }
 
-    /// The same answer with the node's index, where the server says it.
-    pub(crate) fn stamp(&self, place: usize, mut answer: Response) -> Response {
-        let missing = answer.status == 404 && answer.body.starts_with(br#"{"errors":"#);
-        if self.era == Era::Indexed && !missing && !matches!(answer.status, 400 | 403) {
-            let text = format!(r#"{{"cluster":"{CLUSTER_ID}","value":"{}"}}"#, self.index(place));
-            answer.headers.push(("X-Vault-Index".to_owned(), Base64::encode_string(text.as_bytes())));
+    /// Adds the node's index to the response, if OpenBao would.
+    pub(crate) fn add_index(&self, node_id: usize, mut response: Response) -> Response {
+        let missing = response.status == 404 && response.body.starts_with(br#"{"errors":"#);
+        if self.era == Era::Indexed && !missing && !matches!(response.status, 400 | 403) {
+            let text = format!(r#"{{"cluster":"{CLUSTER_ID}","value":"{}"}}"#, self.index(node_id));
+            response.headers.push(("X-Vault-Index".to_owned(), Base64::encode_string(text.as_bytes())));
         }
-        answer
+        response
     }
 }
 
-/// When something was written, by the log's clock, from the time that a server says. No run lasts a day.
-pub(crate) fn moment(created_time: &str) -> Option<Duration> {
+/// Converts a server timestamp to simulation time. Ignores the date, since no run lasts a day.
+pub(crate) fn simulation_time(created_time: &str) -> Option<Duration> {
     const DAY: u64 = 24 * 60 * 60;
     let time = created_time.split_once('T')?.1.strip_suffix('Z')?;
     let (whole, part) = time.split_once('.').unwrap_or((time, "0"));
@@ -262,16 +262,16 @@ pub(crate) fn moment(created_time: &str) -> Option<Duration> {
     Some(Duration::new(since, format!("{part:0<9}").parse().ok()?))
 }
 
-/// The index that a request asks for; none where it is no index, or another cluster's, which OpenBao
-/// ignores.
-pub(crate) fn asked_index(text: &str) -> Option<u64> {
+/// Parses a request's `X-Vault-Index`. Returns `None` if it is malformed or from another cluster, which
+/// OpenBao ignores.
+pub(crate) fn parse_index(text: &str) -> Option<u64> {
     let bytes = Base64::decode_vec(text).ok()?;
     let index: BTreeMap<&str, &str> = serde_json::from_slice(&bytes).ok()?;
     let value = index.get("value")?.parse().ok()?;
     (index.get("cluster") == Some(&CLUSTER_ID)).then_some(value)
 }
 
-/// A dev server with what clients need: a policy, a token and a role whose tokens live so many seconds.
+/// Creates a model with a policy, a static token and an AppRole whose tokens last `lease` seconds.
 fn set_up(seed: u64, lease: u64) -> Model {
     let mut model = Model::new(seed, ROOT);
     let policy = r#"path \"secret/*\" { capabilities = [\"create\", \"read\", \"update\", \"delete\", \"list\"] }"#;

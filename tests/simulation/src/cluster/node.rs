@@ -1,79 +1,79 @@
-//! One node: whether it runs, what it believes, and how far it has come in the log.
+//! A node: its process state, its view of the leader and its replication progress.
 
 use std::time::Duration;
 
-/// Whether its process runs.
+/// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Power {
+pub(crate) enum ProcessState {
     Up,
-    /// Nobody listens at its port.
+    /// Connections are refused.
     Down,
-    /// Stopped: it takes connections, and answers nothing until it goes on.
+    /// Paused: it accepts connections but doesn't respond until it resumes.
     Frozen,
 }
 
-/// What a node believes of the leadership. It can be wrong.
+/// A node's view of the leadership, which may be out of date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Belief {
-    /// That it leads.
+pub(crate) enum LeaderView {
+    /// This node is the leader.
     Leads,
-    /// That this one leads.
+    /// The given node is the leader.
     Follows(usize),
-    /// That there is no leader.
-    Alone,
+    /// There is no leader.
+    NoLeader,
 }
 
-/// A storm: every request is refused until then, with this wish for a pause.
+/// A period in which every request is rejected, optionally with `Retry-After`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Storm {
     pub(crate) until: Duration,
     pub(crate) retry_after: Option<Duration>,
-    /// 429 of the quota, else 503 of a proxy.
+    /// `true` for a quota's 429, `false` for a proxy's 503.
     pub(crate) quota: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
-    pub(crate) power: Power,
-    /// Counts the starts of its process: what a former one was about to answer is never answered.
+    pub(crate) process: ProcessState,
+    /// The number of restarts. Responses that were pending before a restart are never sent.
     pub(crate) starts: u32,
     pub(crate) sealed: bool,
     /// Whether it is in the cluster's configuration.
     pub(crate) member: bool,
-    /// Cut off from the other nodes' Raft.
+    /// Whether it is partitioned from its Raft peers.
     pub(crate) isolated: bool,
-    /// Whether it can pass requests on although it is cut off, as a removed one can.
-    pub(crate) passes_on: bool,
-    /// Cut off from the clients.
+    /// Whether it can still forward requests while partitioned, as a removed node can.
+    pub(crate) forwards: bool,
+    /// Whether it is partitioned from the clients.
     pub(crate) unreachable: bool,
-    pub(crate) belief: Belief,
-    /// How many entries of the log it has.
+    pub(crate) view: LeaderView,
+    /// The number of log entries it has applied.
     pub(crate) applied: usize,
-    /// How far it is behind the leader.
+    /// The replication delay.
     pub(crate) lag: Duration,
-    /// Since when it has been getting entries without a break.
+    /// When replication to it last resumed.
     pub(crate) linked: Duration,
-    /// What every request to it takes longer.
+    /// Extra latency for every request.
     pub(crate) slow: Duration,
     pub(crate) storm: Option<Storm>,
-    /// Until when it does not know the policy that clients need, and the mount.
+    /// The times until which it lacks the clients' policy and mount.
     pub(crate) no_policy: Duration,
     pub(crate) no_mount: Duration,
-    /// It dies right after the next commit, before it answers.
+    /// Whether it crashes after its next commit, before responding.
     pub(crate) dies_at_commit: bool,
 }
 
 impl Node {
-    pub(crate) fn new(belief: Belief, lag: Duration) -> Self {
+    pub(crate) fn new(view: LeaderView, lag: Duration) -> Self {
         Self {
-            power: Power::Up,
+            process: ProcessState::Up,
             starts: 0,
             sealed: false,
             member: true,
             isolated: false,
-            passes_on: false,
+            forwards: false,
             unreachable: false,
-            belief,
+            view,
             applied: 0,
             lag,
             linked: Duration::ZERO,
@@ -85,13 +85,13 @@ impl Node {
         }
     }
 
-    /// Whether it takes part in Raft.
+    /// Returns `true` if the node participates in Raft.
     pub(crate) fn votes(&self) -> bool {
-        self.power == Power::Up && self.member && !self.isolated && !self.sealed
+        self.process == ProcessState::Up && self.member && !self.isolated && !self.sealed
     }
 }
 
-/// The address at which clients find a node. Addresses count from 1.
+/// Returns a node's client address. Host names are numbered from 1.
 pub(crate) fn address(node: usize) -> String {
     format!("https://node-{}.test:8200", node + 1)
 }

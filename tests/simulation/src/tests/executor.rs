@@ -1,4 +1,4 @@
-//! Virtual time: tasks run in one order only, and what is dropped leaves nothing behind.
+//! Tests for virtual time: task order is deterministic, and dropped tasks and timers are cleaned up.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -12,14 +12,14 @@ const fn ms(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// Runs tasks until this moment.
+/// Runs tasks until `horizon`.
 fn run_until(clock: &Clock, executor: &Executor<'_>, horizon: Duration) {
     while executor.turn(horizon) {}
     clock.pass(horizon);
 }
 
 #[test]
-fn timers_go_off_in_their_order_and_those_of_one_moment_as_they_were_set() {
+fn timers_fire_by_deadline_then_creation_order() {
     let (clock, seen) = (Clock::default(), RefCell::new(Vec::new()));
     let executor = Executor::new(&clock);
     for (name, wait) in [("c", 30), ("a", 10), ("b", 10), ("d", 5000)] {
@@ -31,11 +31,11 @@ fn timers_go_off_in_their_order_and_those_of_one_moment_as_they_were_set() {
     }
     run_until(&clock, &executor, ms(1000));
     assert_eq!(*seen.borrow(), [("a", ms(10)), ("b", ms(10)), ("c", ms(30))]);
-    assert_eq!(clock.now(), ms(1000), "time passes although nothing happens");
+    assert_eq!(clock.now(), ms(1000), "time advances even when no timer fires");
 }
 
 #[test]
-fn a_task_that_is_killed_is_dropped_where_it_stands() {
+fn killed_task_is_dropped_immediately() {
     let (clock, held, is_reached) = (Clock::default(), Rc::new(()), Cell::new(false));
     let (guard, executor) = (held.clone(), Executor::new(&clock));
     let task = executor.spawn(async {
@@ -52,7 +52,7 @@ fn a_task_that_is_killed_is_dropped_where_it_stands() {
 }
 
 #[test]
-fn a_timer_that_is_dropped_wakes_nobody() {
+fn dropped_timer_does_not_wake_task() {
     let clock = Clock::default();
     let executor = Executor::new(&clock);
     executor.spawn(async {
@@ -64,7 +64,7 @@ fn a_timer_that_is_dropped_wakes_nobody() {
 }
 
 #[test]
-fn a_mailbox_hands_over_the_first_value() {
+fn mailbox_delivers_first_value() {
     let (clock, mailbox) = (Clock::default(), Mailbox::new());
     let put = async {
         clock.sleep(ms(1)).await;

@@ -1,4 +1,4 @@
-//! What the host sees beyond doubt while it happens: log-ins that should not be, and waits that are too long.
+//! Tests for the violations that the host detects during a run: redundant logins and sleeps past the deadline.
 
 use std::rc::Rc;
 use std::task::{Context, Waker};
@@ -23,37 +23,37 @@ fn world() -> Rc<World> {
     Rc::new(world)
 }
 
-fn breaches(world: &World) -> Vec<Invariant> {
+fn violations(world: &World) -> Vec<Invariant> {
     world.history.borrow().violations.iter().map(|violation| violation.invariant).collect()
 }
 
 #[test]
-fn a_client_logs_in_once_at_a_time() {
+fn concurrent_logins_are_reported() {
     let world = world();
     drop(LoggingIn::begin(&world, ME));
     let first = LoggingIn::begin(&world, ME);
-    assert_eq!(breaches(&world), []);
+    assert_eq!(violations(&world), []);
     drop(LoggingIn::begin(&world, ME));
-    assert_eq!(breaches(&world), [Invariant::TwoLogIns]);
+    assert_eq!(violations(&world), [Invariant::ConcurrentLogins]);
     drop(first);
     drop(LoggingIn::begin(&world, ME));
-    assert_eq!(breaches(&world).len(), 1);
+    assert_eq!(violations(&world).len(), 1);
 }
 
 #[test]
-fn a_client_does_not_log_in_while_it_has_a_good_token() {
+fn login_with_valid_token_is_reported() {
     let world = world();
     let hold = |until| world.state_of(ME, |state| state.token = Some(("token".to_owned(), until)));
     hold(Duration::ZERO);
     drop(LoggingIn::begin(&world, ME));
-    assert_eq!(breaches(&world), [], "its lease is over");
+    assert_eq!(violations(&world), [], "the token has expired");
     hold(Duration::from_secs(1));
     drop(LoggingIn::begin(&world, ME));
-    assert_eq!(breaches(&world), [Invariant::NeedlessLogIn]);
+    assert_eq!(violations(&world), [Invariant::NeedlessLogin]);
 }
 
 #[test]
-fn no_wait_reaches_beyond_the_deadline() {
+fn sleep_past_deadline_is_reported() {
     let world = world();
     let op = world.history.borrow_mut().begin(Operation {
         client: ME,
@@ -73,6 +73,6 @@ fn no_wait_reaches_beyond_the_deadline() {
     for (wait, found) in [(1000, 0), (1100, 1)] {
         let mut sleep = Box::pin(host.sleep(Duration::from_millis(wait)));
         assert!(sleep.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        assert_eq!(breaches(&world).len(), found);
+        assert_eq!(violations(&world).len(), found);
     }
 }

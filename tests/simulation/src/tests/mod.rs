@@ -1,5 +1,5 @@
-//! The simulator's own tests: a judge that sees nothing wrong proves nothing, and neither does a cluster
-//! that is kinder than real ones.
+//! Tests for the simulator itself. Its results only mean something if the checker catches violations and
+//! the cluster is as hostile as a real one.
 
 mod executor;
 mod facts;

@@ -1,5 +1,5 @@
-//! Recorded rotations cut at every step: each request lost, each answer lost, the future dropped between any
-//! two polls; alone and beside a second rotator that begins at any step; exactly one version is made.
+//! Interrupts a recorded rotation at every step (each request lost, each response lost, the future dropped at each
+//! poll), alone and with a second rotator starting at any step, and checks that it creates exactly one version.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,35 +17,35 @@ use crate::workload::User;
 use crate::world::World;
 
 const KEY: usize = 0;
-/// The first operation makes the secret, the second is the rotation that is cut.
+/// The rotation that is interrupted. Operation 0 creates the secret.
 const ROTATION: OpId = OpId(1);
-/// Longer than any lease of these tests.
+/// Longer than any lease in these tests.
 const LEASE: Duration = Duration::from_secs(45);
 
-/// How the rotation is cut, and what happens besides.
+/// How the rotation is interrupted, and what else happens.
 #[derive(Clone, Copy, Debug)]
 struct Case {
     era: Era,
     given: bool,
     applied: bool,
-    /// This request meets this delivery.
+    /// The index of the request to disrupt, and how to deliver it.
     delivery: Option<(usize, Delivery)>,
-    /// Its caller drops it at this poll.
+    /// The poll at which the caller drops the future.
     dropped_at: Option<u64>,
-    /// Another rotator begins when the first has sent so many requests.
+    /// Start a second rotator after the first has sent this many requests.
     second_after: Option<usize>,
-    /// It is not resumed: another rotation begins when its lease is over.
-    is_left: bool,
+    /// Instead of resuming the rotation, start a new one after its lease expires.
+    is_abandoned: bool,
 }
 
-/// What came of it.
-struct End {
-    /// Whether what was planned came to pass.
-    was_cut: bool,
+/// The result of a case.
+struct CaseResult {
+    /// Whether the planned interruption happened.
+    was_interrupted: bool,
     first: Outcome,
     second: Option<Outcome>,
     last: Outcome,
-    /// How many versions rotations have made, and how many the one that was cut.
+    /// The number of versions created by all rotations, and by the interrupted one.
     versions: usize,
     own: usize,
 }
@@ -55,7 +55,7 @@ pub(super) fn user(world: &Rc<World>, seed: u64) -> Rc<User> {
         knows_nodes: true,
         logs_in: false,
         deadline: Duration::from_secs(12),
-        places: 50,
+        max_concurrent: 50,
         wakes_across_tasks: true,
         tasks: 1,
         operations: 1,
@@ -65,7 +65,7 @@ pub(super) fn user(world: &Rc<World>, seed: u64) -> Rc<User> {
 
 async fn perform(user: &User, kind: Kind) -> Outcome {
     let id = user.world.history.borrow().operations.len();
-    user.cut(kind, KEY, None, None, None).await;
+    user.perform_with_faults(kind, KEY, None, None, None).await;
     user.world.history.borrow().operations[id].outcome.clone()
 }
 
@@ -77,7 +77,7 @@ fn begin(user: &User, case: &Case) -> Recorded {
     Recorded::begin(&user.client, case.given, false, case.applied)
 }
 
-fn play(case: Case) -> End {
+fn play(case: Case) -> CaseResult {
     let mut random = Random::new(5);
     let cluster = Cluster::new(case.era, 3, 3600, random.fork());
     let world = Rc::new(World::new(Profile::calm(case.era, 3), cluster, random.fork(), false));
@@ -88,7 +88,7 @@ fn play(case: Case) -> End {
     let other = world.clone();
     world.executor.spawn(async move {
         perform(&first, Kind::Put { cas: Some(0) }).await;
-        first.cut(Kind::Recorded(work), KEY, None, case.dropped_at, None).await;
+        first.perform_with_faults(Kind::Recorded(work), KEY, None, case.dropped_at, None).await;
     });
     let ended = |world: &World, op: OpId| world.history.borrow().get(op).is_some_and(|op| op.end.is_some());
     world.executor.spawn(async move {
@@ -101,11 +101,11 @@ fn play(case: Case) -> End {
         while !ended(&other, ROTATION) {
             other.clock.sleep(Duration::from_millis(20)).await;
         }
-        if case.is_left {
+        if case.is_abandoned {
             other.clock.sleep(LEASE).await;
             perform(&third, Kind::Recorded(begin(&third, &case))).await;
         } else {
-            // Nothing has begun where it was cut off before its intent was recorded.
+            // If it was interrupted before recording its intent, there is nothing to resume.
             match perform(&third, Kind::Recorded(resumed.resumed(&third.client))).await {
                 Outcome::Failed("ROTATION_UNKNOWN", _) if case.second_after.is_none() => {
                     perform(&third, Kind::Recorded(begin(&third, &case))).await;
@@ -124,8 +124,8 @@ fn play(case: Case) -> End {
         let by: Vec<_> = made.filter_map(|entry| history.operation_of(entry.by?)).filter(|op| op.0 > 0).collect();
         let of =
             |op: &&OpId| matches!(&history.get(**op).unwrap().kind, Kind::Recorded(it) if it.id() == rotation.id());
-        End {
-            was_cut: world.planned.get().is_none() && outcome(ROTATION.0) != Outcome::Running,
+        CaseResult {
+            was_interrupted: world.planned.get().is_none() && outcome(ROTATION.0) != Outcome::Running,
             first: outcome(ROTATION.0),
             second: case.second_after.map(|_| outcome(2)),
             last: outcome(history.operations.len() - 1),
@@ -141,9 +141,9 @@ fn is_rotated(outcome: &Outcome, id: Option<&str>) -> bool {
     matches!(outcome, Outcome::Rotated { id: said, is_recorded: true, .. } if id.is_none_or(|id| id == said))
 }
 
-/// All kinds of rotations, with what is cut left open.
+/// Returns every kind of rotation, with no interruption set.
 fn kinds() -> impl Iterator<Item = Case> {
-    [Era::Indexed, Era::Silent].into_iter().flat_map(|era| {
+    [Era::Indexed, Era::Unindexed].into_iter().flat_map(|era| {
         [(false, false), (true, false), (false, true), (true, true)].into_iter().map(move |(given, applied)| Case {
             era,
             given,
@@ -151,20 +151,20 @@ fn kinds() -> impl Iterator<Item = Case> {
             delivery: None,
             dropped_at: None,
             second_after: None,
-            is_left: false,
+            is_abandoned: false,
         })
     })
 }
 
 #[test]
-fn alone_and_with_any_request_or_answer_lost_it_makes_one_version() {
+fn lost_request_or_response_creates_one_version() {
     for case in kinds() {
-        for delivery in [Delivery::LostRequest, Delivery::LostAnswer] {
+        for delivery in [Delivery::LostRequest, Delivery::LostResponse] {
             for request in 0.. {
                 let end = play(Case { delivery: Some((request, delivery)), ..case });
                 assert!(is_rotated(&end.first, None) && is_rotated(&end.last, None), "{case:?} {request} {delivery:?}");
                 assert_eq!((request, end.versions, end.own), (request, 1, 1), "{case:?} {delivery:?}");
-                if !end.was_cut {
+                if !end.was_interrupted {
                     assert!(request >= 6, "{request}");
                     break;
                 }
@@ -174,13 +174,13 @@ fn alone_and_with_any_request_or_answer_lost_it_makes_one_version() {
 }
 
 #[test]
-fn alone_and_dropped_at_any_poll_it_makes_one_version_when_it_is_resumed() {
+fn resume_after_drop_at_any_poll_creates_one_version() {
     for case in kinds() {
         for poll in 2.. {
             let end = play(Case { dropped_at: Some(poll), ..case });
             assert!(is_rotated(&end.last, None), "{case:?} {poll} {:?}", end.last);
             assert_eq!((poll, end.versions), (poll, 1), "{case:?}");
-            if end.first != Outcome::Cut {
+            if end.first != Outcome::Cancelled {
                 assert!(poll >= 8, "{poll}");
                 break;
             }
@@ -189,16 +189,16 @@ fn alone_and_dropped_at_any_poll_it_makes_one_version_when_it_is_resumed() {
 }
 
 #[test]
-fn left_at_any_poll_it_makes_one_version_at_most_beside_the_one_of_who_comes_after_its_lease() {
+fn abandoned_rotation_creates_at_most_one_version() {
     for case in kinds() {
         let mut taken_up = 0;
         for poll in 2.. {
-            let end = play(Case { dropped_at: Some(poll), is_left: true, ..case });
+            let end = play(Case { dropped_at: Some(poll), is_abandoned: true, ..case });
             assert!(is_rotated(&end.last, None), "{case:?} {poll} {:?}", end.last);
-            // Either it is finished in its own name, or another version follows, whose name is another.
+            // Either the next rotation finishes this one under its ID, or it adds a version under a new ID.
             taken_up += usize::from(end.versions == 1);
             assert!((1..=2).contains(&end.versions) && end.own <= 1, "{case:?} {poll}");
-            if end.first != Outcome::Cut {
+            if end.first != Outcome::Cancelled {
                 break;
             }
         }
@@ -207,7 +207,7 @@ fn left_at_any_poll_it_makes_one_version_at_most_beside_the_one_of_who_comes_aft
 }
 
 #[test]
-fn beside_a_second_rotator_that_begins_at_any_step_each_makes_one_version_at_most() {
+fn concurrent_rotators_create_at_most_one_version_each() {
     for case in kinds() {
         for after in 1..16 {
             let mut busy = 0;
@@ -219,10 +219,10 @@ fn beside_a_second_rotator_that_begins_at_any_step_each_makes_one_version_at_mos
                 busy += usize::from(is_busy);
                 let is_unknown = matches!(end.last, Outcome::Failed("ROTATION_UNKNOWN", _));
                 assert!(is_unknown || is_rotated(&end.last, None), "{case:?} {after} {poll} {:?}", end.last);
-                // The one who is busy made none.
+                // A rotator that got `ROTATION_IN_PROGRESS` created no version.
                 assert_eq!(end.versions, end.own + usize::from(!is_busy), "{case:?} {after} {poll}");
                 assert!(end.own == 1 || (end.own == 0 && is_unknown), "{case:?} {after} {poll}");
-                if end.first != Outcome::Cut {
+                if end.first != Outcome::Cancelled {
                     break;
                 }
             }
@@ -232,15 +232,15 @@ fn beside_a_second_rotator_that_begins_at_any_step_each_makes_one_version_at_mos
 }
 
 #[test]
-fn beside_a_second_rotator_and_with_any_request_or_answer_lost_each_makes_one_version_at_most() {
+fn concurrent_rotators_with_lost_messages_create_at_most_one_version_each() {
     for case in kinds() {
-        for delivery in [Delivery::LostRequest, Delivery::LostAnswer] {
+        for delivery in [Delivery::LostRequest, Delivery::LostResponse] {
             for request in 0.. {
-                let mut was_cut = false;
+                let mut was_interrupted = false;
                 for after in [1, 6] {
                     let end = play(Case { delivery: Some((request, delivery)), second_after: Some(after), ..case });
                     let second = end.second.unwrap();
-                    // Or it can't tell whether the second one finished it in its name.
+                    // `INDETERMINATE` means it can't tell whether the second rotator finished on its behalf.
                     let is_busy = |outcome: &Outcome| {
                         matches!(outcome, Outcome::Failed("ROTATION_IN_PROGRESS" | "INDETERMINATE", _))
                     };
@@ -252,9 +252,9 @@ fn beside_a_second_rotator_and_with_any_request_or_answer_lost_each_makes_one_ve
                     let made = both.iter().filter(|outcome| is_rotated(outcome, None)).count();
                     assert_eq!(end.versions, made, "{case:?} {request} {delivery:?} {after}");
                     assert!(made > 0, "{case:?} {request} {delivery:?} {after}");
-                    was_cut |= end.was_cut;
+                    was_interrupted |= end.was_interrupted;
                 }
-                if !was_cut {
+                if !was_interrupted {
                     break;
                 }
             }

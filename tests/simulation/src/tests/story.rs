@@ -1,25 +1,25 @@
-//! Histories in words, for the judge's tests: one operation or entry of the log after another, with commas between them.
+//! A small language for the histories in the checker's tests: a comma-separated list of operations and log entries.
 //!
-//! An operation is named by a letter: `a` to `n` are of one client, `o` to `w` of another. `x` is somebody else, who is no
-//! client of ours. Everything is about the key `k0` unless another is named.
+//! Letters name operations: `a` to `n` belong to one client and `o` to `w` to another. `x` is a third-party client.
+//! Events apply to the key `k0` unless they name another.
 //!
-//! | words | what happens |
+//! | syntax | meaning |
 //! |---|---|
-//! | `a read`, `a -> 2` | an operation begins, and ends so; `a read -> 2` is both |
+//! | `a read`, `a -> 2` | an operation starts, and ends with this result; `a read -> 2` does both |
 //! | `a read 1`, `a put 0`, `a copy 1` | a read of version 1, a write with `cas=0`, a copy of version 1 of `k1` to `k0` |
-//! | `a copy new` | one that may not replace anything |
-//! | `a watch`, `a watch 10` | for as long as the run goes on, for 10 ms |
-//! | `o read fresh=1` | after everything was mended, and one read before it was |
-//! | `a read for=0` | by a cache, for this partition |
-//! | `a commits 1 2` | two requests make the versions 1 and 2; `a repeats 2` is a second delivery of the last one |
-//! | `a commits 1 name` | with this value instead of the usual one |
-//! | `a removes`, `a removes 1` | the newest version is deleted, this one is |
-//! | `x wipes`, `x limits 1`, `x restores 2` | the key is deleted whole, keeps one version, and a snapshot of two entries is restored |
-//! | `a records begun=1` | a rotation's record, with the version that it is based on |
-//! | `a sends cas=0 node=1`, `a sends token`, `a refused` | a request that changes nothing, one about the token, the last one lacked a right |
-//! | `a looks`, `a looks 1` | a request for the metadata, or for a version of `k1` |
-//! | `a hears 3`, `a mishears 3` | a watcher is told of the version that entry 3 wrote, or with another time |
-//! | `10 ms`, `before 2.7` | time passes, servers don't say how far they are |
+//! | `a copy new` | a copy without overwrite |
+//! | `a watch`, `a watch 10` | a watch for the whole run, or for 10 ms |
+//! | `o read fresh=1` | a read after healing, preceded by one other such read |
+//! | `a read for=0` | a cached read for partition 0 |
+//! | `a commits 1 2` | two requests create versions 1 and 2; `a repeats 2` is a network duplicate of the last request |
+//! | `a commits 1 name` | a write of this value instead of the default |
+//! | `a removes`, `a removes 1` | deletes the latest version, or version 1 |
+//! | `x wipes`, `x limits 1`, `x restores 2` | deletes the whole key, sets `max_versions`, restores a two-entry snapshot |
+//! | `a records begun=1` | writes a rotation record with base version 1 |
+//! | `a sends cas=0 node=1`, `a sends token`, `a refused` | a request with no effect, a token request, a denial of the last request |
+//! | `a looks`, `a looks 1` | a request for the metadata, or for version 1 of `k1` |
+//! | `a hears 3`, `a mishears 3` | a watcher receives the version that entry 3 wrote, with the right or wrong timestamp |
+//! | `10 ms`, `before 2.7` | time passes; servers send no index |
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -28,38 +28,38 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::rotation::user;
-use crate::checker::{Case, judge};
+use crate::checker::{Case, check_history};
 use crate::cluster::effect::{Effect, Phase, Record};
 use crate::cluster::{Cluster, Entry, Era};
-use crate::history::{ClientId, History, Kind, OpId, Operation, Outcome, Sent, ToldVersion, Transfer};
+use crate::history::{ClientId, History, Kind, OpId, Operation, Outcome, Sent, Notification, Transfer};
 use crate::profile::Profile;
 use crate::random::Random;
 use crate::rotations::Recorded;
 use crate::world::World;
 
-/// What a move says that made its copy and did not delete its source.
-const HALF: &str = "it was copied to version 1 of it, but deleting version 1 of the source failed";
+/// The error message of a move that created its copy but didn't delete its source.
+const PARTIAL_MOVE: &str = "it was copied to version 1 of it, but deleting version 1 of the source failed";
 
-/// A log and a history that are told one event after another.
+/// A log and a history, built one event at a time.
 pub(super) struct Story {
     era: Era,
     now: Duration,
     pub(super) log: Vec<Entry>,
     pub(super) history: History,
     operations: BTreeMap<&'static str, OpId>,
-    /// A rotation with a given value, and the same to be resumed.
+    /// A rotation with a supplied value, and the call that resumes it.
     pub(super) rotation: [Recorded; 2],
 }
 
-/// The words of an event after its verb.
-struct Words {
+/// The arguments that follow an event's verb.
+struct EventArgs {
     key: &'static str,
     numbers: Vec<u64>,
     options: BTreeMap<&'static str, u64>,
     name: Option<&'static str>,
 }
 
-impl Words {
+impl EventArgs {
     fn of(text: &'static str) -> Self {
         let mut words = Self { key: "k0", numbers: Vec::new(), options: BTreeMap::new(), name: None };
         for word in text.split_whitespace() {
@@ -95,21 +95,21 @@ fn rotation() -> [Recorded; 2] {
 }
 
 impl Story {
-    pub(super) fn tell(events: &'static str) -> Self {
+    pub(super) fn parse(events: &'static str) -> Self {
         let log = vec![Entry { at: Duration::ZERO, by: None, effect: Effect::Setup }];
         let (history, operations) = (History::default(), BTreeMap::new());
         let mut story = Self { era: Era::Indexed, now: Duration::ZERO, log, history, operations, rotation: rotation() };
-        events.split(", ").for_each(|event| story.happen(event));
+        events.split(", ").for_each(|event| story.apply_event(event));
         story
     }
 
-    /// The names of the invariants that are breached, in their order.
-    pub(super) fn breaches(&self) -> Vec<&'static str> {
-        self.judged(judge)
+    /// Returns the sorted names of the violated invariants.
+    pub(super) fn violations(&self) -> Vec<&'static str> {
+        self.violations_from(check_history)
     }
 
-    /// The same, as this check sees it.
-    pub(super) fn judged(&self, check: impl FnOnce(&Case<'_>)) -> Vec<&'static str> {
+    /// Like `violations`, but runs only `check`.
+    pub(super) fn violations_from(&self, check: impl FnOnce(&Case<'_>)) -> Vec<&'static str> {
         let case = Case::new(self.era, &self.log, &self.history);
         check(&case);
         let mut names: Vec<_> = case.found.take().iter().map(|violation| violation.invariant.as_str()).collect();
@@ -117,9 +117,9 @@ impl Story {
         names
     }
 
-    fn happen(&mut self, event: &'static str) {
+    fn apply_event(&mut self, event: &'static str) {
         if event == "before 2.7" {
-            self.era = Era::Silent;
+            self.era = Era::Unindexed;
             return;
         }
         if let Some(time) = event.strip_suffix(" ms") {
@@ -130,7 +130,7 @@ impl Story {
         let (who, event) = event.split_once(' ').unwrap_or((event, ""));
         let (verb, words) = event.split_once(' ').unwrap_or((event, ""));
         let (verb, times) = verb.split_once('*').map_or((verb, 1), |(verb, times)| (verb, times.parse().unwrap()));
-        let words = Words::of(words);
+        let words = EventArgs::of(words);
         match self.kind(verb, &words) {
             Some(kind) => self.begin(who, kind, &words),
             None if verb.is_empty() => {}
@@ -148,7 +148,7 @@ impl Story {
         self.now
     }
 
-    fn kind(&self, verb: &str, words: &Words) -> Option<Kind> {
+    fn kind(&self, verb: &str, words: &EventArgs) -> Option<Kind> {
         let number = words.number();
         Some(match verb {
             "read" => number.map_or(Kind::Read, Kind::ReadPinned),
@@ -168,7 +168,7 @@ impl Story {
         })
     }
 
-    fn begin(&mut self, who: &'static str, kind: Kind, words: &Words) {
+    fn begin(&mut self, who: &'static str, kind: Kind, words: &EventArgs) {
         let (start, length) = (self.tick(), self.log.len());
         let op = self.history.begin(Operation {
             client: ClientId(usize::from(who > "n")),
@@ -190,12 +190,12 @@ impl Story {
     }
 
     fn outcome(&self, op: OpId, text: &'static str) -> Outcome {
-        let (operation, words) = (&self.history.operations[op.0], Words::of(text));
+        let (operation, words) = (&self.history.operations[op.0], EventArgs::of(text));
         match (&operation.kind, words.number()) {
             (_, None) if text == "done" => Outcome::Done,
-            (_, None) if text == "cut" => Outcome::Cut,
+            (_, None) if text == "cut" => Outcome::Cancelled,
             (_, None) => match text.strip_suffix(" half") {
-                Some(code) => Outcome::Failed(code, HALF.to_owned()),
+                Some(code) => Outcome::Failed(code, PARTIAL_MOVE.to_owned()),
                 None => Outcome::Failed(text, String::new()),
             },
             (Kind::Read | Kind::ReadPinned(_), Some(version)) => {
@@ -214,8 +214,8 @@ impl Story {
         }
     }
 
-    /// What a version holds: the operation's mark, for a copy what its source holds, for others their own.
-    fn value(&self, op: Option<OpId>, version: u64, words: &Words) -> Value {
+    /// Returns the value to write: the operation's marker, the source's value for a copy, or `key-version` for `x`.
+    fn value(&self, op: Option<OpId>, version: u64, words: &EventArgs) -> Value {
         let name = match (words.name, op.map(|op| &self.history.operations[op.0])) {
             (Some(name), _) => name.to_owned(),
             (None, None) => format!("{}-{version}", words.key),
@@ -232,13 +232,13 @@ impl Story {
         json!({ "w": name })
     }
 
-    /// An entry of the log, made by a new request of this operation, or by somebody else.
+    /// Appends a log entry for a new request of `op`, or for a third party if `op` is `None`.
     fn enter(&mut self, op: Option<OpId>, sent: Sent, effect: Effect) {
         let (at, by) = (self.tick(), op.map(|_| self.history.send(Sent { op, ..sent })));
         self.log.push(Entry { at, by, effect });
     }
 
-    fn act(&mut self, op: Option<OpId>, verb: &str, words: &Words) {
+    fn act(&mut self, op: Option<OpId>, verb: &str, words: &EventArgs) {
         let (key, number) = (words.key.to_owned(), words.number());
         match verb {
             "commits" | "repeats" => {
@@ -253,9 +253,9 @@ impl Story {
             }
             "removes" if number.is_none() => self.enter(op, Sent::default(), Effect::DeletedLatest { key }),
             "removes" => {
-                let asks = format!("POST /v1/secret/delete/{key}");
+                let request_line = format!("POST /v1/secret/delete/{key}");
                 let effect = Effect::Deleted { key, versions: words.numbers.clone() };
-                self.enter(op, Sent { asks, ..Sent::default() }, effect);
+                self.enter(op, Sent { request_line, ..Sent::default() }, effect);
             }
             "wipes" => self.enter(op, Sent::default(), Effect::Gone { key }),
             "limits" => self.enter(op, Sent::default(), Effect::Metadata { key, max_versions: number, record: None }),
@@ -269,24 +269,24 @@ impl Story {
             }
             "refused" => self.history.sent.last_mut().unwrap().refused = true,
             "sends" | "looks" => {
-                let asks = match number {
+                let request_line = match number {
                     Some(version) => format!("GET /v1/secret/data/k1?version={version}"),
                     None if verb == "looks" => format!("GET /v1/secret/metadata/{key}"),
                     None => String::new(),
                 };
                 let (at, length, of_token) = (self.tick(), self.log.len(), words.name == Some("token"));
                 let (cas, node) = (words.option("cas"), words.option("node").map(|node| node as usize));
-                self.history.send(Sent { op, cas, of_token, node, asks, at, length, ..Sent::default() });
+                self.history.send(Sent { op, cas, of_token, node, request_line, at, length, ..Sent::default() });
             }
             "hears" | "mishears" => {
                 for entry in words.numbers.iter().map(|entry| *entry as usize) {
-                    let Effect::Wrote { version, .. } = self.log[entry].effect else { panic!("it wrote nothing") };
+                    let Effect::Wrote { version, .. } = self.log[entry].effect else { panic!("the entry is not a write") };
                     let created = self.log[entry].at + Duration::from_millis(u64::from(verb == "mishears"));
                     let (op, asked, at, length) = (op.unwrap(), self.tick(), self.tick(), self.log.len());
-                    self.history.told.push(ToldVersion { op, version, created, asked, at, length });
+                    self.history.notified.push(Notification { op, version, created, asked, at, length });
                 }
             }
-            _ => panic!("{verb} is no word of a history"),
+            _ => panic!("unknown verb {verb} in history"),
         }
     }
 }
