@@ -81,9 +81,9 @@ pub(crate) struct RequestSpec {
     /// Whether the client's namespace applies. Node and cluster endpoints have no namespace.
     pub namespaced: bool,
     /// Whether it queries a node's current status. Each node is then tried once, without waiting.
-    pub about_node: bool,
+    pub is_node_status: bool,
     /// Whether the request is slow to serve, so that one attempt may run until the deadline.
-    pub takes_long: bool,
+    pub is_expensive: bool,
     /// The response wrapping TTL in seconds, or `None` for no wrapping.
     pub wrap_ttl: Option<u64>,
     /// Whether to close the connection after the response.
@@ -101,8 +101,8 @@ impl RequestSpec {
             replay,
             bearer: Bearer::Client,
             namespaced: true,
-            about_node: false,
-            takes_long: false,
+            is_node_status: false,
+            is_expensive: false,
             wrap_ttl: None,
             closes: false,
         }
@@ -123,13 +123,13 @@ impl RequestSpec {
     ///
     /// Returns `false` for node status requests, whose response the index header would change, and for transfers, which
     /// can't be restarted with newer data.
-    pub fn is_of_state(&self) -> bool {
-        !self.about_node && self.transfer.is_none()
+    pub fn depends_on_storage(&self) -> bool {
+        !self.is_node_status && self.transfer.is_none()
     }
 
     /// Returns `true` if it only reads stored data. A `GET` that creates a credential does not.
     pub fn is_read(&self) -> bool {
-        self.method == Method::Get && self.replay == Replay::Harmless && self.is_of_state()
+        self.method == Method::Get && self.replay == Replay::Harmless && self.depends_on_storage()
     }
 
     /// Returns `true` if a slow attempt may be abandoned to try another node. Reads are harmless to repeat, and only
@@ -206,7 +206,7 @@ impl<T> Call<T> {
     }
 
     /// Fails if `seconds`, the value of the parameter `name`, exceeds OpenBao's maximum duration.
-    pub fn with_time(self, name: &str, seconds: u64) -> Result<Self> {
+    pub fn check_duration(self, name: &str, seconds: u64) -> Result<Self> {
         if seconds > MAX_SECONDS {
             let error = Error::new(Code::RequestRejected).about(self.spec.path().to_owned());
             return Err(error.because(format!("{name} is longer than 292 years")));
@@ -250,18 +250,18 @@ impl<T> Call<T> {
     }
 
     /// Omits the namespace, for calls about a node or the whole cluster.
-    pub fn of_cluster(self) -> Self {
+    pub fn without_namespace(self) -> Self {
         self.with(|spec| spec.namespaced = false)
     }
 
     /// Marks the call as a node status query, which needs no token.
-    pub fn of_node(self) -> Self {
-        self.of_cluster().unauthenticated().with(|spec| spec.about_node = true)
+    pub fn for_node_status(self) -> Self {
+        self.without_namespace().unauthenticated().with(|spec| spec.is_node_status = true)
     }
 
     /// Lets one attempt run until the deadline. The server keeps working on an abandoned request, so a retry adds load.
     pub fn expensive(self) -> Self {
-        self.with(|spec| spec.takes_long = true)
+        self.with(|spec| spec.is_expensive = true)
     }
 
     /// Sends the call with `token`, which isn't replaced if it is rejected.
@@ -292,7 +292,7 @@ impl Call<()> {
 /// `GET sys/health`, with parameters that make every node return 200. The body reports the node's state.
 pub(crate) fn health<T>(parser: Parser<T>) -> Call<T> {
     let target = "/v1/sys/health?standbyok=true&perfstandbyok=true&sealedcode=200&uninitcode=200";
-    Call::new(Method::Get, target.to_owned(), Replay::Harmless, parser).of_node()
+    Call::new(Method::Get, target.to_owned(), Replay::Harmless, parser).for_node_status()
 }
 
 /// A JSON object with these fields, in this order.

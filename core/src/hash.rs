@@ -5,7 +5,7 @@
 pub(crate) const EMPTY: u64 = 0xcbf2_9ce4_8422_2325;
 
 /// Extends `hash` with `bytes`.
-pub(crate) fn hash_on(hash: u64, bytes: &[u8]) -> u64 {
+pub(crate) fn fnv1a(hash: u64, bytes: &[u8]) -> u64 {
     bytes.iter().fold(hash, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
@@ -16,7 +16,7 @@ mod tests {
     #[test]
     fn matches_reference_vector() {
         // From the published test vectors. Hashes are stored in records, so they must not change between releases.
-        assert_eq!(hash_on(EMPTY, b"foobar"), 0x8594_4171_f739_67e8);
-        assert_eq!(hash_on(hash_on(EMPTY, b"foo"), b"bar"), hash_on(EMPTY, b"foobar"));
+        assert_eq!(fnv1a(EMPTY, b"foobar"), 0x8594_4171_f739_67e8);
+        assert_eq!(fnv1a(fnv1a(EMPTY, b"foo"), b"bar"), fnv1a(EMPTY, b"foobar"));
     }
 }

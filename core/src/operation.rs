@@ -315,7 +315,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Starts an operation that bypasses the concurrency limit. Health checks matter most when all slots are taken.
-    fn begin_aside(&self) -> Operation<'_, H> {
+    fn begin_without_slot(&self) -> Operation<'_, H> {
         let deadline = self.host.now().monotonic.saturating_add(self.timeout);
         Operation { client: self, node: None, shared_read: ReadId::default(), deadline, slot: None }
     }

@@ -304,7 +304,7 @@ impl CallRun {
                 step
             }
             Progress::Done(result) => {
-                let is_authenticated = self.generation.is_some() && !self.request.spec.about_node;
+                let is_authenticated = self.generation.is_some() && !self.request.spec.is_node_status;
                 session.tokens.was_accepted |=
                     is_authenticated && result.as_ref().is_ok_and(|answer| answer.response.status() != 403);
                 self.done(session, result)

@@ -1,5 +1,5 @@
-// An identity provider whose access tokens are of the type at+jwt, and bound to a key if the client sends a DPoP proof.
-// Its arguments are the folder of its packages, and a port of this machine.
+// An identity provider that issues at+jwt access tokens, bound to a key if the client sends a DPoP proof.
+// Arguments: its node_modules folder, and a local port.
 
 const [packages, port] = process.argv.slice(2);
 const { default: Provider } = await import(`${packages}/oidc-provider/lib/index.js`);

@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-use baokit_fuzz::{Judged, target};
+use baokit_fuzz::{Verdict, target};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -56,7 +56,7 @@ fn fuzz(name: &str) {
     let target = target(name).unwrap();
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/seeds").join(name);
     let seeds: Vec<_> = fs::read_dir(folder).unwrap().map(|file| fs::read(file.unwrap().path()).unwrap()).collect();
-    assert!(seeds.iter().filter(|seed| target(seed) == Judged::Worth).count() > 0, "no seed of {name} reaches it");
+    assert!(seeds.iter().filter(|seed| target(seed) == Verdict::Keep).count() > 0, "no seed of {name} reaches it");
 
     let config = Config { cases: INPUTS, failure_persistence: None, ..Config::default() };
     let inputs = (select(seeds), vec(Mutation::any(), 1..6)).prop_map(|(mut input, changes)| {

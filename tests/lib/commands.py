@@ -1,6 +1,6 @@
-"""Which part of tests/run runs a command that the documentation shows, by the command's beginning.
+"""Maps each command in the documentation, by prefix, to the test suite that runs it.
 
-A part may run it in another form: it calls the program that `cargo run` would start, with what the other parts have built.
+A suite may run an equivalent, such as the already built binary instead of `cargo run`.
 """
 
 PARTS = {
@@ -16,17 +16,16 @@ PARTS = {
     "cargo run -p secrets-api": "service",
     "cargo test -p": "rust",
     "curl": "service",
-    # The reference of a secret in the audit, as docs/secrets-api.md computes it.
+    # Computing a secret's audit reference, in docs/secrets-api.md.
     "printf %s": "service",
     "openssl dgst": "service",
     "basenc": "service",
     "tr -d": "service",
-    # The Python package, and a first program.
+    # The Python package.
     "python3 -m venv": "python",
-    "target/venv/bin/pip install ./python": "install",
+    "python -m baokit quickstart": "python",
     "pip install ./python": "install",
-    "target/venv/bin/python examples/quickstart.py": "flow",
-    "python first.py": "python",
+    "python first.py": "guide",
     "target/venv/bin/pip install fastapi": "python",
     "target/venv/bin/python examples/crudservice/app.py": "python",
     "target/venv/bin/python tests/openbao/chaos/load.py": "chaos",
@@ -39,8 +38,7 @@ PARTS = {
     "npm run": "wasm",
     "node start.js": "wasm",
     "npm install ../baokit/target/npm": "wasm",
-    "node examples/quickstart.mjs": "wasm",
-    "node first.mjs": "wasm",
+    "npx baokit quickstart": "wasm",
     # The jar.
     "bindings/uniffi/build": "uniffi",
     "mvn -q -f examples/kotlin compile exec:java": "uniffi",
@@ -52,7 +50,7 @@ PARTS = {
     "tests/fuzz/run": "fuzz",
     "tests/openbao/fetch": "openbao",
 }
-# Pages that a part carries out from the first block to the last.
-PAGES = {"docs/production.md": "production"}
-# They stand for themselves: tests/run, and what only prepares a command.
-PLAIN = ("tests/run", "cd ", "export ", "git clone ")
+# Pages whose blocks a suite runs from first to last.
+PAGES = {"docs/production.md": "production", "docs/guide/connect.md": "guide"}
+# Commands that need no suite: the test runner itself, and shell setup.
+PLAIN = ("tests/run", "cd ", "export ", "git clone ", ". target/venv/bin/activate")

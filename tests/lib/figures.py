@@ -1,4 +1,4 @@
-"""Puts the figures of tests/bench into the documentation: its tables, and the plot of ratios.
+"""Writes the figures of tests/bench into the documentation's tables and plot.
 
 The sources are baseline.json (instructions, allocations) and figures.json (baokit beside other clients).
 """
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 BENCH, DOCS = ROOT / "tests" / "bench", ROOT / "docs"
 BASELINE, FIGURES = BENCH / "baseline.json", BENCH / "figures.json"
 PLOT = DOCS / "performance.svg"
-# What the benchmarks of tests/bench/benches/instructions.rs do.
+# Row labels for the benchmarks in tests/bench/benches/instructions.rs.
 STEPS = {
     "parse typical": "parse a URI with a key",
     "parse pinned": "parse a URI with a key and a version",
@@ -38,7 +38,7 @@ STEPS = {
 
 
 def differences() -> str:
-    """The files whose figures are not those of their sources."""
+    """Returns the files whose figures are stale."""
     return ", ".join(name for name, text in _files() if not (ROOT / name).exists() or (ROOT / name).read_text() != text)
 
 
@@ -48,7 +48,7 @@ def write() -> None:
 
 
 def _files() -> Iterator[tuple[str, str]]:
-    """Each file with figures, as it has to be."""
+    """Yields the name and expected content of each file with figures."""
     baseline = json.loads(BASELINE.read_text())
     figures = json.loads(FIGURES.read_text()) if FIGURES.exists() else None
     blocks = {"instructions": _instructions(baseline), "headline": _headline(baseline, figures)}
@@ -88,7 +88,7 @@ def _peers(figures: dict[str, Any]) -> str:
 
 
 def _throughput(peers: list[dict[str, Any]]) -> str:
-    """How many times as many reads baokit makes where OpenBao's own time doesn't count."""
+    """Formats baokit's throughput relative to each peer, measured against the stub server."""
     ratios = []
     for peer in peers:
         ours, theirs = peer["time without OpenBao, µs"]
@@ -116,7 +116,7 @@ def _ratio(pair: list[float]) -> str:
 
 
 def _plot(peers: list[dict[str, Any]]) -> str:
-    """Bars from 0 to the ratio, with a line at 1: the other client."""
+    """Returns an SVG bar chart of the ratios, with the peer's value marked at 1."""
     left, unit, step = 250, 300, 22
     shapes, y = [], 34
     for peer in peers:

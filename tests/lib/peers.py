@@ -1,6 +1,6 @@
-"""Measures baokit beside the usual client of each language: on a real server, and on one that answers at once.
+"""Benchmarks baokit against each language's usual client, on a real server and on a stub.
 
-All take turns, each in a process of its own, so that what else the machine does hits both clients.
+The clients alternate, each in its own process, so that background load affects both equally.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ LIMIT = 1800
 
 
 class Language(NamedTuple):
-    """How to start a program that reads with the client that its last argument names."""
+    """The command that starts a benchmark process. Its last argument selects the client."""
 
     name: str
     peer: str
@@ -44,7 +44,7 @@ class Language(NamedTuple):
 
 
 def measure() -> dict[str, object]:
-    """All figures, as tests/bench/figures.json keeps them."""
+    """Returns all figures, in the format of tests/bench/figures.json."""
     if not _npm_package():
         raise CannotRun("the npm package could not be built")
     rust = _rust()
@@ -106,7 +106,7 @@ def _write_secret(url: str) -> None:
 
 
 def _answer(url: str) -> bytes:
-    """What OpenBao answers to a read, byte for byte."""
+    """Returns OpenBao's raw response to a read."""
     host, port = url.removeprefix("http://").split(":")
     last = b"Connection: close\r\n"
     with socket.create_connection((host, int(port)), timeout=5) as connection, connection.makefile("rb") as answer:
@@ -117,7 +117,7 @@ def _answer(url: str) -> bytes:
 
 @contextmanager
 def _instant_server(program: Path, answer: bytes) -> Iterator[str]:
-    """A server that answers this to every request. Yields its address."""
+    """Runs a stub server that replays one response, and yields its address."""
     with subprocess.Popen([program], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         try:
             assert child.stdin
@@ -130,7 +130,7 @@ def _instant_server(program: Path, answer: bytes) -> Iterator[str]:
 
 
 class _Reader:
-    """One process that reads."""
+    """A benchmark process."""
 
     def __init__(self, language: Language, client: str, url: str) -> None:
         self.name, began = f"{client} ({language.name})", time.perf_counter()
@@ -149,7 +149,7 @@ class _Reader:
             raise CannotRun(f"{self.name} did not say {word}")
 
     def read(self, count: int) -> tuple[float, float]:
-        """The seconds that so many reads take, and those of a processor."""
+        """Returns the wall time and the CPU time of a batch of reads, in seconds."""
         assert self.child.stdin
         began, busy = time.perf_counter(), self._busy()
         self.child.stdin.write(f"{count}\n")
@@ -158,12 +158,12 @@ class _Reader:
         return time.perf_counter() - began, self._busy() - busy
 
     def _busy(self) -> float:
-        # The name in the second field may hold blanks.
+        # The process name in the second field may contain spaces.
         fields = Path(f"/proc/{self.child.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
     def memory(self) -> int:
-        """KiB of resident memory."""
+        """Returns the resident memory in KiB."""
         text = Path(f"/proc/{self.child.pid}/status").read_text()
         return int(text.split("VmRSS:")[1].split()[0])
 
@@ -173,7 +173,7 @@ class _Reader:
 
 
 def _compare(language: Language, openbao: str, instant: str) -> dict[str, object]:
-    """Each figure of baokit and of the peer."""
+    """Returns each metric for baokit and for the peer."""
     clients = ["baokit", language.peer]
     starts: dict[str, list[float]] = {client: [] for client in clients}
     for _ in range(STARTS):

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- ktlint as a program: mvn -f tests/lint exec:exec -Dktlint.args="FILE …" -->
+<!-- Runs ktlint: mvn -f tests/lint exec:exec -Dktlint.args="FILE …" -->
 <project xmlns="http://maven.apache.org/POM/4.0.0"
          xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"
          xsi:schemaLocation="http://maven.apache.org/POM/4.0.0 http://maven.apache.org/xsd/maven-4.0.0.xsd">
@@ -24,7 +24,7 @@
         <version>3.6.2</version>
         <configuration>
           <executable>java</executable>
-          <!-- In a process of its own: in Maven's it doesn't find its rules. -->
+          <!-- A separate process, because ktlint doesn't find its rules inside Maven's. -->
           <commandlineArgs>-classpath %classpath com.pinterest.ktlint.Main ${ktlint.args}</commandlineArgs>
         </configuration>
       </plugin>

@@ -1,4 +1,4 @@
-# Envoy before the Secrets API: it asks callers for a client certificate, and passes on its hash. The test fills in ports and files.
+# Envoy in front of the Secrets API: requests a client certificate and forwards its hash. The test fills in ports and files.
 static_resources:
   listeners:
     - address: { socket_address: { address: 127.0.0.1, port_value: $LISTEN } }

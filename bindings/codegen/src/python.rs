@@ -21,13 +21,13 @@ const DEFAULTS: [(&str, &str); 1] = [("Role", "token_ttl")];
 pub fn conversions(core: &Core) -> String {
     each(&core.records, |record| {
         let fields =
-            each(&record.fields, |field| format!("            ({:?}, self{}.show(py)?),\n", field.name, field.access));
+            each(&record.fields, |field| format!("            ({:?}, self{}.into_python(py)?),\n", field.name, field.access));
         let (name, core, module) =
             (record.name, record.rust_path(), hand_written(record).unwrap_or(record.module.python));
         format!(
-            "impl Shown for {core} {{
+            "impl IntoPython for {core} {{
     const TYPE: PyStaticExpr = type_hint_identifier!(\"baokit.{module}\", {name:?});
-    fn show(self, py: Python<'_>) -> Answer {{
+    fn into_python(self, py: Python<'_>) -> ObjectResult {{
         instance(py, \"baokit.{module}\", {name:?}, &[\n{fields}        ])
     }}
 }}\n"

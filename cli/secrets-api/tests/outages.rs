@@ -43,7 +43,7 @@ fn full_disk_blocks_requests_without_losing_events_if_audit_is_required() {
     assert_eq!(write(&strict), (503, "AUDIT_FAILED".to_owned()));
     assert_eq!((strict.get("/healthz", &[]).status, lax.value(&[]).status), (200, 200));
     for service in [&lax, &strict] {
-        service.log_with("the audit can't be written");
+        service.log_with("the audit log can't be written");
         let metrics = String::from_utf8(service.get("/metrics", &[]).body).unwrap();
         let failed = metrics.lines().find_map(|line| line.strip_prefix("audit_sink_failed_total ")).unwrap();
         assert_ne!(failed, "0");

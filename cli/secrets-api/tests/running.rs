@@ -471,7 +471,7 @@ fn log_shows_expected_and_actual_audience_and_scope() {
     let required = [("SECRETS_API_REQUIRE_AUTH", "true"), ("SECRETS_ENFORCE_SCOPES", "true")];
     let service = Service::start(&[&required[..], &[("OIDC_ISSUER", issuer_url.as_str())]].concat());
     for (claims, expected) in [
-        (json!({"aud": "account"}), "the token's aud is account, and SECRETS_AUDIENCE crud.secrets"),
+        (json!({"aud": "account"}), "the token's aud is account, but SECRETS_AUDIENCE is crud.secrets"),
         (
             json!({"scope": "openid"}),
             "lacks the scope secrets.read; in SECRETS_SCOPE_CLAIMS (scope, scp) it has openid",

@@ -90,7 +90,7 @@ impl ErrorAnswer {
     }
 
     /// Reclassifies the response as a rejected inline login, whichever message the auth method returned.
-    pub fn of_log_in(self) -> Self {
+    pub fn for_inline_login(self) -> Self {
         if self.refuses_log_in() { self } else { Self::Phrase { phrase: &INLINE, is_exact: false } }
     }
 
@@ -239,7 +239,7 @@ impl Answer {
     /// Fails if the response is an error or isn't from OpenBao. A deleted version or a node status isn't an error.
     pub fn checked(spec: &RequestSpec, answer: Self) -> Result<Response> {
         let (status, response) = (answer.response.status(), &answer.response);
-        let is_document = answer.error_answer == Some(ErrorAnswer::Document) && (status == 404 || spec.about_node);
+        let is_document = answer.error_answer == Some(ErrorAnswer::Document) && (status == 404 || spec.is_node_status);
         if !answer.is_success() && !is_document {
             return Err(answer.into_error(spec));
         }

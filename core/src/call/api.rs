@@ -184,8 +184,8 @@ impl ApiRequest {
         spec.headers = headers;
         spec.bearer = self.bearer.clone();
         spec.namespaced = self.namespace.is_none() && !is_status_path;
-        spec.about_node = is_status_path;
-        spec.takes_long = is_scan || creates_credential || paths::issues_certificate(path.wire());
+        spec.is_node_status = is_status_path;
+        spec.is_expensive = is_scan || creates_credential || paths::issues_certificate(path.wire());
         Ok(spec)
     }
 }

@@ -83,7 +83,7 @@ impl LeasedProof {
 pub(crate) enum LogInAnswer {
     Proof(LeasedProof),
     /// The `creation_path` of a wrapping token.
-    MadeAt(String),
+    CreationPath(String),
     /// The unwrapped secret ID.
     SecretId(SecretString),
 }

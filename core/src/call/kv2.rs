@@ -202,11 +202,11 @@ pub(super) fn parse_kv2<T>(
         let data = document.object("data")?;
         if data.has("ttl") || data.has("lease") { Some(None) } else { parser(data) }
     });
-    parsed?.ok_or_else(|| another_engine(spec))
+    parsed?.ok_or_else(|| wrong_engine(spec))
 }
 
 /// Returns the error for a mount that isn't KVv2. It is most likely KVv1.
-fn another_engine(spec: &RequestSpec) -> Error {
+fn wrong_engine(spec: &RequestSpec) -> Error {
     let reason = "the mount is KVv1, where data/ and metadata/ are ordinary parts of a path";
     Error::new(Code::UnsupportedEngine).about(spec.path().to_owned()).because(reason)
 }
@@ -315,7 +315,7 @@ pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) 
     change_data(Method::Post, at, data, cas, |spec, answer| {
         if answer.response.status() == 204 {
             // Only KVv1 returns 204. It has stored the value under a literal `data/` prefix.
-            return Err(another_engine(spec));
+            return Err(wrong_engine(spec));
         }
         parse_write(spec, answer)
     })

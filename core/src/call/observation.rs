@@ -1,6 +1,6 @@
 //! What a response reveals about a secret, for comparison with earlier responses.
 
-use crate::hash::{EMPTY, hash_on};
+use crate::hash::{EMPTY, fnv1a};
 
 /// The state of a secret as seen in one response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -15,6 +15,6 @@ pub(crate) struct Observation {
 
 impl Observation {
     pub fn of(version: u64, created_time: &str, gone: Option<bool>) -> Self {
-        Self { version, created: Some(hash_on(EMPTY, created_time.as_bytes())), gone }
+        Self { version, created: Some(fnv1a(EMPTY, created_time.as_bytes())), gone }
     }
 }

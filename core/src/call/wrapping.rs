@@ -28,7 +28,7 @@ pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
     let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), Answer::nothing)?;
     Ok(call.with(|spec| {
         spec.wrap_ttl = Some(seconds);
-        spec.about_node = true;
+        spec.is_node_status = true;
     }))
 }
 
@@ -48,10 +48,10 @@ fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> 
 }
 
 /// `POST sys/wrapping/lookup`: returns the path that created the wrapped response.
-pub(crate) fn lookup_place(token: &SecretString) -> Result<Call<LogInAnswer>> {
+pub(crate) fn lookup_creation_path(token: &SecretString) -> Result<Call<LogInAnswer>> {
     let body = Fields(&[("token", token.expose_secret())]);
     let call = post("lookup", Replay::Harmless, &body, |spec, answer| {
-        answer.data_as(spec, |data| data.get("creation_path").map(LogInAnswer::MadeAt))
+        answer.data_as(spec, |data| data.get("creation_path").map(LogInAnswer::CreationPath))
     })?;
     Ok(call.unauthenticated())
 }

@@ -69,7 +69,7 @@ impl<H: Host> Operation<'_, H> {
             Err(error) => return Err(error),
         };
         if is_kv2 == Some(false) {
-            return Err(mount::another_engine(at));
+            return Err(mount::wrong_engine(at));
         }
         self.session(|session| session.mounts.note(mount, is_kv2.is_some()));
         Ok(is_kv2.is_some())

@@ -14,7 +14,7 @@ use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::rules::Rule;
-use crate::session::watches::{Newest, Turn, Watcher};
+use crate::session::watches::{Newest, WatchAction, Watcher};
 use crate::shared_request::Requester;
 use crate::uri::tenant::TenantUri;
 
@@ -159,25 +159,25 @@ impl<H: Host> Client<H> {
         let limit = self.settings.deadline().saturating_add(GRACE);
         loop {
             let now = self.host.now().monotonic;
-            let (is_closed, turn) = self.shared.with(|session| {
+            let (is_closed, next_action) = self.shared.with(|session| {
                 let is_checked = session.rules.is_active(Rule::WatchIsJudged);
                 let seen = if is_checked { session.last_seen(&watch.key).0.version } else { 0 };
                 let watcher = Watcher { awaits: watch.awaits, seen, interval: watch.interval, limit };
-                (session.closed, session.watches.turn(&watch.key, watcher, now))
+                (session.closed, session.watches.next_action(&watch.key, watcher, now))
             });
             if is_closed {
                 return Err(Error::new(Code::ClientClosed).about(watch.uri.uri().to_string()));
             }
-            match turn {
-                Turn::Hear(number, newest) => {
+            match next_action {
+                WatchAction::Report(number, newest) => {
                     watch.awaits = Some(number + 1);
                     return newest;
                 }
-                Turn::Look(number, requester) => {
+                WatchAction::Poll(number, requester) => {
                     watch.awaits = Some(number);
                     self.poll(requester, watch).await;
                 }
-                Turn::Wait(awaits, waiter, limit) => {
+                WatchAction::Wait(awaits, waiter, limit) => {
                     watch.awaits = awaits;
                     if self.host.wakes_across_tasks() {
                         waiter.wait(&self.host, limit).await;
@@ -202,7 +202,7 @@ impl<H: Host> Client<H> {
         };
         let now = self.host.now().monotonic;
         let next = now.saturating_add(self.spread(watch.interval));
-        self.shared.with(|session| session.watches.looked(&watch.key, &requester, outcome, now, next));
+        self.shared.with(|session| session.watches.finish_poll(&watch.key, &requester, outcome, now, next));
     }
 
     /// Adds ±25% jitter to `interval`.

@@ -187,7 +187,7 @@ impl RetriedRequest {
             };
             return match left {
                 Some(node) => self.send_within_budget(session, now, node),
-                None if self.spec.about_node => self.give_up(session),
+                None if self.spec.is_node_status => self.give_up(session),
                 None => self.wait(session, now),
             };
         }
@@ -228,7 +228,7 @@ impl RetriedRequest {
     /// Returns `true` if the outcome reflects the node's health. It doesn't if the caller chose the node, or if even an
     /// unavailable node responds to this request.
     pub(super) fn reflects_health(&self) -> bool {
-        self.only.is_none() && !self.spec.about_node
+        self.only.is_none() && !self.spec.is_node_status
     }
 
     /// Sends the first attempt immediately, and retries as soon as the retry budget allows.
@@ -273,7 +273,7 @@ impl RetriedRequest {
             let kind = if patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", kind));
         }
-        self.required_index = session.consistency.furthest().filter(|_| self.spec.is_of_state());
+        self.required_index = session.consistency.furthest().filter(|_| self.spec.depends_on_storage());
         if let Some(index) = &self.required_index {
             headers.push(Header::shared("x-vault-index", index.text.clone()));
             if index.is_openbao() {
@@ -328,7 +328,7 @@ impl RetriedRequest {
     fn limit(&mut self, session: &Session) -> Duration {
         let nodes = session.nodes.len();
         self.had_short_timeout = nodes > 1 && self.reflects_health() && self.spec.may_time_out_early();
-        if self.spec.takes_long {
+        if self.spec.is_expensive {
             return Duration::MAX;
         }
         if !self.had_short_timeout {
@@ -506,7 +506,7 @@ impl RetriedRequest {
         let nobody_wraps = wraps_nothing && session.nodes.choose(&self.asked).is_none();
         // A proxy gave up on an expensive request, which the server is probably still executing.
         let is_still_running =
-            self.spec.takes_long && self.spec.is_read() && self.in_doubt && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
+            self.spec.is_expensive && self.spec.is_read() && self.in_doubt && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
         if scope == Scope::AllNodes || all_handshakes_failed || is_sent_once || is_still_running || nobody_wraps {
             return self.give_up(session);
         }

@@ -97,12 +97,12 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     }
     // A response to HEAD has no body to parse.
     let error_answer = match spec.method {
-        Method::Head if spec.about_node => ErrorAnswer::Document,
+        Method::Head if spec.is_node_status => ErrorAnswer::Document,
         Method::Head => ErrorAnswer::Unknown,
         _ => ErrorAnswer::parse(response),
     };
-    let error_answer = if inline_auth_failed { error_answer.of_log_in() } else { error_answer };
-    if spec.about_node && error_answer == ErrorAnswer::Document {
+    let error_answer = if inline_auth_failed { error_answer.for_inline_login() } else { error_answer };
+    if spec.is_node_status && error_answer == ErrorAnswer::Document {
         // The status code is part of the result.
         return Verdict::Refused(error_answer);
     }

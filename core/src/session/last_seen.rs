@@ -8,7 +8,7 @@
 //! read confirms the current state, which becomes the new baseline.
 
 use crate::call::Observation;
-use crate::hash::{EMPTY, hash_on};
+use crate::hash::{EMPTY, fnv1a};
 
 /// The table holds `ROWS` rows of `ROW` secrets each.
 const ROWS: usize = 1024;
@@ -217,7 +217,7 @@ impl SeenVersions {
 
 /// Returns the row for `key`. Deliberate hash collisions can only cause evictions.
 fn row_of(key: &str) -> usize {
-    hash_on(EMPTY, key.as_bytes()) as usize % ROWS
+    fnv1a(EMPTY, key.as_bytes()) as usize % ROWS
 }
 
 #[cfg(test)]

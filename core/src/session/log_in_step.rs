@@ -7,7 +7,7 @@ use secrecy::{ExposeSecret, SecretString};
 
 use crate::call::Call;
 use crate::call::auth::{LeasedProof, LogIn, LogInAnswer, Proof};
-use crate::call::wrapping::{lookup_place, unwrap_secret_id};
+use crate::call::wrapping::{lookup_creation_path, unwrap_secret_id};
 use crate::config::{Credential, JwtSource, Source, check_secret, check_token};
 use crate::error::{Code, Error, Result};
 use crate::uri::path::{ApiPath, Mount};
@@ -33,7 +33,7 @@ pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretStrin
             return Ok(LogInStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
         }
         (Credential::WrappedAppRole { wrapping_token, role: Some(_), .. }, ..) => {
-            return lookup_place(wrapping_token).map(LogInStep::Send);
+            return lookup_creation_path(wrapping_token).map(LogInStep::Send);
         }
         (Credential::WrappedAppRole { wrapping_token, .. }, ..) => {
             return unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Send);

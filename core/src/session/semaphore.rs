@@ -70,7 +70,7 @@ impl Semaphore {
         state.free = usize::MAX / 2;
         let signals: Vec<_> = std::iter::from_fn(|| state.next()).collect();
         for signal in &signals {
-            signal.give();
+            signal.set();
         }
         drop(state);
         signals.iter().for_each(|signal| signal.wake(1));
@@ -148,12 +148,12 @@ pub(crate) struct Slot {
 impl Slot {
     /// Returns `true` if the slot has been granted.
     pub fn is_taken(&self) -> bool {
-        self.signal.as_ref().is_none_or(|signal| signal.is_given())
+        self.signal.as_ref().is_none_or(|signal| signal.is_set())
     }
 
     /// Waits until the slot is granted. Returns `false` if the deadline passes first.
     pub async fn take<H: Host>(&self, host: &H, deadline: Duration) -> bool {
-        while let Some(signal) = self.signal.as_ref().filter(|signal| !signal.is_given()) {
+        while let Some(signal) = self.signal.as_ref().filter(|signal| !signal.is_set()) {
             let left = deadline.saturating_sub(host.now().monotonic);
             if left.is_zero() {
                 return false;
@@ -168,14 +168,14 @@ impl Drop for Slot {
     fn drop(&mut self) {
         // Hold the lock throughout, or the slot could be granted after the waiter was cancelled.
         let mut state = self.slots.lock();
-        if self.signal.take().is_some_and(|signal| !signal.is_given()) {
+        if self.signal.take().is_some_and(|signal| !signal.is_set()) {
             return state.cancel();
         }
         let Some(next) = state.next() else {
             state.free += 1;
             return;
         };
-        next.give();
+        next.set();
         drop(state);
         next.wake(1);
     }

@@ -238,7 +238,7 @@ impl Tokens {
     pub fn on_login_response(&mut self, response: LogInAnswer) -> Result<LogInStep> {
         match (response, &mut self.credential) {
             (LogInAnswer::Proof(grant), _) => Ok(LogInStep::Done(grant)),
-            (LogInAnswer::MadeAt(path), Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. })) => {
+            (LogInAnswer::CreationPath(path), Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. })) => {
                 check_creation_path(mount, role.as_ref(), &path)?;
                 // The check has passed and needn't be repeated.
                 *role = None;

@@ -48,11 +48,11 @@ pub(crate) struct Watcher {
 
 /// What a watcher must do next.
 #[derive(Debug)]
-pub(crate) enum Turn {
+pub(crate) enum WatchAction {
     /// Use the result of the poll with this number, then wait for the next one.
-    Hear(u64, Result<Newest>),
+    Report(u64, Result<Newest>),
     /// Perform the poll with this number on behalf of all watchers, then use its result.
-    Look(u64, Requester),
+    Poll(u64, Requester),
     /// Wait for the poll with this number, at most for the given duration, after which a poll may be due.
     Wait(Option<u64>, Waiter, Duration),
 }
@@ -70,7 +70,7 @@ impl Watches {
     /// Returns the watcher's next action.
     ///
     /// A result older than the version that the client has seen isn't reported; the secret is polled again.
-    pub fn turn(&mut self, key: &Arc<str>, watcher: Watcher, now: Duration) -> Turn {
+    pub fn next_action(&mut self, key: &Arc<str>, watcher: Watcher, now: Duration) -> WatchAction {
         let Watcher { awaits, seen, interval, limit } = watcher;
         self.sweep(now);
         let watched = self.secrets.entry(key.clone()).or_default();
@@ -88,20 +88,20 @@ impl Watches {
             next = match outcome {
                 // Never postpone the poll: a waiter that is woken by an abandoned poll must find it due.
                 outcome if is_stale(outcome, seen) => next.min(watched.last.saturating_add(STALE_RETRY_DELAY)),
-                outcome if is_recent => return Turn::Hear(*number, outcome.clone()),
+                outcome if is_recent => return WatchAction::Report(*number, outcome.clone()),
                 _ => now,
             };
         }
         if let Some((waiter, left)) = watched.poll.under_way(now) {
-            return Turn::Wait(Some(watched.number), waiter, left);
+            return WatchAction::Wait(Some(watched.number), waiter, left);
         }
         if now < next && !watched.poll.is_abandoned() {
             // A watcher with a shorter interval may poll sooner.
-            return Turn::Wait(awaits, watched.poll.waiter(), next.saturating_sub(now));
+            return WatchAction::Wait(awaits, watched.poll.waiter(), next.saturating_sub(now));
         }
         self.polls += 1;
         watched.number = self.polls;
-        Turn::Look(self.polls, watched.poll.begin(now, limit))
+        WatchAction::Poll(self.polls, watched.poll.begin(now, limit))
     }
 
     /// Removes unwatched secrets whenever the map has doubled since the last sweep, which is amortized O(1).
@@ -114,7 +114,7 @@ impl Watches {
 
     /// Completes a poll and schedules the next one for `next`. All watchers receive `outcome`. It is `None` if the
     /// cluster was unreachable, which also discards the previous result.
-    pub fn looked(
+    pub fn finish_poll(
         &mut self,
         key: &str,
         requester: &Requester,
@@ -153,28 +153,28 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn turn(watches: &mut Watches, key: &str, watcher: (Option<u64>, u64), seconds: u32) -> Turn {
+    fn next_action(watches: &mut Watches, key: &str, watcher: (Option<u64>, u64), seconds: u32) -> WatchAction {
         let (awaits, seen) = watcher;
-        watches.turn(&key.into(), Watcher { awaits, seen, interval: 10 * SECOND, limit: 5 * SECOND }, SECOND * seconds)
+        watches.next_action(&key.into(), Watcher { awaits, seen, interval: 10 * SECOND, limit: 5 * SECOND }, SECOND * seconds)
     }
 
     #[test]
     fn watcher_waits_for_in_flight_poll_and_takes_over_abandoned_one() {
         let mut watches = Watches::default();
-        let Turn::Look(1, requester) = turn(&mut watches, "s", (None, 0), 0) else { panic!("expected a poll") };
-        watches.looked("s", &requester, Some(Ok(None)), SECOND, 11 * SECOND);
+        let WatchAction::Poll(1, requester) = next_action(&mut watches, "s", (None, 0), 0) else { panic!("expected a poll") };
+        watches.finish_poll("s", &requester, Some(Ok(None)), SECOND, 11 * SECOND);
         // The client has since seen a newer version.
-        let Turn::Look(2, requester) = turn(&mut watches, "s", (Some(2), 1), 11) else { panic!("expected a poll") };
-        assert!(matches!(turn(&mut watches, "s", (None, 1), 11), Turn::Wait(Some(2), ..)), "a new watcher waits");
+        let WatchAction::Poll(2, requester) = next_action(&mut watches, "s", (Some(2), 1), 11) else { panic!("expected a poll") };
+        assert!(matches!(next_action(&mut watches, "s", (None, 1), 11), WatchAction::Wait(Some(2), ..)), "a new watcher waits");
         drop(requester);
-        assert!(matches!(turn(&mut watches, "s", (Some(2), 1), 2), Turn::Look(..)), "a woken watcher polls");
+        assert!(matches!(next_action(&mut watches, "s", (Some(2), 1), 2), WatchAction::Poll(..)), "a woken watcher polls");
     }
 
     #[test]
     fn unwatched_secret_is_swept_when_others_are_added() {
         let mut watches = Watches::default();
         for (number, key) in (0..).zip(["s", "other", "third"]) {
-            assert!(matches!(turn(&mut watches, key, (None, 0), number * 1000), Turn::Look(..)));
+            assert!(matches!(next_action(&mut watches, key, (None, 0), number * 1000), WatchAction::Poll(..)));
         }
         assert_eq!(watches.secrets.len(), 1);
     }

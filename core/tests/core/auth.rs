@@ -292,7 +292,7 @@ fn lost_unwrap_response_is_indeterminate_and_not_retried() {
     let client = client(&world, wrapped(None));
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!((error.code(), world.targets().len()), (Code::Indeterminate, 1));
-    assert!(error.to_string().contains("probably the secret id with it"), "{error}");
+    assert!(error.to_string().contains("probably the secret ID with it"), "{error}");
     // The next error explains that the token was probably spent by this client, not stolen.
     let error = world.run(client.read(URI)).unwrap_err();
     assert_eq!(error.code(), Code::WrappingTokenSpent);

@@ -1,5 +1,5 @@
 //! Bad input, on virtual time. Each case has its own error code, and a message that names the secret, says what to do
-//! and contains no value. See tests/openbao/tests/real/bad_mounts.rs for real servers.
+//! and contains no value. See tests/openbao/tests/real/bad_input.rs for real servers.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 

@@ -366,10 +366,10 @@ fn explicit_credential_overrides_environment() {
 #[test]
 fn error_points_out_stray_whitespace_or_comment() {
     for (variable, value, cause) in [
-        ("OPENBAO_TIMEOUT", "30 ", "blanks"),
-        ("VAULT_VERIFY_SSL", "true ", "blanks"),
-        ("OPENBAO_NAMESPACE", " team", "blanks"),
-        ("OPENBAO_CACERT", "/ca.pem ", "blanks"),
+        ("OPENBAO_TIMEOUT", "30 ", "whitespace"),
+        ("VAULT_VERIFY_SSL", "true ", "whitespace"),
+        ("OPENBAO_NAMESPACE", " team", "whitespace"),
+        ("OPENBAO_CACERT", "/ca.pem ", "whitespace"),
         ("OPENBAO_URL", "https://bao.example:8200 # prod", "comment"),
     ] {
         let lookup = |key: &str| match key {
@@ -579,7 +579,7 @@ fn ipv6_address_without_brackets_is_named_as_cause() {
     }
     for address in ["bao.example:8200:8200", "10.0.0.1:8200:8200", "db:8200:"] {
         let error = build_error(builder().url(format!("http://{address}")));
-        assert!(error.to_string().contains("a port is a number"), "{address}: {error}");
+        assert!(error.to_string().contains("a port must be a number"), "{address}: {error}");
     }
 }
 

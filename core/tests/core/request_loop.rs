@@ -286,7 +286,7 @@ fn client_waits_for_server_to_start_and_warns_once() {
         assert!(results.iter().all(Result::is_ok), "{results:?}");
         let notices = world.notices();
         assert!(notices.len() == 1 && notices[0].starts_with(code), "{notices:?}");
-        assert!(notices[0].contains("(node http") && notices[0].contains("tries again for"), "{notices:?}");
+        assert!(notices[0].contains("(node http") && notices[0].contains("retrying for up to"), "{notices:?}");
     }
     let (world, client) = World::new(|_| errors(503, "Vault is sealed")).and_client(3);
     world.run(client.read(URI)).unwrap_err();

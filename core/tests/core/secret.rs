@@ -88,17 +88,17 @@ fn type_error_names_field_but_never_value() {
     };
     assert_eq!(with("user", json!(4242)), " at '/user' does not fit: a string is expected");
     assert_eq!(with("ports", json!([1, CANARY])), " at '/ports/1' does not fit: u16 is expected");
-    assert_eq!(with("ports", json!([424242])), " at '/ports/0' does not fit: its type refuses it");
+    assert_eq!(with("ports", json!([424242])), " at '/ports/0' does not fit: the target type rejects it");
     assert_eq!(with("mode", json!(CANARY)), " at '/mode' does not fit: one of plain, tls is expected");
     assert_eq!(with("mode", json!({"tls": {}})), " at '/mode/tls' does not fit: the field 'name' is missing");
     assert_eq!(
         with("mode", json!({"tls": {"name": [CANARY]}})),
         " at '/mode/tls/name' does not fit: a string is expected"
     );
-    assert_eq!(with("limit", json!(CANARY)), " at '/limit' does not fit: its type refuses it");
-    assert_eq!(with("addresses", json!({"a/b": CANARY})), " at '/addresses/a~1b' does not fit: its type refuses it");
-    assert_eq!(with("shape", json!([1, 2, 4242])), " does not fit: its type refuses it");
-    assert_eq!(with("pasword", json!(CANARY)), " does not fit: its type has no field 'pasword'");
+    assert_eq!(with("limit", json!(CANARY)), " at '/limit' does not fit: the target type rejects it");
+    assert_eq!(with("addresses", json!({"a/b": CANARY})), " at '/addresses/a~1b' does not fit: the target type rejects it");
+    assert_eq!(with("shape", json!([1, 2, 4242])), " does not fit: the target type rejects it");
+    assert_eq!(with("pasword", json!(CANARY)), " does not fit: the target type has no field 'pasword'");
     assert_eq!(type_error::<Config>(json!({"password": CANARY})), " does not fit: the field 'user' is missing");
     assert_eq!(type_error::<Config>(json!(CANARY)), " does not fit: struct Config is expected");
     assert_eq!(type_error::<u16>(json!(CANARY)), " does not fit: u16 is expected");

@@ -1,5 +1,5 @@
-# Cerbos as the PDP of a test: start it in this folder, `cerbos server --config=config.yaml`.
-# The ports are set by `--set=server.httpListenAddr=…` where these are taken.
+# Cerbos as a PDP for tests. Start it in this folder: `cerbos server --config=config.yaml`.
+# If these ports are taken, override them with `--set=server.httpListenAddr=…`.
 server:
   httpListenAddr: "127.0.0.1:3592"
   grpcListenAddr: "127.0.0.1:3593"

@@ -1,8 +1,8 @@
-# Who may do what with secrets, for OPA. With PDP_URL=http://localhost:8181/v0/data, the Secrets API asks the rule
-# `evaluation` of this package: v0 takes a question as it is, and answers with the value of the rule alone.
+# The access policy for secrets, for OPA. With PDP_URL=http://localhost:8181/v0/data, the Secrets API queries this package's
+# `evaluation` rule: the v0 API takes the request body as its input, and returns the rule's value without a wrapper.
 package access.v1
 
-# The billing service uses and rotates what its own team owns.
+# The billing service may use and rotate its own team's secrets.
 is_permitted if {
 	input.subject.id == "svc-billing"
 	input.action.name in ["execute", "rotate", "read_metadata"]

@@ -160,7 +160,7 @@ fn large_secret_allows_key_updates_and_errors_name_limit_or_capability() {
             }
         }
     };
-    let limit = "at most 1000 strings in one request, keys included";
+    let limit = "at most 1000 strings in one request, including keys";
     too_many(&service, APP, string_map(1000..1600), limit);
     // Typical policies lack the `patch` capability.
     let policy = r#"path "secret/*" { capabilities = ["create", "read", "update"] }"#;

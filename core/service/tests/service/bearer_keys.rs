@@ -470,7 +470,7 @@ fn each_issuer_verifies_only_its_own_tokens() {
             world.bearer(&bearer, &Key::ec(1).token("k1", &with(claims(), json!({"iss": one, "aud": audience}))));
         let checked = check_audience(&settings, &caller.unwrap().caller);
         assert_eq!(checked.is_ok(), fits, "{audience}");
-        let told = "aud is crud, and SECRETS_AUDIENCE crud.secrets, api://crud";
+        let told = "aud is crud, but SECRETS_AUDIENCE is crud.secrets, api://crud";
         assert!(checked.err().is_none_or(|error| error.to_string().contains(told)));
     }
 }

@@ -214,7 +214,7 @@ fn token_fetch_is_shared_and_repeated_after_rejection() {
     let poor = web.client(&[web.service.token(json!({"scope": "secrets.write"}))], |settings| settings);
     let error = web.run(poor.read(TOKEN)).unwrap_err();
     assert_eq!((error.code(), web.sent().len()), (Code::PermissionDenied, 1));
-    assert!(error.to_string().contains("the Secrets API answered 403") && error.to_string().contains(TOKEN), "{error}");
+    assert!(error.to_string().contains("the Secrets API returned 403") && error.to_string().contains(TOKEN), "{error}");
     assert!(error.server_messages().expose()[0].as_str().unwrap().contains("SECRET_AUTHZ_FAILED"));
     let nobody = web.client(&[], |settings| settings);
     assert_eq!(web.run(nobody.read(TOKEN)).unwrap_err().code(), Code::LocalIo);

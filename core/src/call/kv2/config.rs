@@ -66,5 +66,5 @@ pub(crate) fn write(mount: &Mount, config: &Kv2Config) -> Result<Call<()>> {
         "delete_version_after": format!("{}s", config.delete_version_after),
     });
     let call = Call::with_body(Method::Post, target(mount), Replay::Unsafe, &body, Answer::nothing)?;
-    call.with_time("delete_version_after", config.delete_version_after.unsigned_abs())
+    call.check_duration("delete_version_after", config.delete_version_after.unsigned_abs())
 }

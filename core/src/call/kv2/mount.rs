@@ -58,7 +58,7 @@ pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
 }
 
 /// Returns the error for a change that wasn't sent because the mount isn't KVv2.
-pub(crate) fn another_engine(at: Address<'_>) -> Error {
+pub(crate) fn wrong_engine(at: Address<'_>) -> Error {
     let (mount, _) = at.parts();
     let reason = format!("{mount} is a KVv1 mount or another engine; nothing was changed");
     Error::new(Code::UnsupportedEngine).about(at.data_path()).because(reason)

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::call::object::Object;
 use crate::error::{Code, Error, Result};
-use crate::hash::{EMPTY, hash_on};
+use crate::hash::{EMPTY, fnv1a};
 use crate::operation::Created;
 use crate::secret::{from_json, to_json};
 
@@ -190,21 +190,21 @@ fn mark_of(value: &Value) -> u16 {
 
 /// Returns the hash of the fragment, or 0 for the whole secret.
 pub(super) fn key_of(fragment: Option<&str>) -> u64 {
-    fragment.map_or(0, |fragment| hash_on(EMPTY, fragment.as_bytes()))
+    fragment.map_or(0, |fragment| fnv1a(EMPTY, fragment.as_bytes()))
 }
 
 /// Hashes a JSON value. Numbers are hashed as `float64`, which is how OpenBao stores them.
 fn hashed(value: &Value, hash: u64) -> u64 {
     match value {
-        Value::Null => hash_on(hash, b"n"),
-        Value::Bool(value) => hash_on(hash, if *value { b"t" } else { b"f" }),
-        Value::Number(number) => hash_on(hash, &number.as_f64().unwrap_or_default().to_be_bytes()),
-        Value::String(text) => hash_on(hash_on(hash, text.as_bytes()), b"\xff"),
-        Value::Array(items) => items.iter().fold(hash_on(hash, b"["), |hash, item| hashed(item, hash)),
+        Value::Null => fnv1a(hash, b"n"),
+        Value::Bool(value) => fnv1a(hash, if *value { b"t" } else { b"f" }),
+        Value::Number(number) => fnv1a(hash, &number.as_f64().unwrap_or_default().to_be_bytes()),
+        Value::String(text) => fnv1a(fnv1a(hash, text.as_bytes()), b"\xff"),
+        Value::Array(items) => items.iter().fold(fnv1a(hash, b"["), |hash, item| hashed(item, hash)),
         // XOR makes the hash independent of the key order, which serde_json doesn't guarantee.
         Value::Object(map) => {
-            let each = |(name, value): (&String, &Value)| hashed(value, hash_on(EMPTY, name.as_bytes()));
-            hash_on(hash, b"{") ^ map.iter().map(each).fold(0, |all, one| all ^ one)
+            let each = |(name, value): (&String, &Value)| hashed(value, fnv1a(EMPTY, name.as_bytes()));
+            fnv1a(hash, b"{") ^ map.iter().map(each).fold(0, |all, one| all ^ one)
         }
     }
 }

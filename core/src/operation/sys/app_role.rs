@@ -115,9 +115,9 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn put_role(&self, name: &str, role: &Role) -> Result<()> {
         // A delayed retry could undo a later change.
         let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), Answer::nothing)?
-            .with_time("token_ttl", role.token_ttl)?
-            .with_time("token_max_ttl", role.token_max_ttl)?
-            .with_time("secret_id_ttl", role.secret_id_ttl)?;
+            .check_duration("token_ttl", role.token_ttl)?
+            .check_duration("token_max_ttl", role.token_max_ttl)?
+            .check_duration("secret_id_ttl", role.secret_id_ttl)?;
         self.sys.run(call).await
     }
 

@@ -51,7 +51,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::health`].
     pub async fn seal_status(self) -> Result<SealStatus> {
-        self.run(Call::get("sys/seal-status", Answer::document)?.of_node()).await
+        self.run(Call::get("sys/seal-status", Answer::document)?.for_node_status()).await
     }
 
     /// Reads which node is the leader, as one node sees it. The request is sent like that of [`Sys::health`].
@@ -76,7 +76,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Like `leader`, and closes the connection afterwards if `closes` is set.
     pub(super) async fn leader_and_close(self, closes: bool) -> Result<Leader> {
-        let call = Call::get("sys/leader", Answer::document)?.of_node();
+        let call = Call::get("sys/leader", Answer::document)?.for_node_status();
         self.run(call.with(|spec| spec.closes = closes)).await
     }
 
@@ -98,7 +98,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn ha_status(self) -> Result<Vec<HaNode>> {
-        self.run(Call::get("sys/ha-status", |spec, answer| answer.field(spec, "nodes"))?.of_cluster()).await
+        self.run(Call::get("sys/ha-status", |spec, answer| answer.field(spec, "nodes"))?.without_namespace()).await
     }
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
@@ -130,7 +130,7 @@ impl<H: Host> Sys<'_, H> {
                 installed.collect()
             })
         });
-        self.run(call?.of_cluster()).await
+        self.run(call?.without_namespace()).await
     }
 
     /// Initialises a new cluster at one node. Generates a root token and an unseal key split into `shares` shares, of
@@ -167,7 +167,7 @@ impl<H: Host> Sys<'_, H> {
         let key = if is_recovery { "recovery" } else { "secret" };
         let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
         // Never retried: the second response would contain no keys.
-        let call = Call::post("sys/init", Replay::Unsafe, body, Answer::document)?.of_cluster().unauthenticated();
+        let call = Call::post("sys/init", Replay::Unsafe, body, Answer::document)?.without_namespace().unauthenticated();
         node.run(call.expensive()).await
     }
 
@@ -217,7 +217,7 @@ impl<H: Host> Sys<'_, H> {
     /// Safe to retry, because the server ignores a duplicate share.
     async fn post_unseal(self, body: Value) -> Result<SealStatus> {
         let call = Call::post("sys/unseal", Replay::Harmless, body, Answer::document)?;
-        self.at_one_node()?.run(call.of_cluster().unauthenticated()).await
+        self.at_one_node()?.run(call.without_namespace().unauthenticated()).await
     }
 
     /// Seals one node. It serves no secrets until it is unsealed.
@@ -240,7 +240,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn seal(self) -> Result<()> {
         // A delayed retry could seal a node that has since been unsealed.
         let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, Answer::nothing)?;
-        self.at_one_node()?.run(call.of_cluster()).await
+        self.at_one_node()?.run(call.without_namespace()).await
     }
 
     /// Makes the leader step down, so that another one is elected. A standby forwards the request to the leader. A
@@ -261,7 +261,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
         // A delayed retry could depose the next leader.
-        self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, Answer::nothing)?.of_cluster()).await
+        self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, Answer::nothing)?.without_namespace()).await
     }
 }
 

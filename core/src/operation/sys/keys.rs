@@ -30,7 +30,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn encryption_key(self) -> Result<EncryptionKey> {
-        self.run(Call::get("sys/key-status", Answer::data)?.of_cluster()).await
+        self.run(Call::get("sys/key-status", Answer::data)?.without_namespace()).await
     }
 
     /// Rotates the storage encryption key. The server encrypts new data with the new key, and keeps the old keys for
@@ -52,7 +52,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
         // A second rotation is harmless.
-        self.run(Call::post("sys/rotate", Replay::Repeatable, Value::Null, Answer::nothing)?.of_cluster()).await
+        self.run(Call::post("sys/rotate", Replay::Repeatable, Value::Null, Answer::nothing)?.without_namespace()).await
     }
 
     /// Starts a rekey, which replaces the unseal key. The new key has `shares` shares, of which `threshold` unseal a
@@ -166,7 +166,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// As [`Sys::rekey_status`].
     pub async fn cancel_rekey(self) -> Result<()> {
         let RekeyTarget { leader, path } = self.rekey_target().await?;
-        leader.run(Call::delete(&format!("{path}/init"))?.of_cluster()).await
+        leader.run(Call::delete(&format!("{path}/init"))?.without_namespace()).await
     }
 
     /// Returns the node and path for rekey requests. It must be the leader: a standby would track separate progress.
@@ -186,11 +186,11 @@ impl<H: Host> RekeyTarget<'_, H> {
     /// Never retried, because the server rejects a duplicate share or a second start.
     async fn post(&self, endpoint: &str, body: Value) -> Result<RekeyResponse> {
         let call = Call::post(&format!("{}/{endpoint}", self.path), Replay::Unsafe, body, Answer::data)?;
-        self.leader.run(call.of_cluster()).await
+        self.leader.run(call.without_namespace()).await
     }
 
     async fn get(&self, endpoint: &str) -> Result<RekeyResponse> {
-        self.leader.run(Call::get(&format!("{}/{endpoint}", self.path), Answer::data)?.of_cluster()).await
+        self.leader.run(Call::get(&format!("{}/{endpoint}", self.path), Answer::data)?.without_namespace()).await
     }
 
     /// Returns the progress, and whether the rekey is verifying the new shares.

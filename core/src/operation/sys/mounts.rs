@@ -170,7 +170,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn audit_devices(self) -> Result<BTreeMap<String, AuditDevice>> {
-        self.run(Call::get("sys/audit", Answer::data)?.of_cluster()).await
+        self.run(Call::get("sys/audit", Answer::data)?.without_namespace()).await
     }
 }
 

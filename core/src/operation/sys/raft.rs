@@ -63,7 +63,7 @@ impl<H: Host> Raft<'_, H> {
         // Idempotent: a node that has already joined returns the same response.
         let join = json!(leader.into());
         let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, Answer::nothing)?;
-        self.0.at_one_node()?.run(call.of_cluster().unauthenticated()).await
+        self.0.at_one_node()?.run(call.without_namespace().unauthenticated()).await
     }
 
     /// Lists the members of the cluster.
@@ -85,7 +85,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`].
     pub async fn configuration(&self) -> Result<RaftConfiguration> {
         let call = Call::get("sys/storage/raft/configuration", |spec, answer| answer.field(spec, "config"))?;
-        self.0.run(call.of_cluster()).await
+        self.0.run(call.without_namespace()).await
     }
 
     /// Removes a member by its ID. Succeeds if there is no such member. Stop the node first, or it will keep serving
@@ -166,7 +166,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_state(&self) -> Result<AutopilotState> {
-        self.0.run(Call::get("sys/storage/raft/autopilot/state", Answer::data)?.of_cluster()).await
+        self.0.run(Call::get("sys/storage/raft/autopilot/state", Answer::data)?.without_namespace()).await
     }
 
     /// Reads the autopilot configuration.
@@ -186,7 +186,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_configuration(&self) -> Result<AutopilotConfiguration> {
-        self.0.run(Call::get("sys/storage/raft/autopilot/configuration", Answer::data)?.of_cluster()).await
+        self.0.run(Call::get("sys/storage/raft/autopilot/configuration", Answer::data)?.without_namespace()).await
     }
 
     /// Updates the autopilot configuration.
@@ -214,7 +214,7 @@ impl<H: Host> Raft<'_, H> {
     /// Sends a change to the cluster. It is never retried, because a delayed change could undo a newer one.
     async fn change(&self, endpoint: &str, body: Value) -> Result<()> {
         let path = format!("sys/storage/raft/{endpoint}");
-        self.0.run(Call::post(&path, Replay::Unsafe, body, Answer::nothing)?.of_cluster()).await
+        self.0.run(Call::post(&path, Replay::Unsafe, body, Answer::nothing)?.without_namespace()).await
     }
 
     /// Writes a snapshot of the cluster's whole storage, and returns the writer. It contains every secret, encrypted
@@ -360,9 +360,9 @@ impl<H: Host> Sys<'_, H> {
 
 /// Attaches a snapshot transfer to a call. Snapshots are streamed, since they can exceed memory, and may be slow.
 fn with_transfer(call: Call<()>, transfer: Transfer) -> Call<()> {
-    call.of_cluster().with(|spec| {
+    call.without_namespace().with(|spec| {
         spec.transfer = Some(transfer);
-        spec.takes_long = true;
+        spec.is_expensive = true;
     })
 }
 

@@ -1,12 +1,12 @@
-# Who may do what with secrets. The Secrets API asks by AuthZEN, whose parts have these names in a condition:
+# The access policy for secrets. The Secrets API sends AuthZEN requests, whose fields have these names in a condition:
 # subject.id is P.id, resource.id (the canonical URI) is R.id, resource.properties (owner, created_by, created_at)
-# is R.attr. Cerbos 0.55 shows conditions nothing of AuthZEN's `context`, and returns no obligations.
+# is R.attr. Cerbos 0.55 doesn't expose AuthZEN's `context` to conditions, and returns no obligations.
 apiVersion: api.cerbos.dev/v1
 resourcePolicy:
   version: default
   resource: secret
   rules:
-    # The billing service uses and rotates what its own team owns.
+    # The billing service may use and rotate its own team's secrets.
     - actions: ["execute", "rotate", "read_metadata"]
       effect: EFFECT_ALLOW
       roles: ["*"]
@@ -16,7 +16,7 @@ resourcePolicy:
             of:
               - expr: P.id == "svc-billing"
               - expr: R.attr.owner == "team-billing"
-    # Nobody destroys anything below prod, whatever another rule says.
+    # Deny destroying anything under prod. This overrides all other rules.
     - actions: ["destroy_versions"]
       effect: EFFECT_DENY
       roles: ["*"]
