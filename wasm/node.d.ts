@@ -1,4 +1,4 @@
-// Modules of Node that the package's command uses: the package depends on no types of Node.
+// The Node modules that the `baokit` command imports, declared here so that the package needs no @types/node.
 
 declare module "node:buffer";
 declare module "node:child_process";

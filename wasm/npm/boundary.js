@@ -15,7 +15,7 @@ export function call(work) {
   try {
     return work();
   } catch (error) {
-    throw explained(error, new Error());
+    throw withCallerStack(error, new Error());
   }
 }
 
@@ -29,7 +29,7 @@ export async function operate(work) {
   try {
     return await work();
   } catch (error) {
-    throw explained(error, site);
+    throw withCallerStack(error, site);
   }
 }
 
@@ -44,7 +44,7 @@ export function invoke(owner, raw, name, values) {
 }
 
 /**
- * Passes an object of the module to `work`, then frees it. An operation that `work` started keeps its own references.
+ * Passes a wasm object to `work`, then frees it. An operation that `work` started keeps its own references.
  * @template {{ free(): void }} R @template T @param {R} raw @param {(raw: R) => T} work
  */
 export function borrow(raw, work) {
@@ -55,7 +55,7 @@ export function borrow(raw, work) {
   }
 }
 
-/** Frees an object of the module. @param {{ free(): void }} raw */
+/** Frees a wasm object. @param {{ free(): void }} raw */
 export function release(raw) {
   try {
     raw.free();
@@ -68,7 +68,7 @@ export function release(raw) {
  * Returns the error to throw, with the stack of `site`. An error from the application's own code is not modified.
  * @param {any} thrown @param {Error} site
  */
-function explained(thrown, site) {
+function withCallerStack(thrown, site) {
   const error = thrown instanceof WebAssembly.RuntimeError ? outOfMemory(thrown) : thrown;
   const isOurs = error instanceof BaokitError || (error instanceof TypeError && [VALUE, SETTING, URI].includes(Reflect.get(error, "code")));
   if (!isOurs || traced.has(error)) return error;
@@ -79,7 +79,7 @@ function explained(thrown, site) {
 }
 
 /**
- * A failed allocation ends in a trap that carries no reason. So does a panic, which the lints rule out in baokit's own code.
+ * Converts a trap into an error. Failed allocations trap without a reason. So do panics, but lints rule those out in baokit.
  * @param {Error} trap
  */
 function outOfMemory(trap) {

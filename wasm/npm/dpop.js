@@ -1,20 +1,20 @@
-// The key pair that access tokens are bound to (DPoP). The module makes the proofs; only the platform can sign them.
+// The key pair that access tokens are bound to (DPoP). The module builds the proofs, but only WebCrypto can sign them.
 
 import { SETTING, wrong } from "./shapes.js";
 import { TextEncoder } from "./text.js";
 
-/** What the module asks of a key pair. Each answer is a function that returns a text, as the host calls them. */
+/** Wraps a key pair for the module. Each method returns a function that resolves to a string, for the host to call. */
 export class DpopKey {
   #pair;
 
   /** @param {CryptoKeyPair} pair */
   constructor(pair) {
-    const isLegal = (/** @type {any} */ key) => key?.algorithm?.name === "ECDSA" && key.algorithm.namedCurve === "P-256";
-    if (![pair.publicKey, pair.privateKey].every(isLegal)) wrong("dpopKey", "a CryptoKeyPair for ECDSA with P-256", SETTING);
+    const isP256 = (/** @type {any} */ key) => key?.algorithm?.name === "ECDSA" && key.algorithm.namedCurve === "P-256";
+    if (![pair.publicKey, pair.privateKey].every(isP256)) wrong("dpopKey", "a CryptoKeyPair for ECDSA with P-256", SETTING);
     this.#pair = pair;
   }
 
-  /** The public key as a JWK, without what else the platform writes into it. */
+  /** Exports the public key as a JWK, without the optional members that the platform adds. */
   publicKey() {
     return async () => {
       const { kty, crv, x, y } = await crypto.subtle.exportKey("jwk", this.#pair.publicKey);
@@ -23,7 +23,7 @@ export class DpopKey {
   }
 
   /**
-   * The signature of a text.
+   * Signs `text`. The signature is encoded as base64url.
    * @param {string} text
    */
   sign(text) {

@@ -1,8 +1,8 @@
-// Where settings come from.
+// Reads environment variables.
 
 import { SETTING, mistake, optional, string } from "./shapes.js";
 
-/** The variables of this process. */
+/** Returns `process.env`. Throws if the platform doesn't have it. */
 export function ownEnvironment() {
   const env = /** @type {any} */ (globalThis).process?.env;
   if (!env) throw mistake("this platform has no process.env: pass an environment as the first argument", SETTING);
@@ -10,7 +10,7 @@ export function ownEnvironment() {
 }
 
 /**
- * Reads a key of an environment. A Worker's variables may be numbers and booleans, too.
+ * Wraps `env` in a lookup that returns strings. A Worker's variables may also be numbers or booleans.
  * @param {any} env
  */
 export function lookup(env) {

@@ -12,23 +12,23 @@
  * @typedef {(url: string, init: Init & Omit<RequestInit, keyof Init>) => Promise<Reply>} Fetch
  */
 
-/** Workers have no `navigator.userAgent` where the compatibility date is old. */
+/** Workers with an old compatibility date have no `navigator.userAgent`. */
 export const isWorker = "WebSocketPair" in globalThis;
 
 const versions = /** @type {any} */ (globalThis).process?.versions;
-/** Bun, Deno and Workers report a version of Node too. */
+/** Bun, Deno and Workers also report a Node version. */
 export const isNode = Boolean(versions?.node) && !versions.bun && !versions.deno && !isWorker;
 
 /**
- * What every request is sent with: no redirect is followed, nothing goes along or is kept. On Workers there are no cookies and no
- * referrer to leave out, OpenBao itself says what may not be cached, and old compatibility dates refuse the options about all three.
+ * Options for every request: no redirects, cookies, referrer or caching. Workers omit the last three: they send no cookies or
+ * referrer, OpenBao's own headers prevent caching, and old compatibility dates reject these options.
  * @type {Omit<RequestInit, keyof Init>}
  */
 const INIT = { redirect: "manual", ...(isWorker ? {} : { credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer" }) };
 
-/** Whether a page's request to this address is one to another origin, for which browsers ask the server. @param {string} url */
+/** Returns `true` if a request from this page to `url` is cross-origin, and so subject to CORS. @param {string} url */
 export const isForeign = (url) => new URL(url).origin !== globalThis.location.origin;
-/** Deno's workers have a location, too, but ask no server first. */
+/** Deno's workers also have a `location`, but don't enforce CORS. */
 export const isPage = () => globalThis.location !== undefined && !("Deno" in globalThis);
 
 /**
@@ -41,39 +41,39 @@ export async function exchange(fetch, node, target, init, limit) {
   // A changed path would address a different secret.
   if (new URL(url).href !== url) return { failure: "before-send", reason: "the runtime's URL parser changes this path" };
   if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
-  // `fetch` refuses a body with these methods, and OpenBao ignores it.
+  // `fetch` rejects a body with these methods, and OpenBao ignores it.
   const content = init.method === "GET" || init.method === "HEAD" ? undefined : init.body;
   let response;
   try {
     response = await fetch(url, { ...INIT, ...init, body: content });
   } catch (error) {
-    if (isPage() && isForeign(url) && !init.signal.aborted && (await answers(fetch, url, init.signal))) {
-      return { failure: "cors", reason: "the browser refused the request or hid its answer" };
+    if (isPage() && isForeign(url) && !init.signal.aborted && (await isReachable(fetch, url, init.signal))) {
+      return { failure: "cors", reason: "the browser blocked the request or its response" };
     }
-    return refused(error);
+    return classify(error);
   }
-  // A browser hides the status and the target of a redirect. It was one, to an unknown place.
+  // Browsers hide the status and location of a redirect, so report one without a location.
   if (response?.type === "opaqueredirect") return { status: 307, headers: [], body: new Uint8Array() };
   try {
     /** @type {Header[]} */
     const headers = Array.from(response.headers, ([name, value]) => [name.toLowerCase(), String(value)]);
     const announced = Number(new Map(headers).get("content-length") ?? 0);
     const body = await read(response.body, announced, limit);
-    if (!body) return { failure: "too-large", reason: `the answer is longer than ${limit} bytes` };
+    if (!body) return { failure: "too-large", reason: `the response is larger than ${limit} bytes` };
     return { status: response.status, headers, body };
   } catch (error) {
     return { failure: "body", reason: name(causes(error).pop()) };
   }
 }
 
-/** Whether a server answers there, though a page may not see what. @param {Fetch} fetch @param {string} url @param {AbortSignal} signal */
-function answers(fetch, url, signal) {
+/** Checks whether the server responds to a `no-cors` request. @param {Fetch} fetch @param {string} url @param {AbortSignal} signal */
+function isReachable(fetch, url, signal) {
   const probe = fetch(new URL("/v1/sys/health", url).href, { method: "GET", headers: [], signal, mode: "no-cors", credentials: "omit" });
   return probe.then(() => true, () => false);
 }
 
 /**
- * The whole body, or nothing where it is longer than the limit.
+ * Reads the whole body. Returns `undefined` if it is longer than `limit`.
  * @param {ReadableStream<Uint8Array<ArrayBuffer>> | null} stream @param {number} announced @param {number} limit
  */
 export async function read(stream, announced, limit) {
@@ -103,14 +103,14 @@ export async function read(stream, announced, limit) {
   return whole;
 }
 
-// What a system call was doing when it failed, and the codes of runtimes that do not tell so.
+// Connection failures: by system call, and by error code for runtimes that don't report the call.
 const CONNECTING = new Set(["connect", "getaddrinfo"]);
 const NOT_CONNECTED = new Set(["UND_ERR_CONNECT_TIMEOUT", "ConnectionRefused", "FailedToOpenSocket"]);
-// Deno has no codes; this is what its HTTP library says of a connection that was not made.
+// Deno has no error codes, so match its HTTP library's message.
 const NOT_CONNECTED_TEXT = /client error \(Connect\)/;
-// A handshake that failed: certificates that are refused here (Node's codes, which are OpenSSL's names),
-// certificates that the server's alert refuses, and what only a handshake says. All else, such as a
-// broken record or what a server without TLS sends, may come after the request was read.
+// TLS handshake failures: certificates rejected locally (Node's codes, which are OpenSSL's names) or by a server alert,
+// and other errors that only occur in a handshake. Any other TLS error, such as a corrupt record or a plaintext
+// response, may occur after the server has read the request.
 const HANDSHAKE = new Set([
   "ERR_TLS_CERT_ALTNAME_INVALID", "ERR_TLS_CERT_ALTNAME_FORMAT", "ERR_TLS_HANDSHAKE_TIMEOUT",
   "CERT_CHAIN_TOO_LONG", "CERT_HAS_EXPIRED", "CERT_NOT_YET_VALID", "CERT_REJECTED", "CERT_REVOKED",
@@ -131,8 +131,8 @@ const HANDSHAKE = new Set([
   "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
 ]);
 
-/** How far a request had come that got no answer, and why. What can't be told counts as sent. @param {unknown} error @returns {Failure} */
-function refused(error) {
+/** Classifies a failed request by how far it got. If in doubt, it counts as sent. @param {unknown} error @returns {Failure} */
+function classify(error) {
   const chain = causes(error);
   const reason = name(chain[chain.length - 1]);
   if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: "tls", reason };
@@ -141,13 +141,13 @@ function refused(error) {
   if (chain.some(unconnected)) return { failure: "connect", reason };
   // The Fetch standard blocks the ports of some other protocols, such as 25 and 6000. Node gives no code for that.
   if (chain.some((cause) => cause?.message === "bad port")) return { failure: "connect", reason: "fetch blocks this port" };
-  // What Node's parser says of bytes that are no HTTP; the newest gives no code.
+  // Node's parser errors for a response that isn't HTTP. The newest Node gives no code.
   if (reason.startsWith("HPE_") || reason === "HTTPParserError") return { failure: "not-http", reason };
   const isPlain = reason === "ERR_SSL_WRONG_VERSION_NUMBER" || reason === "ERR_SSL_PACKET_LENGTH_TOO_LONG";
   return { failure: "after-send", reason: isPlain ? `${reason}: if the port doesn't use TLS, use http://` : reason };
 }
 
-/** The error and what lies behind it: Node wraps the system's errors, those of several addresses too. @param {any} error */
+/** Returns the error and its chain of causes. Node wraps system errors, in an AggregateError for several addresses. @param {any} error */
 function causes(error) {
   const chain = [error];
   for (let next = error; chain.length < 8; chain.push(next)) {
@@ -157,7 +157,7 @@ function causes(error) {
   return chain;
 }
 
-/** A code or a class; never a message, which may quote a header. @param {any} error */
+/** Returns the error's code or class name, but never its message, which may quote a header. @param {any} error */
 export function name(error, otherwise = "fetch gave no reason") {
   const text = String(error?.code ?? error?.name ?? "");
   return /^[A-Za-z0-9_]{1,64}$/.test(text) ? text : otherwise;

@@ -1,7 +1,7 @@
-// Files with a credential, which Node, Deno and Bun can read.
+// Reads credential files in Node, Deno and Bun.
 
 /**
- * A function that reads a file. The error's code is what the program is told.
+ * Returns a function that reads a file. If it fails, only the error's code is reported to the application.
  * @param {string} path
  */
 export function file(path) {

@@ -2,5 +2,5 @@
 
 export * from "./index.js";
 
-/** Starts the client's module, which this entry does not bring along. Call it once, before anything else. */
+/** Instantiates the client's WebAssembly module, which this entry point doesn't include. Call it once, before anything else. */
 export function init(module: WebAssembly.Module | BufferSource): void;

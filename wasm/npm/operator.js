@@ -1,8 +1,8 @@
-// What passes between programs and the operations for operators, beside what shapes.js has.
+// Conversions that only the operator API needs. The others are in shapes.js.
 
 import { isBytes, wrong } from "./shapes.js";
 
-/** The bytes are the module's own memory. @param {Uint8Array} bytes */
+/** Copies bytes out of the module's memory. @param {Uint8Array} bytes */
 export const copied = (bytes) => bytes.slice();
 
 /** @param {unknown} value */

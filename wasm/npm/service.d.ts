@@ -21,7 +21,7 @@ export interface ServiceOptions {
    * but not for a promise that it returns.
    */
   audit?: (event: AuditEvent) => void;
-  /** Returns OpenBao's token, as the option of a `Client` does. */
+  /** Returns the OpenBao token, like the `token` option of a `Client`. */
   token?: () => string | Promise<string>;
   /** Called instead of the runtime's `fetch`, for OpenBao, the issuer and the PDP. */
   fetch?: (input: string, init: RequestInit) => Promise<Response>;
@@ -31,13 +31,13 @@ export interface ServiceOptions {
 export class SecretsApi {
   constructor(options?: ServiceOptions);
   /**
-   * Answers a request. `env` has the settings: by default `process.env`, also where a server passes its connection here. A
-   * missing or illegal setting rejects the promise with a `BaokitError`.
+   * Handles a request. Settings come from `env`, or from `process.env` if `env` is omitted or is the server's connection info.
+   * Rejects with a `BaokitError` if a setting is missing or invalid.
    */
   readonly fetch: (request: Request, env?: Environment, context?: { waitUntil(promise: Promise<unknown>): void }) => Promise<Response>;
   /**
-   * Reads a secret for the sender of a request, after the checks that the end points make: for a program that has end points of
-   * its own. A refusal rejects the promise with a `BaokitError`, which has the `httpStatus` to answer with.
+   * Reads a secret on behalf of the request's sender, with the same checks as the built-in endpoints. Use it in your own
+   * endpoints. If access is denied, rejects with a `BaokitError` whose `httpStatus` is the status to respond with.
    */
   read(uri: string | SecretUri, request: Request, env?: Environment): Promise<SecretValue>;
 }

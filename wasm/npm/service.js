@@ -1,4 +1,4 @@
-// The Secrets API as a handler of requests. Its end points and checks are in the module.
+// The Secrets API as a fetch handler. Its endpoints and checks are in the wasm module.
 
 import { call, operate } from "./boundary.js";
 import { lookup, ownEnvironment } from "./environment.js";
@@ -14,14 +14,14 @@ export { BaokitError, SecretValue };
 /** @import { AuditEvent, ServiceOptions } from "./service.js" */
 /** @typedef {{ address?: string, hostname?: string, remoteAddress?: string }} Connection */
 
-/** The Secrets API with the settings of the environment that it is served in. */
+/** The Secrets API, configured from the environment that it is served in. */
 export class SecretsApi {
   #options;
-  /** What was made for each environment. @type {WeakMap<Environment, Service>} */
+  /** The service for each environment object. @type {WeakMap<Environment, Service>} */
   #services = new WeakMap();
-  /** The newest of them. @type {Service | undefined} */
+  /** The most recently created service. @type {Service | undefined} */
   #newest;
-  /** The settings that it has read. @type {Map<string, string | undefined>} */
+  /** The variables that the newest service read. @type {Map<string, string | undefined>} */
   #settings = new Map();
 
   /** @param {ServiceOptions} options */
@@ -31,7 +31,7 @@ export class SecretsApi {
       if (value !== undefined && typeof value !== "function") wrong(name, "a function", SETTING);
     }
     const [unknown] = Object.keys(others);
-    if (unknown) wrong(unknown, "left out: there is no such option", SETTING);
+    if (unknown) wrong(unknown, "omitted: there is no such option", SETTING);
     /** @param {string} event */
     const record = (event) => {
       if (!audit) return console.log(event);
@@ -41,33 +41,33 @@ export class SecretsApi {
   }
 
   /**
-   * Answers a request. It can be passed on by itself.
+   * Handles a request. It is an arrow function, so that it can be passed as a callback.
    * @param {Request} request @param {any} [given] @param {{ waitUntil?(work: Promise<unknown>): void }} [context]
    */
   fetch = async (request, given, context) => {
-    const serving = call(() => this.#serving(request, given));
-    const answer = operate(() => this.#answer(request, ...serving));
-    // On Workers, a request whose caller hangs up would be cut off, and a change could be left half done.
-    context?.waitUntil?.(answer);
-    return answer;
+    const target = call(() => this.#resolve(request, given));
+    const response = operate(() => this.#handle(request, ...target));
+    // Workers cancel a request when its client disconnects, which could leave a write half done.
+    context?.waitUntil?.(response);
+    return response;
   };
 
   /**
-   * Reads a secret for the sender of a request, after the checks that the end points make.
+   * Reads a secret on behalf of the request's sender, with the same checks as the built-in endpoints.
    * @param {string | SecretUri} uri @param {Request} request @param {any} [given] @returns {Promise<Value>}
    */
   read(uri, request, given) {
     return operate(() => {
-      const [service, peer] = this.#serving(request, given);
+      const [service, peer] = this.#resolve(request, given);
       return service.read(address(uri), request.method, new URL(request.url).pathname, [...request.headers], peer);
     });
   }
 
   /**
-   * What serves this environment, and the address at the other end, if it is known.
+   * Returns the service for this environment, and the peer's address if it is known.
    * @param {Request} request @param {any} given @returns {[Service, string | undefined]}
    */
-  #serving(request, given) {
+  #resolve(request, given) {
     const connection = connectionOf(request, given);
     const service = this.#service(connection || !given ? ownEnvironment() : given);
     return [service, connection?.remoteAddress ?? connection?.hostname ?? connection?.address];
@@ -78,7 +78,7 @@ export class SecretsApi {
     const known = this.#services.get(object(env, "env", SETTING));
     if (known) return known;
     const { text } = lookup(env);
-    // A copy with the same settings gets the same service, which knows the proofs that were used.
+    // Reuse the service for a copy of the environment, so that it still detects replayed DPoP proofs.
     if (!this.#newest || [...this.#settings].some(([key, value]) => text(key) !== value)) {
       const { fetch, token, record } = this.#options;
       const settings = new Map();
@@ -92,7 +92,7 @@ export class SecretsApi {
   }
 
   /** @param {Request} request @param {Service} service @param {string} [peer] */
-  async #answer(request, service, peer) {
+  async #handle(request, service, peer) {
     const { method, headers } = request;
     const { pathname, search } = new URL(request.url);
     const body = await read(request.body, Number(headers.get("content-length")), longestBody());
@@ -116,7 +116,7 @@ function variableNames(env) {
 }
 
 /**
- * What a server knows of the other end, if it passes that and no environment: Bun, Deno and servers for Node do.
+ * Returns the connection info that Bun, Deno and Node servers pass in place of an environment, if `given` is that.
  * @param {Request} request @param {any} given @returns {Connection | undefined}
  */
 function connectionOf(request, given) {
@@ -135,11 +135,11 @@ const ALGORITHMS = {
 };
 
 /**
- * A function that says whether a key signed a message.
+ * Returns a function that verifies `signature` over `message`.
  * @param {string} jwk @param {string} algorithm @param {Uint8Array<ArrayBuffer>} message @param {Uint8Array<ArrayBuffer>} signature
  */
 function verifier(jwk, algorithm, message, signature) {
-  // The bytes are the module's own memory.
+  // Copy the bytes: they are views into the module's memory.
   const [text, signed] = [message.slice(), signature.slice()];
   return async () => {
     const rules = ALGORITHMS[algorithm];
@@ -150,7 +150,7 @@ function verifier(jwk, algorithm, message, signature) {
 
 /** @param {number} status @param {[string, string][]} headers @param {Uint8Array<ArrayBuffer>} body */
 function answer(status, headers, body) {
-  // `body` is the module's own memory. Some statuses allow not even an empty one.
+  // `body` is a view into the module's memory. Some statuses forbid even an empty body.
   return new Response(body.length > 0 ? body.slice() : null, { status, headers });
 }
 

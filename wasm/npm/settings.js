@@ -13,7 +13,7 @@ function number(value, name, code) {
 /** @type {Record<string, (value: unknown, name: string, code: string) => unknown>} */
 const CHECKS = { boolean, number, string, strings };
 
-/** With the options that aren't core's settings. */
+/** All option names, including those that only JavaScript has. */
 const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "dpopKey"];
 
 /** @param {string} name */
@@ -25,7 +25,7 @@ const SPELLINGS = new Map(
     .map((name) => [snakeCase(name), name]),
 );
 
-/** Respells the names in a message from core. Parts of paths and URLs stay unchanged. @param {string} text */
+/** Converts the names in a message from core to camelCase, except inside paths and URLs. @param {string} text */
 export const camelCase = (text) => text.replace(/[\w/.#=-]+/g, (word) => SPELLINGS.get(word) ?? word);
 
 /** Logs a warning from core about the settings. @param {string} text */
@@ -51,7 +51,7 @@ export function checked(options) {
  */
 export function texts(options) {
   const text = (/** @type {unknown} */ value) => (typeof value !== "number" || Number.isInteger(value) ? String(value) : value.toFixed(9));
-  // In the order of the table: core needs a certificate before its key.
+  // Keep the table's order: core needs a certificate before its key.
   const given = Object.keys(SETTING_TYPES).filter((name) => options[name] !== undefined);
   return given.flatMap((name) => [snakeCase(name), text(options[name])]);
 }

@@ -3,7 +3,7 @@
 import { borrow, call, invoke, operate, release } from "./boundary.js";
 
 /**
- * @typedef {() => any} Open Creates the module's object, which is freed after each call.
+ * @typedef {() => any} Open Creates the wasm object, which is freed after each call.
  * @typedef {Readonly<Record<string, (...values: unknown[]) => unknown>>} Methods
  */
 

@@ -7,13 +7,13 @@ export * from "./sys-results.js";
 
 type Hidden = "free" | typeof Symbol.dispose;
 
-/** The operations for operators. `client.sys()` returns them. */
+/** The operator API, returned by `client.sys()`. */
 export interface Sys extends Omit<SysOperations, Hidden> {
-  /** The same operations on one node, which must be one of the client's: `sys.at(url).health()`. */
+  /** Directs the operations at one of the client's nodes: `sys.at(url).health()`. */
   at(node: string): Sys;
-  /** The operations on the Raft cluster: members, autopilot and snapshots. */
+  /** Returns the Raft operations: members, autopilot and snapshots. */
   raft(): Raft;
-  /** The operations on AppRole at a mount below `auth/`, by default `approle` in OpenBao. */
+  /** Returns the AppRole operations for a mount under `auth/`. OpenBao's default mount is `approle`. */
   appRole(mount: string): AppRole;
 }
 export interface Raft extends Omit<RaftOperations, Hidden> {}
@@ -25,10 +25,10 @@ export interface MountOptions extends CallOptions {
 }
 
 export interface JoinOptions extends CallOptions {
-  /** The authority that signed the leader's certificate. */
+  /** The CA that signed the leader's certificate, as PEM. */
   caPem?: string | null;
-  /** The node gets no vote. */
+  /** Joins as a non-voter. */
   nonVoter?: boolean | null;
-  /** The node tries by itself until it has joined. */
+  /** Makes the node retry until it has joined. */
   retry?: boolean | null;
 }

@@ -1,5 +1,5 @@
-// Connections as the settings say, which the runtime's own `fetch` can't make: with a private CA, a client certificate, or
-// another name. Node alone can. Files are read again when they change.
+// TLS settings that the runtime's `fetch` doesn't support: a private CA, a client certificate or a custom server name.
+// Node only. Files are reloaded when they change.
 
 import { isNode, name } from "./exchange.js";
 import { warn } from "./host.js";
@@ -7,8 +7,8 @@ import { warn } from "./host.js";
 /** @import { Fetch, Header, Reply } from "./exchange.js" */
 
 /**
- * Returns a `fetch` function over `node:https` that uses these settings. Certificates and the key are PEM text or files, the authorities also a folder. Undefined in another
- * runtime; an object such as `{ part: "key", reason: "ENOENT" }` says which of the three can't be used, and why.
+ * Returns a `fetch` function over `node:https` with these settings, or `undefined` outside Node. `ca`, `certificate` and `key`
+ * are PEM text or file paths; `ca` may also be a folder. If one is unusable, returns e.g. `{ part: "key", reason: "ENOENT" }`.
  *
  * @param {string | undefined} ca
  * @param {string | undefined} certificate
@@ -27,11 +27,11 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   const pem = (/** @type {string} */ text) => {
     if (isText(text)) return text;
     if (!fs.statSync(text).isDirectory()) return fs.readFileSync(text);
-    // Links are followed. What is no file, such as the folder `..data` that Kubernetes adds, is skipped.
+    // Follows symlinks, and skips anything that isn't a file, such as the `..data` folder that Kubernetes adds.
     return inside(text).filter((/** @type {string} */ file) => stat(file)?.isFile()).map((/** @type {string} */ file) => fs.readFileSync(file));
   };
-  /** OpenSSL skips a CA certificate that was written by half, and takes a file without any. @param {any} text */
-  const requireWhole = (text) => {
+  /** OpenSSL silently skips a half-written CA certificate, and accepts a file without any. @param {any} text */
+  const requireComplete = (text) => {
     const count = (/** @type {string} */ mark) => String(text).split(new RegExp(`-----${mark} [A-Z0-9 ]*CERTIFICATE-----`)).length - 1;
     if (!count("BEGIN") || count("BEGIN") !== count("END")) throw Object.assign(new Error(), { code: "NO_WHOLE_CERTIFICATE" });
   };
@@ -44,8 +44,8 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
       if (text === undefined) continue;
       try {
         parts[part] = pem(text);
-        if (part === "ca" && !isText(text)) requireWhole(parts[part]);
-        // Each time with one part more, so that the one at fault is known.
+        if (part === "ca" && !isText(text)) requireComplete(parts[part]);
+        // Add one part at a time, to find out which one is invalid.
         context = tls.createSecureContext(parts);
       } catch (error) {
         return { refusal: { part, reason: name(error) } };
@@ -53,38 +53,38 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     }
     return { context };
   };
-  /** What a change of a file shows in. @param {string} file */
-  const traceOne = (file) => {
+  /** Returns a string that changes when the file does. @param {string} file */
+  const fileStamp = (file) => {
     const found = stat(file);
     return `${found?.ino} ${found?.size} ${found?.mtimeMs} ${found?.ctimeMs}`;
   };
-  /** The same of several files, and of those in folders. @param {(string | undefined)[]} sources */
-  const trace = (sources) => {
+  /** Returns the combined stamp of several files, including those in folders. @param {(string | undefined)[]} sources */
+  const combinedStamp = (sources) => {
     const files = sources.flatMap((source) => (source === undefined || isText(source) ? [] : [source]));
     try {
-      return files.flatMap((file) => [file, ...(stat(file)?.isDirectory() ? inside(file) : [])]).map(traceOne).join();
+      return files.flatMap((file) => [file, ...(stat(file)?.isDirectory() ? inside(file) : [])]).map(fileStamp).join();
     } catch (error) {
       return name(error);
     }
   };
   const [all, own] = [[ca, certificate, key], [certificate, key]];
-  let [seen, shown] = [trace(all), trace(own)];
+  let [seen, clientStamp] = [combinedStamp(all), combinedStamp(own)];
   const first = read();
   if (first.refusal) return first.refusal;
   let { context } = first;
-  /** What a new connection uses. Files that can't be used change nothing, and are warned of once. */
+  /** Returns the TLS context for a new connection. If changed files are unusable, warns once and keeps the old context. */
   const current = () => {
-    const found = trace(all);
+    const found = combinedStamp(all);
     if (found === seen) return context;
     seen = found;
     const { context: next, refusal } = read();
-    if (refusal) warn(`TLS files have changed and can't be used (${refusal.part} ${refusal.reason}); the certificates read before stay in use`);
+    if (refusal) warn(`TLS files have changed and can't be used (${refusal.part} ${refusal.reason}); the previous certificates stay in use`);
     else context = next;
     return context;
   };
   const connect = () => {
-    // Idle connections are closed after 5 seconds, as those of Node's own agent. A resumed session checks no certificate, so it
-    // would outlive a CA that was removed from its file.
+    // Close idle connections after 5 seconds, like Node's default agent. Disable session resumption if files are used: a resumed
+    // session skips certificate verification, so it would outlive a CA that was removed.
     const agent = new https.Agent({ keepAlive: true, timeout: 5000, servername, rejectUnauthorized, ...(seen && { maxCachedSessions: 0 }) });
     const { createConnection } = agent;
     agent.createConnection = (/** @type {object} */ options, /** @type {unknown[]} */ ...rest) =>
@@ -94,10 +94,10 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   let agent = connect();
   return (url, { method, headers, body, signal }) =>
     new Promise((resolve, reject) => {
-      const now = trace(own);
-      if (now !== shown) {
-        // Open connections keep the old client certificate, and a log-in by an expired one fails.
-        shown = now;
+      const now = combinedStamp(own);
+      if (now !== clientStamp) {
+        // Open connections keep the old client certificate, and logins fail once it has expired.
+        clientStamp = now;
         agent = connect();
       }
       const [module, ours] = url.startsWith("https:") ? [https, agent] : [http, undefined];

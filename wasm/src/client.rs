@@ -1,4 +1,4 @@
-//! The client, and how it runs its operations, which [`crate::operations`] has.
+//! The client, and how it runs operations. The operations themselves are in [`crate::operations`].
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use crate::values::parts_of_prefix;
 
 pub(crate) type Core = baokit_core::Client<FetchHost>;
 
-/// The settings that an environment gives, without the credential. Makes no client.
+/// Returns the settings in `env`, without the credential. Doesn't create a client.
 #[wasm_bindgen(js_name = describeSettings)]
 pub fn describe_settings(env: &Lookup, provider: Option<String>) -> Result<JsValue, JsValue> {
     to_js(&read_environment(provider, Some(env))?.build().map_err(js_error)?.describe())
@@ -29,19 +29,19 @@ impl Client {
         &self.0
     }
 
-    /// Runs an operation on the client, and returns its promise. It begins before this returns. All operations have the options
-    /// `signal` and `timeout`.
+    /// Starts an operation immediately, and returns its promise. Applies the options `signal` and `timeout`, which all
+    /// operations accept.
     pub(crate) fn run<F: Future<Output = Promise> + 'static>(
         &self,
         options: impl Into<JsValue>,
         operation: impl FnOnce(Rc<Core>) -> F,
     ) -> Promise {
-        let (core, signal) = self.limited(&options.into())?;
+        let (core, signal) = self.apply_options(&options.into())?;
         Ok(start(operation(core), signal, self.0.host().token_function()))
     }
 
-    /// The client with the deadline of one call, and the signal that ends the call.
-    fn limited(&self, options: &JsValue) -> Result<(Rc<Core>, JsValue), JsValue> {
+    /// Returns the client with the call's timeout applied, and the call's abort signal.
+    fn apply_options(&self, options: &JsValue) -> Result<(Rc<Core>, JsValue), JsValue> {
         let timeout = shapes::time(Some(options), "timeout")?;
         let core = timeout.map_or_else(|| self.0.clone(), |timeout| Rc::new(self.0.timeout(timeout)));
         Ok((core, shapes::signal(options)?))
@@ -50,9 +50,8 @@ impl Client {
 
 #[wasm_bindgen]
 impl Client {
-    /// A client with these options, which overrule the environment if there is one; see `settings`. `token` is a function that
-    /// returns it, or undefined.
-    #[allow(clippy::too_many_arguments, reason = "client.js gives them names")]
+    /// Creates a client. Options override `env`; see `settings`. `token` is the token function, or undefined.
+    #[allow(clippy::too_many_arguments, reason = "client.js wraps them in an options object")]
     #[wasm_bindgen(constructor, skip_typescript)]
     pub fn new(
         provider: Option<String>,
@@ -70,12 +69,12 @@ impl Client {
             warn_of_setting(&format!("{}: {}", warning.code().as_str(), warning.text()));
         }
         Ok(Client(Rc::new(Core::new(
-            FetchHost::new(fetch, token).with_dpop_key(dpop_key).connecting(&settings)?,
+            FetchHost::new(fetch, token).with_dpop_key(dpop_key).with_connection_settings(&settings)?,
             settings,
         ))))
     }
 
-    /// The settings, without the credential.
+    /// Returns the settings, without the credential.
     #[wasm_bindgen(skip_typescript)]
     pub fn settings(&self) -> Result<JsValue, JsValue> {
         to_js(&self.0.settings().describe())
@@ -88,13 +87,13 @@ impl Client {
         to_js(&parts_of_prefix(admitted.prefix()))
     }
 
-    /// Wipes token and credential.
+    /// Wipes the token and the credential.
     #[wasm_bindgen(skip_typescript)]
     pub fn close(&self) {
         self.0.close();
     }
 
-    /// The KVv2 engine at a mount.
+    /// Returns the KVv2 engine at `mount`.
     #[wasm_bindgen(skip_typescript)]
     pub fn kv2(&self, mount: &str) -> Kv2 {
         Kv2 { client: self.clone(), mount: mount.into() }
@@ -109,7 +108,7 @@ pub struct Kv2 {
 }
 
 impl Kv2 {
-    /// As [`Client::run`], with the mount.
+    /// Like [`Client::run`], but also passes the mount.
     pub(crate) fn run<F: Future<Output = Promise> + 'static>(
         &self,
         options: impl Into<JsValue>,

@@ -1,19 +1,19 @@
 //! baokit for JavaScript: core's operations over the platform's `fetch`.
 //!
-//! This crate is the inner half of the npm package `baokit`. The outer half, `npm/client.js`, has the classes that users
-//! import; their operations are those of this crate. `npm/shapes.js` checks the types of arguments, since those are
-//! JavaScript's own matter, and names things as JavaScript does. `npm/host.js` calls the platform. Nothing is decided there.
+//! This crate is the WebAssembly half of the npm package `baokit`. `npm/client.js` has the classes that users import,
+//! which delegate to it. `npm/shapes.js` checks argument types and converts names to JavaScript's conventions.
+//! `npm/host.js` calls the platform. None of these files contains client logic.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | `operations` | the operations, each a promise |
-//! | `sys` | those for operators |
-//! | `client` | the client that runs them |
-//! | `results` | their results as JavaScript values |
-//! | `values` | URIs on their way to JavaScript |
-//! | `shapes` | arguments and answers by their types in TypeScript |
+//! | `operations` | the operations, each returning a promise |
+//! | `sys` | the operator API |
+//! | `client` | the client that runs the operations |
+//! | `results` | converts results into JavaScript values |
+//! | `values` | converts URIs for JavaScript |
+//! | `shapes` | TypeScript types and conversions of arguments |
 //!
-//! `baokit_wasm_host` has what this module shares with others: the requests over `fetch`, settings, errors.
+//! `baokit_wasm_host` has the code shared with the other modules: requests over `fetch`, settings and errors.
 
 mod client;
 mod operations;

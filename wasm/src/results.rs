@@ -17,7 +17,7 @@ extern "C" {
 }
 
 /// Converts the result of an operation.
-pub(crate) fn answer(result: Result<impl IntoJs>) -> Promise {
+pub(crate) fn js_result(result: Result<impl IntoJs>) -> Promise {
     result.map_err(js_error)?.into_js()
 }
 
@@ -27,7 +27,7 @@ pub(crate) fn record(fields: &[(&str, JsValue)]) -> JsValue {
     new_record(names, values)
 }
 
-/// A result, or a field of one.
+/// Converts a result, or one of its fields, into a JavaScript value.
 pub(crate) trait IntoJs {
     fn into_js(self) -> Result<JsValue, JsValue>;
 }

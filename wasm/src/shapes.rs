@@ -1,5 +1,4 @@
-//! Arguments and answers as JavaScript has them: their types in TypeScript, and the functions of `npm/shapes.js` that check and
-//! convert them.
+//! The TypeScript types of arguments, and the functions in `npm/shapes.js` that validate and convert them.
 
 use std::mem;
 use std::time::Duration;
@@ -25,7 +24,7 @@ extern "C" {
     #[wasm_bindgen(typescript_type = "string")]
     pub type Text;
     #[wasm_bindgen(typescript_type = "Json | object")]
-    pub type Whatever;
+    pub type JsonArg;
     #[wasm_bindgen(typescript_type = "MetadataChange")]
     pub type MetadataFields;
     #[wasm_bindgen(typescript_type = "Partial<Kv2Config>")]
@@ -63,16 +62,16 @@ extern "C" {
     fn path(path: &JsValue) -> Result<String, JsValue>;
     #[wasm_bindgen(catch)]
     fn string(text: &JsValue, name: &str) -> Result<String, JsValue>;
-    /// As JSON. What is nested deeper than this need not be there: core refuses the value.
+    /// Serializes a value as JSON. Levels beyond `deepest` may be cut off, because core rejects such a value anyway.
     #[wasm_bindgen(catch)]
     fn json(value: &JsValue, deepest: usize) -> Result<String, JsValue>;
-    /// The fields of an object that are given, as JSON.
+    /// Serializes the fields of `object` that are set, as JSON.
     #[wasm_bindgen(catch)]
     fn given(object: &JsValue, deepest: usize) -> Result<String, JsValue>;
     #[wasm_bindgen(catch)]
     fn versions(list: &JsValue) -> Result<Vec<u64>, JsValue>;
 
-    // Fields of the options.
+    // Accessors for individual options.
     #[wasm_bindgen(catch)]
     pub fn signal(options: &JsValue) -> Result<JsValue, JsValue>;
     #[wasm_bindgen(catch)]
@@ -106,18 +105,18 @@ impl Path {
 }
 
 impl Text {
-    /// The text. An error names the argument.
+    /// Converts the argument to a string. `name` identifies it in errors.
     pub fn text(&self, name: &str) -> Result<String, JsValue> {
         string(self, name)
     }
 }
 
-impl Whatever {
+impl JsonArg {
     pub fn secret(&self) -> Result<SecretValue, JsValue> {
         parse_value(json(self, MAX_DEPTH)?)
     }
 
-    /// A value that may be left out.
+    /// Converts an optional argument. Returns `None` if it is undefined.
     pub fn given(value: JsValue) -> Result<Option<SecretValue>, JsValue> {
         (!value.is_undefined()).then(|| Self::from(value).secret()).transpose()
     }
@@ -175,31 +174,31 @@ impl ConfigFields {
     }
 }
 
-/// Passes the fields of an object on to `set`, which returns none if there is no such field, or it has another type.
+/// Calls `set` for each field of `object`. `set` returns `None` if the field is unknown or has the wrong type.
 pub fn each_field(object: &JsValue, mut set: impl FnMut(&str, &Value) -> Option<()>) -> Result<(), JsValue> {
     let object = parse_value(given(object, MAX_DEPTH)?)?;
     for (name, value) in object.expose().as_object().into_iter().flatten() {
         let wrong =
-            || js_error(Error::new(Code::InvalidValue).about(name.clone()).because("no such field, or a wrong type"));
+            || js_error(Error::new(Code::InvalidValue).about(name.clone()).because("unknown field or wrong type"));
         set(name, value).ok_or_else(wrong)?;
     }
     Ok(())
 }
 
-/// A time that the options name in seconds.
+/// Reads a duration option, given in seconds.
 pub fn time(options: Option<&JsValue>, name: &str) -> Result<Option<Duration>, JsValue> {
-    // JavaScript has refused all but what is too long.
+    // JavaScript has already validated the number, so the conversion can only fail by overflow.
     Ok(seconds(options, name)?.map(|seconds| Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)))
 }
 
-/// What the options of a copy say of it.
-pub fn copying(options: Option<&JsValue>) -> Result<baokit_core::CopyOptions, JsValue> {
+/// Converts the options of a copy or move.
+pub fn copy_options(options: Option<&JsValue>) -> Result<baokit_core::CopyOptions, JsValue> {
     let (overwrite, all_versions) = (flag(options, "overwrite")?, flag(options, "allVersions")?);
     Ok(baokit_core::CopyOptions::new().overwrite(overwrite).all_versions(all_versions))
 }
 
-/// What the options of a read demand of its answer.
-pub fn reading(options: Option<&JsValue>) -> Result<baokit_core::ReadOptions, JsValue> {
+/// Converts the options of a read.
+pub fn read_options(options: Option<&JsValue>) -> Result<baokit_core::ReadOptions, JsValue> {
     let min_version = if options.is_some() { number(options, "minVersion")? } else { None };
     Ok(baokit_core::ReadOptions::new().min_version(min_version.unwrap_or_default()))
 }

@@ -50,7 +50,7 @@ pub fn parse(
     to_js(&parsed.map_err(js_error)?)
 }
 
-/// Plain text as it is written below the level of URIs.
+/// Escapes a plain name so that a path argument addresses it literally.
 #[wasm_bindgen]
 pub fn escape(name: &str) -> String {
     baokit_core::uri::escape(name).into_owned()

@@ -1,4 +1,4 @@
-// The Workers of examples/edge, on workerd.
+// Tests the Workers in examples/edge on workerd.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -19,10 +19,10 @@ for (const tool of ["esbuild", "workerd"]) {
   if (!existsSync(link)) symlinkSync(join(process.env.BAOKIT_TOOLS, link), link);
 }
 
-/** Starts a Worker as its package's script does: with a server in memory, or with the one in the settings. */
+/** Starts a Worker like its package script does: against an in-memory server, unless `settings` has OPENBAO_URL. */
 async function worker(t, file, settings) {
-  const words = ["edge/start.js", `edge/${file}`];
-  const command = settings.OPENBAO_URL ? words : ["node_modules/baokit/bin/baokit.js", "dev-server", process.execPath, ...words];
+  const args = ["edge/start.js", `edge/${file}`];
+  const command = settings.OPENBAO_URL ? args : ["node_modules/baokit/bin/baokit.js", "dev-server", process.execPath, ...args];
   const { found, log, stop } = await start(process.execPath, command, {
     until: (line) => line.match(/listens on (\S+)/)?.[1], env: { PORT: "0", ...settings }, signal: "SIGTERM",
   });
@@ -30,7 +30,7 @@ async function worker(t, file, settings) {
   return { url: found, log };
 }
 
-/** The answers to the guide's three calls. */
+/** Sends the guide's three calls and returns their responses. */
 async function threeCalls(url, token) {
   const header = token ? ["-H", `Authorization: Bearer ${token}`] : [];
   const body = JSON.stringify({ uri: `${URI}#token`, value: { token: "new-value" } });
@@ -39,32 +39,32 @@ async function threeCalls(url, token) {
     [`${url}/api/secrets/value?uri=${URI}#token`, ...header],
     [`${url}/api/secrets/versions?uri=${URI}`, ...header],
   ];
-  const answers = [];
-  for (const call of calls) answers.push(JSON.parse((await run("curl", ["-sS", ...call], { timeout: 20_000 })).stdout));
-  return answers;
+  const responses = [];
+  for (const call of calls) responses.push(JSON.parse((await run("curl", ["-sS", ...call], { timeout: 20_000 })).stdout));
+  return responses;
 }
 
-async function succeed(url, token) {
+async function assertCallsSucceed(url, token) {
   for (const version of [1, 2]) {
     const [rotated, value, versions] = await threeCalls(url, token);
     assert.deepEqual([rotated.old_version, rotated.new_version], [version - 1 || null, version]);
-    // curl sends nothing from the # on.
+    // curl doesn't send the fragment.
     assert.deepEqual(value, { uri: URI, value: { token: "new-value" }, version });
     assert.equal(versions.current_version, version);
   }
 }
 
-test("the guide's three calls, open", async (t) => {
+test("the guide's three calls succeed without authentication", async (t) => {
   const { url, log } = await worker(t, "secrets-api.js", { ENVIRONMENT: "dev" });
-  await succeed(url);
-  // As a web page would ask whose name leads here.
+  await assertCallsSucceed(url);
+  // Simulates DNS rebinding.
   const { stdout } = await run("curl", ["-sS", "-H", "Host: evil.example", `${url}/api/secrets/value?uri=${URI}`], { timeout: 20_000 });
   assert.equal(JSON.parse(stdout).code, "HOST_NOT_LOCAL");
   const events = log.filter((line) => line.startsWith("{")).map((line) => JSON.parse(line));
   assert.deepEqual(events.slice(0, 2).map(({ event, subject }) => [event, subject]), [["SECRET_ROTATED", "anonymous"], ["SECRET_PERMIT", "anonymous"]]);
 });
 
-test("the guide's three calls, with authentication, scopes and a PDP", async (t) => {
+test("the guide's three calls enforce authentication, scopes and PDP decisions", async (t) => {
   const [identity, policies] = [await issuer(), await pdp()];
   t.after(identity.stop);
   t.after(policies.stop);
@@ -76,14 +76,14 @@ test("the guide's three calls, with authentication, scopes and a PDP", async (t)
   const settings = {};
   for (const [setting, refused, error] of checks) {
     const { url } = await worker(t, "secrets-api.js", Object.assign(settings, setting));
-    await succeed(url, identity.token());
-    assert.deepEqual((await threeCalls(url, refused)).map((answer) => answer.error), [error, error, error]);
+    await assertCallsSucceed(url, identity.token());
+    assert.deepEqual((await threeCalls(url, refused)).map((response) => response.error), [error, error, error]);
   }
   const asked = policies.questions.slice(0, 3).map(({ action, subject }) => `${subject.id} ${action.name}`);
   assert.deepEqual(asked, ["svc-billing rotate", "svc-billing execute", "svc-billing read_metadata"]);
 });
 
-test("Workers share what was used, and requests share a log-in", async (t) => {
+test("Workers share DPoP replay state, and concurrent requests succeed", async (t) => {
   const [server, identity] = [await devServer(), await issuer()];
   t.after(server.stop);
   t.after(identity.stop);
@@ -99,25 +99,25 @@ test("Workers share what was used, and requests share a log-in", async (t) => {
   const token = identity.token({ cnf: { jkt: thumbprint(key) } });
   const read = async ({ url }, dpop) => {
     const headers = { authorization: `DPoP ${token}`, dpop };
-    const answer = await fetch(`${url}/api/secrets/value?uri=${URI}`, { headers, signal: AbortSignal.timeout(20_000) });
-    return (await answer.json()).code ?? answer.status;
+    const response = await fetch(`${url}/api/secrets/value?uri=${URI}`, { headers, signal: AbortSignal.timeout(20_000) });
+    return (await response.json()).code ?? response.status;
   };
-  const make = (path = "value") => proof(key, "GET", `https://api.example/api/secrets/${path}`, token);
-  const shown = make();
-  assert.equal(await read(workers[0], shown), 200);
-  assert.deepEqual([await read(workers[0], shown), await read(workers[1], shown)], ["DPOP_PROOF_REPLAYED", "DPOP_PROOF_REPLAYED"]);
-  assert.equal(await read(workers[1], make("versions")), "DPOP_PROOF_INVALID");
-  const statuses = await Promise.all(Array.from({ length: 100 }, (_, at) => read(workers[at % 2], make())));
+  const newProof = (path = "value") => proof(key, "GET", `https://api.example/api/secrets/${path}`, token);
+  const sharedProof = newProof();
+  assert.equal(await read(workers[0], sharedProof), 200);
+  assert.deepEqual([await read(workers[0], sharedProof), await read(workers[1], sharedProof)], ["DPOP_PROOF_REPLAYED", "DPOP_PROOF_REPLAYED"]);
+  assert.equal(await read(workers[1], newProof("versions")), "DPOP_PROOF_INVALID");
+  const statuses = await Promise.all(Array.from({ length: 100 }, (_, at) => read(workers[at % 2], newProof())));
   assert.deepEqual(new Set(statuses), new Set([200]));
 });
 
-test("a Worker that is open by mistake serves nobody", async (t) => {
+test("a Worker without authentication settings rejects all requests", async (t) => {
   const { url, log } = await worker(t, "secrets-api.js", {});
   assert.equal((await fetch(`${url}/healthz`)).status, 500);
   assert.ok(log.some((line) => line.includes("SECRETS_API_REQUIRE_AUTH")), log.join("\n"));
 });
 
-test("a Worker signs with a key that it has made", async (t) => {
+test("a Worker signs with a key that it generated", async (t) => {
   const server = await devServer();
   t.after(server.stop);
   const settings = { OPENBAO_URL: server.url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret" };

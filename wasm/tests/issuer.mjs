@@ -1,4 +1,4 @@
-// An issuer of access tokens and a policy decision point, for the tests of the Secrets API.
+// A mock token issuer and policy decision point for the Secrets API tests.
 
 import { createHash, generateKeyPairSync, randomUUID, sign } from "node:crypto";
 import { once } from "node:events";
@@ -25,25 +25,25 @@ function signed(header, claims, { alg, privateKey }, forged) {
 const now = () => Math.floor(Date.now() / 1000);
 const hash = (text) => createHash("sha256").update(text).digest("base64url");
 
-/** The thumbprint of a key, which binds a token to it (RFC 7638). */
+/** Returns the JWK thumbprint (RFC 7638) that binds a token to a key. */
 export const thumbprint = ({ jwk: { crv, e, kty, n, x, y } }) => hash(JSON.stringify({ crv, e, kty, n, x, y }));
 
 /**
- * A DPoP proof (RFC 9449), with this signature or with the key's own. It is made a second ahead, since the service refuses
- * proofs that are older than itself.
+ * Creates a DPoP proof (RFC 9449). `forged` replaces its signature. `iat` is a second in the future, because the service
+ * rejects proofs issued before it started.
  */
 export function proof(key, htm, htu, token, forged) {
   const claims = { htm, htu, ath: hash(token), iat: now() + 1, jti: randomUUID() };
   return signed({ typ: "dpop+jwt", jwk: key.jwk }, claims, key, forged);
 }
 
-/** Answers each request with what `handle` makes of its path and its JSON body. */
+/** Starts a server that responds with `handle(path, body)` as JSON. */
 async function serve(handle) {
   const server = createServer(async (request, response) => {
     const chunks = [];
     for await (const chunk of request) chunks.push(chunk);
-    const answer = handle(request.url, chunks.length > 0 ? JSON.parse(Buffer.concat(chunks)) : undefined);
-    response.writeHead(answer ? 200 : 404, { "content-type": "application/json" }).end(JSON.stringify(answer ?? {}));
+    const result = handle(request.url, chunks.length > 0 ? JSON.parse(Buffer.concat(chunks)) : undefined);
+    response.writeHead(result ? 200 : 404, { "content-type": "application/json" }).end(JSON.stringify(result ?? {}));
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -54,23 +54,23 @@ async function serve(handle) {
   return { url: `http://127.0.0.1:${server.address().port}`, stop };
 }
 
-/** An issuer with a key for each algorithm. `token` signs these claims beside those of a usual token. */
+/** Starts an issuer with a key for each algorithm. `token` signs a token whose `claims` override the defaults. */
 export async function issuer() {
   const keys = Object.keys(KINDS).map(makeKey);
   const documents = { "/jwks": { keys: keys.map(({ alg, jwk }) => ({ ...jwk, alg, kid: alg, use: "sig" })) } };
   const { url, stop } = await serve((path) => documents[path]);
   documents["/.well-known/openid-configuration"] = { issuer: url, jwks_uri: `${url}/jwks` };
   const token = (claims = {}, algorithm = "ES256") => {
-    const usual = {
+    const defaults = {
       iss: url, sub: "svc-billing", client_id: "billing", aud: "crud.secrets", iat: now(), exp: now() + 300,
       jti: randomUUID(), scope: "secrets.read secrets.rotate secrets.read_metadata",
     };
-    return signed({ typ: "at+jwt", kid: algorithm }, { ...usual, ...claims }, keys.find(({ alg }) => alg === algorithm));
+    return signed({ typ: "at+jwt", kid: algorithm }, { ...defaults, ...claims }, keys.find(({ alg }) => alg === algorithm));
   };
   return { url, stop, token };
 }
 
-/** A PDP (AuthZEN) that permits what svc-billing asks for. */
+/** Starts an AuthZEN PDP that permits only svc-billing. */
 export async function pdp() {
   const questions = [];
   const decide = (question) => {

@@ -1,5 +1,5 @@
-// What a read costs beside a plain fetch: both by turns, one at a time, in one process. It prints the medians, and how much
-// memory the reads after the first tenth have taken.
+// Compares the latency of a read with a plain fetch, alternating between them sequentially in one process. Prints the
+// medians, and the memory growth after the first tenth of the reads.
 //
 //   cargo run -p baokit-devserver -- node --expose-gc latency.mjs [READS]
 
@@ -13,13 +13,13 @@ await client.write(uri, { user: "app", token: "x".repeat(32) });
 
 const ways = {
   "plain fetch": async () => {
-    const answer = await fetch(`${url}/v1/secret/data/latency`, { headers: { "X-Vault-Token": token } });
-    return JSON.parse(await answer.text()).data.data;
+    const response = await fetch(`${url}/v1/secret/data/latency`, { headers: { "X-Vault-Token": token } });
+    return JSON.parse(await response.text()).data.data;
   },
   baokit: async () => (await client.read(uri)).expose(),
 };
 
-/** MiB that are in use once what is unused is gone: of JavaScript's objects, and of the module and buffers. */
+/** Returns the MiB in use after garbage collection: the JavaScript heap plus wasm memory and buffers. */
 async function memory() {
   for (let round = 0; round < 5; round += 1) {
     globalThis.gc?.();

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 
 const URI = "openbao+kv2://secret/app/api";
 
-/** The modules' objects that have not been freed. The glue code registers each one. */
+/** The wasm objects that have not been freed. The glue code registers each one. */
 const live = new Set();
 globalThis.FinalizationRegistry = class {
   register(object) {
@@ -37,7 +37,7 @@ test("secrets that are not disposed of don't grow the module's memory", async ()
   assert(memory.buffer.byteLength - before < 2 ** 20, `it grew by ${memory.buffer.byteLength - before} bytes`);
 });
 
-test("no call leaves an object in the module", async () => {
+test("no call leaks a wasm object", async () => {
   const api = new SecretsApi({ fetch: server.fetch, audit() {} });
   const env = { ...server.env, ENVIRONMENT: "dev" };
   await api.fetch(new Request("http://localhost/api/secrets/audit"), env);

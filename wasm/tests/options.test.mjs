@@ -13,7 +13,7 @@ function start() {
   return { server, client: Client.fromEnv(server.env, { fetch: server.fetch }) };
 }
 
-test("an option of another call or a near miss throws, names the right form and sends nothing", async () => {
+test("a misplaced or misspelled option throws with a suggestion and sends nothing", async () => {
   const { client, server } = start();
   const [kv2, sys] = [client.kv2("secret"), client.sys()];
   const cases = [
@@ -73,7 +73,7 @@ test("each generated method accepts exactly the options that its type declares",
   assert.equal(warned.mock.callCount(), 0);
 });
 
-test("an unrelated option warns once, and an absent one not at all", async (t) => {
+test("an unrelated option warns once, and an undefined one never", async (t) => {
   const warned = t.mock.method(console, "warn", () => {});
   const { client } = start();
   const shared = { timeout: 30, session: "value-1", count: 1, cas: undefined, version: null };

@@ -1,4 +1,4 @@
-// `Client.viaSecretsApi` against the program `secrets-api`, with access tokens, scopes and DPoP.
+// Tests `Client.viaSecretsApi` against the `secrets-api` binary, with access tokens, scopes and DPoP.
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -9,27 +9,27 @@ import { devServer, freePort, start } from "./servers.mjs";
 const URI = "openbao+kv2://secret/app/api";
 const SCOPES = ["read", "write", "rotate", "delete", "destroy", "read_metadata", "set_owner"].map((name) => `secrets.${name}`).join(" ");
 
-let bao, issues, api, url;
+let bao, idp, api, url;
 before(async () => {
-  [bao, issues] = await Promise.all([devServer(), issuer()]);
+  [bao, idp] = await Promise.all([devServer(), issuer()]);
   const address = `127.0.0.1:${await freePort()}`;
   url = `http://${address}`;
   const env = {
     BIND: address, OPENBAO_URL: bao.url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", SECRETS_PUBLIC_URL: url,
-    SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: issues.url, SECRETS_ALLOWED_ORIGINS: "https://app.example",
+    SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: idp.url, SECRETS_ALLOWED_ORIGINS: "https://app.example",
   };
   api = await start(process.env.BAOKIT_SECRETS_API, [], { until: (line) => line.includes(address), env });
 });
 after(async () => {
   await api?.stop();
   await bao?.stop();
-  issues?.stop();
+  idp?.stop();
 });
 
-const code = (work) => work.then(() => assert.fail("it did not fail"), (error) => error.code);
+const code = (work) => work.then(() => assert.fail("expected an error"), (error) => error.code);
 
-test("the program of a client of OpenBao runs unchanged", async () => {
-  const client = Client.viaSecretsApi(url, () => issues.token({ scope: SCOPES }));
+test("code written for a direct client runs unchanged", async () => {
+  const client = Client.viaSecretsApi(url, () => idp.token({ scope: SCOPES }));
   assert.deepEqual(await client.write(URI, { token: "one", user: "api" }), { oldVersion: 0, newVersion: 1, created: "secret" });
   assert.deepEqual(await client.rotate(`${URI}#token`, "two"), { oldVersion: 1, newVersion: 2, created: null });
   await client.patch(URI, { user: null });
@@ -55,8 +55,8 @@ test("the program of a client of OpenBao runs unchanged", async () => {
   client.close();
 });
 
-test("a token is asked for once, and again when it has expired; one without the scope is refused", async () => {
-  const tokens = [issues.token({ exp: 1 }), issues.token()];
+test("a token is fetched once and refetched on expiry, and a missing scope is denied", async () => {
+  const tokens = [idp.token({ exp: 1 }), idp.token()];
   let calls = 0;
   const client = Client.viaSecretsApi(url, async () => tokens[Math.min(calls++, 1)]);
   const reads = Array.from({ length: 20 }, () => client.read(`${URI}#token`));
@@ -65,12 +65,12 @@ test("a token is asked for once, and again when it has expired; one without the 
   assert.equal(await code(client.destroy(URI, [1])), "PERMISSION_DENIED");
 });
 
-test("a bound token needs its key, which no script can copy", async () => {
+test("a DPoP-bound token requires its non-extractable key", async () => {
   const pair = () => crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, false, ["sign", "verify"]);
   const [dpopKey, other] = [await pair(), await pair()];
   await assert.rejects(crypto.subtle.exportKey("jwk", dpopKey.privateKey));
   const jkt = thumbprint({ jwk: await crypto.subtle.exportKey("jwk", dpopKey.publicKey) });
-  const token = () => issues.token({ cnf: { jkt } });
+  const token = () => idp.token({ cnf: { jkt } });
   const client = Client.viaSecretsApi(url, token, { dpopKey });
   assert.equal((await client.read(`${URI}#token`)).exposeString(), "two");
   assert.equal((await client.rotate(`${URI}#token`, "three")).newVersion, 4);
@@ -78,7 +78,7 @@ test("a bound token needs its key, which no script can copy", async () => {
   assert.equal(await code(Client.viaSecretsApi(url, token).read(URI)), "AUTHENTICATION_FAILED");
 });
 
-test("a page of an allowed origin may send what the client sends", async () => {
+test("CORS preflight accepts the client's headers from allowed origins only", async () => {
   const preflight = (origin) =>
     fetch(`${url}/api/secrets/value`, {
       method: "OPTIONS", headers: { origin, "access-control-request-method": "GET", "access-control-request-headers": "authorization,dpop" },
@@ -89,7 +89,7 @@ test("a page of an allowed origin may send what the client sends", async () => {
   assert.equal((await preflight("https://evil.example")).headers.get("access-control-allow-origin"), null);
 });
 
-test("mistakes are named before anything is sent", async () => {
+test("invalid settings throw before any request is sent", async () => {
   const wrong = (work, text) => assert.throws(work, (error) => error.code === "INVALID_SETTING" && error.message.includes(text));
   wrong(() => Client.viaSecretsApi("http://crud.example", () => ""), "use https");
   wrong(() => Client.viaSecretsApi(url, "a token"), "a function");

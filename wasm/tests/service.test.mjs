@@ -1,4 +1,4 @@
-// The Secrets API in Node, where a server in memory answers for OpenBao.
+// Tests the Secrets API in Node, with an in-memory server in place of OpenBao.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -12,69 +12,69 @@ const OPEN = { ENVIRONMENT: "dev" };
 
 console.warn = () => {};
 
-/** An API in front of a new server. `ask` sends a request, and returns the status, the answer and its headers. */
+/** Creates an API in front of a new dev server. `call` sends a request, and returns the status, headers and body fields. */
 function start(settings = OPEN, given = undefined) {
   const server = new DevServer();
   const events = [];
   const env = { ...server.env, ...settings };
-  // The issuer is reached by the platform's own fetch.
+  // Requests to the issuer use the global fetch.
   const send = (url, init) => (url.startsWith(`${env.OPENBAO_URL}/`) ? server.fetch : fetch)(url, init);
   const api = new SecretsApi({ fetch: send, audit: (event) => events.push(event) });
-  const ask = async (path, { body, ...init } = {}) => {
+  const call = async (path, { body, ...init } = {}) => {
     const more = body && { method: "POST", body: JSON.stringify(body) };
     const headers = new Headers(init.headers);
     headers.set("content-type", "application/json");
-    const answer = await api.fetch(new Request(`${BASE}${path}`, { ...more, ...init, headers }), given ?? env);
-    const text = await answer.text();
-    return { status: answer.status, headers: answer.headers, ...(text && JSON.parse(text)) };
+    const response = await api.fetch(new Request(`${BASE}${path}`, { ...more, ...init, headers }), given ?? env);
+    const text = await response.text();
+    return { status: response.status, headers: response.headers, ...(text && JSON.parse(text)) };
   };
-  return { api, ask, env, events, server };
+  return { api, call, env, events, server };
 }
 
 test("a secret is rotated, read and listed, and each operation is recorded", async () => {
-  const { ask, events, server } = start();
-  const rotated = await ask("/rotate", { body: { uri: URI, value: { token: "öne" } } });
+  const { call, events, server } = start();
+  const rotated = await call("/rotate", { body: { uri: URI, value: { token: "öne" } } });
   assert.deepEqual([rotated.status, rotated.old_version, rotated.new_version], [200, null, 1]);
-  const value = await ask(`/value?uri=${encodeURIComponent(URI)}`);
+  const value = await call(`/value?uri=${encodeURIComponent(URI)}`);
   assert.deepEqual([value.uri, value.value, value.version], [URI, "öne", 1]);
   assert.equal(value.headers.get("cache-control"), "no-store");
-  assert.deepEqual((await ask("/metadata?prefix=openbao%2Bkv2://secret/")).items, ["app/"]);
-  assert.equal((await ask("/value?uri=openbao%2Bkv2://other/app")).code, "TENANT_MOUNT_MISMATCH");
+  assert.deepEqual((await call("/metadata?prefix=openbao%2Bkv2://secret/")).items, ["app/"]);
+  assert.equal((await call("/value?uri=openbao%2Bkv2://other/app")).code, "TENANT_MOUNT_MISMATCH");
   assert.deepEqual(events.map(({ event }) => event), ["SECRET_ROTATED", "SECRET_PERMIT", "SECRET_PERMIT", "SECRET_DENY"]);
   assert.ok(!JSON.stringify(events).includes("öne"));
   assert.ok(server.requests.length > 0);
 });
 
-test("a HEAD has no body, and a body has a limit", async () => {
-  const { ask } = start();
-  const { status, headers, ...rest } = await ask("/audit", { method: "HEAD" });
+test("HEAD returns no body, and an oversized body is rejected", async () => {
+  const { call } = start();
+  const { status, headers, ...rest } = await call("/audit", { method: "HEAD" });
   assert.deepEqual([status, headers.get("content-type"), rest], [200, "application/json", {}]);
-  const refused = await ask("/rotate", { body: { uri: URI, value: "x".repeat(2 ** 21) } });
+  const refused = await call("/rotate", { body: { uri: URI, value: "x".repeat(2 ** 21) } });
   assert.deepEqual([refused.status, refused.code], [413, "BODY_TOO_LARGE"]);
 });
 
-test("numbers keep their digits", async () => {
-  const { ask } = start();
-  await ask("/rotate", { body: { uri: URI, value: [0.1, 1e21, -3, 1.5e-7, 12345678901234] } });
-  assert.deepEqual((await ask(`/value?uri=${encodeURIComponent(URI)}`)).value, [0.1, 1e21, -3, 1.5e-7, 12345678901234]);
+test("numbers round-trip exactly", async () => {
+  const { call } = start();
+  await call("/rotate", { body: { uri: URI, value: [0.1, 1e21, -3, 1.5e-7, 12345678901234] } });
+  assert.deepEqual((await call(`/value?uri=${encodeURIComponent(URI)}`)).value, [0.1, 1e21, -3, 1.5e-7, 12345678901234]);
 });
 
-test("events come as a stream", async () => {
-  const { api, ask, env } = start();
-  const answer = await api.fetch(new Request(`${BASE}/events`), env);
-  assert.equal(answer.headers.get("content-type"), "text/event-stream");
-  const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
+test("audit events are streamed", async () => {
+  const { api, call, env } = start();
+  const response = await api.fetch(new Request(`${BASE}/events`), env);
+  assert.equal(response.headers.get("content-type"), "text/event-stream");
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   assert.match((await reader.read()).value, /^id: \S+\n\n$/);
-  await ask("/rotate", { body: { uri: URI, value: "one" } });
+  await call("/rotate", { body: { uri: URI, value: "one" } });
   assert.match((await reader.read()).value, /event: SECRET_ROTATED\ndata: \{"event":"SECRET_ROTATED"/);
   await reader.cancel();
 });
 
-test("tokens are checked with each algorithm, and their scopes", async (t) => {
+test("tokens are verified with each algorithm, and scopes are enforced", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { ask } = start({ SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: url });
-  const codeOf = async (text) => (await ask("/rotate", { body: { uri: URI, value: "one" }, headers: text && { authorization: text } })).code;
+  const { call } = start({ SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: url });
+  const codeOf = async (text) => (await call("/rotate", { body: { uri: URI, value: "one" }, headers: text && { authorization: text } })).code;
   for (const algorithm of ["RS256", "ES256", "ES384", "EdDSA"]) {
     assert.equal(await codeOf(`Bearer ${token({}, algorithm)}`), undefined);
     const [[header, , signature], [, claims]] = [token({}, algorithm).split("."), token({}, algorithm).split(".")];
@@ -85,10 +85,10 @@ test("tokens are checked with each algorithm, and their scopes", async (t) => {
   assert.equal(await codeOf(`Bearer ${token({ scope: "secrets.read" })}`), "SECRET_AUTHZ_FAILED");
 });
 
-test("a key for which anybody can sign signs nothing", async (t) => {
+test("DPoP proofs with weak keys are rejected", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { ask } = start({ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
+  const { call } = start({ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
   const one = Buffer.from([1, ...new Uint8Array(31)]);
   const keys = {
     "small order": { alg: "EdDSA", jwk: { crv: "Ed25519", kty: "OKP", x: one.toString("base64url") } },
@@ -97,35 +97,35 @@ test("a key for which anybody can sign signs nothing", async (t) => {
   for (const [reason, key] of Object.entries(keys)) {
     const bound = token({ cnf: { jkt: thumbprint(key) } });
     const shown = proof(key, "GET", "https://api.example/api/secrets/audit", bound, Buffer.concat([one, Buffer.alloc(32)]));
-    const { code, message } = await ask("/audit", { headers: { authorization: `DPoP ${bound}`, dpop: shown } });
+    const { code, message } = await call("/audit", { headers: { authorization: `DPoP ${bound}`, dpop: shown } });
     assert.deepEqual([code, message.includes(reason)], ["DPOP_PROOF_INVALID", true], message);
   }
 });
 
-test("a proof counts once, also if each request brings a copy of the environment", async (t) => {
+test("a replayed proof is rejected, even if each request passes a copy of the environment", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
   const { api, env } = start({ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
   const key = makeKey("ES256");
   const bound = token({ cnf: { jkt: thumbprint(key) } });
   const headers = { authorization: `DPoP ${bound}`, dpop: proof(key, "GET", "https://api.example/api/secrets/value", bound) };
-  const ask = async (more) => {
+  const call = async (more) => {
     const request = new Request(`${BASE}/value?uri=${encodeURIComponent(URI)}`, { headers });
     return (await (await api.fetch(request, { ...env, ...more })).json()).code;
   };
-  assert.deepEqual([await ask(), await ask({ OTHER: "1" })], ["SECRET_NOT_FOUND", "DPOP_PROOF_REPLAYED"]);
-  assert.equal(await ask({ SECRETS_PUBLIC_URL: "https://other.example" }), "DPOP_PROOF_INVALID");
+  assert.deepEqual([await call(), await call({ OTHER: "1" })], ["SECRET_NOT_FOUND", "DPOP_PROOF_REPLAYED"]);
+  assert.equal(await call({ SECRETS_PUBLIC_URL: "https://other.example" }), "DPOP_PROOF_INVALID");
 });
 
-test("without authentication, a web page whose name leads here gets no secret", async () => {
-  const { api, ask, env } = start();
-  const codeFor = async (host) => (await ask(`/value?uri=${encodeURIComponent(URI)}`, { headers: { host } })).code;
+test("without authentication, a non-local Host header is rejected", async () => {
+  const { api, call, env } = start();
+  const codeFor = async (host) => (await call(`/value?uri=${encodeURIComponent(URI)}`, { headers: { host } })).code;
   assert.deepEqual([await codeFor("localhost:8787"), await codeFor("evil.example:8787")], ["SECRET_NOT_FOUND", "HOST_NOT_LOCAL"]);
   const own = new Request("http://api.example/report", { headers: { host: "evil.example" } });
   await assert.rejects(api.read(URI, own, env), { code: "HOST_NOT_LOCAL", httpStatus: 421 });
 });
 
-test("an audit function that fails later is reported, and ends nothing", async (t) => {
+test("a rejected audit promise is logged and doesn't fail the request", async (t) => {
   const warn = t.mock.method(console, "warn");
   const server = new DevServer();
   const api = new SecretsApi({ fetch: server.fetch, audit: async () => Promise.reject(new Error("the queue is full")) });
@@ -136,19 +136,19 @@ test("an audit function that fails later is reported, and ends nothing", async (
 test("a misspelled variable and a rule that grants nothing are logged", async (t) => {
   const warn = t.mock.method(console, "warn");
   const rules = [{ client: "*", prefix: "openbao+kv2://secret/", purposes: ["execute"] }];
-  const { ask } = start({ ...OPEN, SECRET_AUDIENCE: "api", SECRETS_POLICY: JSON.stringify(rules) });
-  assert.equal((await ask(`/value?uri=${encodeURIComponent(URI)}`)).status, 403);
+  const { call } = start({ ...OPEN, SECRET_AUDIENCE: "api", SECRETS_POLICY: JSON.stringify(rules) });
+  assert.equal((await call(`/value?uri=${encodeURIComponent(URI)}`)).status, 403);
   const logged = warn.mock.calls.map(({ arguments: [text] }) => text).join("\n");
   assert.match(logged, /SECRET_AUDIENCE is not a setting and is ignored: did you mean SECRETS_AUDIENCE/);
   assert.match(logged, /SECRETS_POLICY: rule 1: client contains/);
 });
 
-test("a program's own end point reads for those who may", async (t) => {
+test("read() authorizes callers of an application's own endpoint", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
-  const { api, ask, env, events } = start({ SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: url });
+  const { api, call, env, events } = start({ SECRETS_API_REQUIRE_AUTH: "true", SECRETS_ENFORCE_SCOPES: "true", OIDC_ISSUER: url });
   const from = (claims) => ({ authorization: `Bearer ${token(claims)}` });
-  await ask("/rotate", { body: { uri: URI, value: "one" }, headers: from() });
+  await call("/rotate", { body: { uri: URI, value: "one" }, headers: from() });
   const read = (headers) => api.read(URI, new Request("http://api.example/report", { headers }), env);
   const secret = await read(from());
   assert.deepEqual([secret.exposeString(), `${secret}`], ["one", "[redacted]"]);
@@ -157,24 +157,24 @@ test("a program's own end point reads for those who may", async (t) => {
   assert.deepEqual(events.map(({ event }) => event), ["SECRET_ROTATED", "SECRET_PERMIT", "SECRET_DENY", "SECRET_DENY"]);
 });
 
-test("what a server passes with a request is no environment, and tells who a proxy is", async () => {
+test("connection info is used for the peer address, not as the environment", async () => {
   const connections = [
     { requestIP: () => ({ address: "10.0.0.1" }) },
     { remoteAddr: { transport: "tcp", hostname: "10.0.0.1", port: 1 } },
     { incoming: { socket: { remoteAddress: "10.0.0.1", address: () => ({ address: "10.0.0.2" }) } }, outgoing: {} },
   ];
   for (const given of connections) {
-    const { ask, env, events } = start(OPEN, given);
+    const { call, env, events } = start(OPEN, given);
     Object.assign(process.env, env, { TRUSTED_PROXY_CIDRS: "10.0.0.0/8" });
-    await ask(`/value?uri=${URI}`, { headers: { "x-node-id": "node-1" } });
-    await ask(`/value?uri=${URI}`, { headers: [["x-node-id", "forged"], ["x-node-id", "node-1"]] });
+    await call(`/value?uri=${URI}`, { headers: { "x-node-id": "node-1" } });
+    await call(`/value?uri=${URI}`, { headers: [["x-node-id", "forged"], ["x-node-id", "node-1"]] });
     assert.deepEqual(events.map((event) => event.node_id), ["node-1", undefined]);
   }
 });
 
-test("settings that are unsafe or can't hold are refused by name", async () => {
+test("unsafe or unsupported settings are rejected by name", async () => {
   const refusal = async (settings) => {
-    const error = await start(settings).ask("/audit").catch((error) => error);
+    const error = await start(settings).call("/audit").catch((error) => error);
     assert.ok(error instanceof BaokitError);
     return `${error.code} ${error.subject}`;
   };
@@ -183,12 +183,12 @@ test("settings that are unsafe or can't hold are refused by name", async () => {
   assert.equal(await refusal({ ...OPEN, FILE_ALLOWED_NAMES: "a" }), "INVALID_SETTING FILE_ALLOWED_NAMES");
   assert.equal(await refusal({ ...OPEN, SECRETS_STORE: "openbao+kv2://secret/state" }), "INVALID_SETTING SECRETS_STORE");
   const binding = start({ ...OPEN, SECRETS_STORE: { get: async () => "openbao+kv2://pep/state" } });
-  await assert.rejects(binding.ask("/audit"), { code: "INVALID_SETTING", message: /SECRETS_STORE/ });
+  await assert.rejects(binding.call("/audit"), { code: "INVALID_SETTING", message: /SECRETS_STORE/ });
   assert.throws(() => new SecretsApi({ audit: "console" }), { code: "INVALID_SETTING", message: /audit must be a function/ });
   assert.throws(() => new SecretsApi({ audits: () => {} }), { code: "INVALID_SETTING", message: /audits/ });
 });
 
-test("all bytes of a request id for the PDP come from crypto.getRandomValues", async (t) => {
+test("all bytes of a PDP request ID come from crypto.getRandomValues", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
   const [server, ids] = [new DevServer(), []];

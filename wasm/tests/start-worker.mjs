@@ -1,8 +1,8 @@
-// A Worker that loads baokit in a request, since the clock of a Worker stands still before its first one.
+// A Worker that loads baokit inside a request, because a Worker's clock is frozen before its first one.
 
-/** The result of a step, and its time in milliseconds. */
+/** Returns the result of `step` and its duration in milliseconds. */
 async function timed(step) {
-  // The clock moves on only when the Worker waits.
+  // The clock only advances when the Worker waits.
   await scheduler.wait(0);
   const began = performance.now();
   const result = await step();

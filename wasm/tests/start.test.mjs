@@ -1,5 +1,5 @@
-// Prints how long a new workerd takes to instantiate the module and to make a client. It compiles the module before that.
-// No time fails the test.
+// Prints how long a new workerd takes to instantiate the module and create a client, excluding compilation.
+// The timings are not asserted.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,8 +11,8 @@ test("a Worker can load baokit in a request", async (t) => {
   for (let start = 0; start < STARTS; start += 1) {
     const workerd = await serveWorker("start-worker.mjs");
     t.after(workerd.stop);
-    const answer = await fetch(`${workerd.url}/start`, { signal: AbortSignal.timeout(20_000) });
-    const { instantiation, firstClient, canRead } = await answer.json();
+    const response = await fetch(`${workerd.url}/start`, { signal: AbortSignal.timeout(20_000) });
+    const { instantiation, firstClient, canRead } = await response.json();
     assert.ok(canRead);
     t.diagnostic(`workerd: instantiation ${instantiation} ms, the first client ${firstClient} ms`);
   }

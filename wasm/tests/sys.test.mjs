@@ -1,4 +1,4 @@
-// On a real server: the operations for operators, the cache, and every login that they can set up.
+// Tests the operator API and every login method that it can set up on a real server, and the cache.
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
@@ -39,7 +39,7 @@ async function readBy(options) {
   return [user.settings.credential, value];
 }
 
-test("the state of a node", async () => {
+test("health, seal status and leader report a node's state", async () => {
   const health = await sys.at(server.url).health({ timeout: 5 });
   assert.deepEqual([health.initialized, health.sealed, health.standby], [true, false, false]);
   assert.equal((await sys.sealStatus()).threshold, 1);
@@ -52,7 +52,7 @@ test("baokit/sys and baokit/api export the same Client", () => {
   assert.equal(ApiClient, Client);
 });
 
-test("mounts keep their names, and wrapped objects are had once", async () => {
+test("mount names are not converted, and a wrapped object unwraps only once", async () => {
   await sys.enableMount("my_team", "kv", { description: "ours", options: { version: 2 } });
   const { my_team: none, "my_team/": mount } = await sys.mounts();
   assert.deepEqual([none, mount?.kind, mount?.description, mount?.options], [undefined, "kv", "ours", { version: "2" }]);
@@ -67,7 +67,7 @@ test("mounts keep their names, and wrapped objects are had once", async () => {
   await assert.rejects(sys.init(300, 1), { code: "INVALID_VALUE" });
 });
 
-test("log-ins by AppRole, with a secret id that is wrapped", async () => {
+test("AppRole login works with plain and wrapped secret IDs", async () => {
   await sys.enableAuth("approle", "approle");
   const appRole = sys.appRole("approle");
   await appRole.putRole("app", { tokenPolicies: ["app"], tokenTtl: 600 });
@@ -81,7 +81,7 @@ test("log-ins by AppRole, with a secret id that is wrapped", async () => {
   await assert.rejects(readBy(options), { code: "WRAPPING_TOKEN_SPENT" });
 });
 
-test("a log-in by name and password", async () => {
+test("userpass login requires the correct password", async () => {
   await sys.enableAuth("userpass", "userpass");
   await client.request("POST", "auth/userpass/users/ada", { password: "correct horse", token_policies: ["app"] });
   assert.deepEqual(await readBy({ username: "ada", password: "correct horse" }), ["user_pass", "value"]);
@@ -89,7 +89,7 @@ test("a log-in by name and password", async () => {
   await assert.rejects(readBy({ username: "ada" }), { code: "INVALID_SETTING", subject: "password" });
 });
 
-test("a log-in by a JWT, from the program or from a file", async (t) => {
+test("JWT login works with an option or a token file", async (t) => {
   const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   await sys.enableAuth("jwt", "jwt");
   await client.request("POST", "auth/jwt/config", { jwt_validation_pubkeys: [publicKey.export({ type: "spki", format: "pem" })] });
@@ -108,7 +108,7 @@ test("a log-in by a JWT, from the program or from a file", async (t) => {
   assert.deepEqual(await readBy({ authMethod: "jwt", authRole: "app", tokenFile }), ["jwt", "value"]);
 });
 
-test("the cache", async () => {
+test("the cache serves reads until the client's own write invalidates it", async () => {
   const { env, fetch } = new DevServer();
   const cached = Client.fromEnv(env, { fetch, cacheTtl: 60, cacheStaleIfError: 600 });
   await cached.write(URI, "one");
@@ -120,7 +120,7 @@ test("the cache", async () => {
   assert.equal((await cached.read(URI)).exposeString(), "three");
 });
 
-test("Raft: snapshots, and the settings of autopilot", async () => {
+test("Raft snapshots and autopilot settings round-trip", async () => {
   const settings = {
     cleanup_dead_servers: false, dead_server_last_contact_threshold: "24h0m0s", last_contact_threshold: "10s",
     max_trailing_logs: 1000, min_quorum: 0, server_stabilization_time: "10s",
@@ -133,7 +133,7 @@ test("Raft: snapshots, and the settings of autopilot", async () => {
   const leader = { ha_enabled: true, is_self: true, leader_address: "http://127.0.0.1:1" };
   const health = { initialized: true, sealed: false, standby: false, version: "2.7.2", server_time_utc: 1 };
   /** @type {Record<string, object>} */
-  const answers = { leader, health, "storage/raft/autopilot/configuration": { data: settings }, "storage/raft/autopilot/state": { data: state } };
+  const responses = { leader, health, "storage/raft/autopilot/configuration": { data: settings }, "storage/raft/autopilot/state": { data: state } };
   /** @type {[string, unknown][]} */
   const sent = [];
   const archive = new Uint8Array(readFileSync(`${process.env.BAOKIT_TOOLS}/../core/testing/raft.snap`));
@@ -141,7 +141,7 @@ test("Raft: snapshots, and the settings of autopilot", async () => {
     const path = new URL(url).pathname.slice("/v1/sys/".length);
     if (method !== "GET") sent.push([path, body && Buffer.from(/** @type {Uint8Array} */ (body)).toString()]);
     if (method !== "GET") return new Response(null, { status: 204 });
-    return path.endsWith("snapshot") ? new Response(archive) : Response.json(answers[path]);
+    return path.endsWith("snapshot") ? new Response(archive) : Response.json(responses[path]);
   };
   const raft = new Client({ url: "http://127.0.0.1:1", token: "root", fetch }).sys().raft();
   assert.equal((await raft.autopilotState()).servers.node_1?.lastIndex, 7);

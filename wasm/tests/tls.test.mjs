@@ -1,4 +1,4 @@
-// A client in Node reads its certificate files again when they change. The servers are real ones with TLS.
+// Tests against real TLS servers that a client in Node reloads its certificate files when they change.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -14,8 +14,8 @@ import { Client } from "baokit";
 const URI = "openbao+kv2://secret/app/api#token";
 const SECRET = JSON.stringify({ data: { data: { token: "v" }, metadata: { version: 1, created_time: "2026-01-01T00:00:00Z" } } });
 
-/** A certificate that signed itself, and its key, in a folder that goes away with the test. */
-function authorities(t) {
+/** Creates two self-signed certificates and their keys, in a folder that is removed after the test. */
+function certificates(t) {
   const folder = mkdtempSync(join(tmpdir(), "baokit-tls-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const make = (name) => {
@@ -27,12 +27,12 @@ function authorities(t) {
   return { folder, old: make("old"), next: make("next") };
 }
 
-/** A server that answers each read, and closes the connection where `keeps` is false. */
-async function serve(t, options, keeps) {
+/** Starts a server that responds to every request with a secret. Closes each connection unless `keepAlive` is set. */
+async function serve(t, options, keepAlive) {
   const peers = [];
   const server = createServer(options, (request, response) => {
     peers.push(request.socket.getPeerCertificate().subject?.CN);
-    response.writeHead(200, { "content-type": "application/json", ...(keeps ? {} : { connection: "close" }) }).end(SECRET);
+    response.writeHead(200, { "content-type": "application/json", ...(keepAlive ? {} : { connection: "close" }) }).end(SECRET);
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -44,14 +44,14 @@ async function serve(t, options, keeps) {
   return { server, env, peers };
 }
 
-/** As programs replace a file that others read. */
+/** Replaces a file atomically. */
 function replace(file, text) {
   writeFileSync(`${file}.new`, text);
   renameSync(`${file}.new`, file);
 }
 
-test("a client follows its CA file, and files that can't be used change nothing", async (t) => {
-  const { folder, old, next } = authorities(t);
+test("a client reloads its CA file and ignores unusable content", async (t) => {
+  const { folder, old, next } = certificates(t);
   const { server, env } = await serve(t, old, false);
   const file = join(folder, "ca.crt");
   writeFileSync(file, old.cert);
@@ -75,13 +75,13 @@ test("a client follows its CA file, and files that can't be used change nothing"
   assert.equal(await read(), 1);
 
   replace(file, old.cert);
-  assert.equal(await read(), "TLS_FAILED", "a CA that was removed is trusted no more");
+  assert.equal(await read(), "TLS_FAILED", "a removed CA is no longer trusted");
   server.setSecureContext(old);
   assert.equal(await read(), 1);
 });
 
-test("a client shows the certificate that is in its files, on a new connection", async (t) => {
-  const { folder, old, next } = authorities(t);
+test("a client presents a renewed certificate on a new connection", async (t) => {
+  const { folder, old, next } = certificates(t);
   const { env, peers } = await serve(t, { ...old, requestCert: true, rejectUnauthorized: false }, true);
   const [certificate, key] = ["own.crt", "own.key"].map((name) => join(folder, name));
   writeFileSync(certificate, old.cert);
@@ -92,14 +92,14 @@ test("a client shows the certificate that is in its files, on a new connection",
   await client.read(URI);
   replace(key, next.key);
   await client.read(URI);
-  assert.equal(warned.mock.callCount(), 1, "the key isn't that of the certificate yet");
+  assert.equal(warned.mock.callCount(), 1, "the key doesn't match the certificate yet");
   replace(certificate, next.cert);
   await client.read(URI);
   assert.deepEqual(peers, ["old", "old", "old", "next"]);
 });
 
 test("with a private CA, headers arrive, and oversized, cut-off and aborted responses close their connection", async (t) => {
-  const { old } = authorities(t);
+  const { old } = certificates(t);
   const { server, env } = await serve(t, old, true);
   const client = Client.fromEnv(env, { caPem: old.cert, timeout: 5 });
   const closed = [];
@@ -122,7 +122,7 @@ test("with a private CA, headers arrive, and oversized, cut-off and aborted resp
 });
 
 test("a private CA and a proxy variable together cause a warning, unless NO_PROXY lists the nodes", (t) => {
-  const caPem = authorities(t).old.cert;
+  const caPem = certificates(t).old.cert;
   const warned = t.mock.method(console, "warn", () => {});
   const original = process.env;
   t.after(() => (process.env = original));

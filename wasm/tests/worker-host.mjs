@@ -1,4 +1,4 @@
-// Serves a Worker on workerd, bundled as users bundle it. It may reach nothing but this machine.
+// Serves a Worker on workerd, bundled as users would bundle it. It can only reach local and private addresses.
 
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -8,14 +8,14 @@ import { freePort, start } from "./servers.mjs";
 
 const tools = createRequire(join(process.env.BAOKIT_TOOLS, "package.json"));
 
-/** Waits until a child's server answers anything at all. */
-export async function answering(url, child) {
+/** Waits until the server of `child` responds with any status. */
+export async function waitForServer(url, child) {
   for (const end = Date.now() + 30_000; Date.now() < end; ) {
     if (await fetch(url).then(() => true, () => false)) return;
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   await child.stop();
-  throw new Error(`nothing answers at ${url}: ${child.log.join("\n")}`);
+  throw new Error(`no response from ${url}: ${child.log.join("\n")}`);
 }
 
 /** @param {string} entry The Worker's source. */
@@ -44,6 +44,6 @@ const config :Workerd.Config = (
     rmSync(folder, { recursive: true, force: true });
   };
   const url = `http://127.0.0.1:${port}`;
-  await answering(url, workerd);
+  await waitForServer(url, workerd);
   return { url, log: workerd.log, stop };
 }

@@ -1,6 +1,6 @@
-//! The JavaScript host: sends single requests with `fetch`, and provides clocks and randomness. It decides nothing.
+//! The JavaScript host: sends single requests with `fetch`, and provides clocks and randomness.
 //!
-//! What uses the platform is plain JavaScript in `npm/host.js`.
+//! The platform calls themselves are plain JavaScript in `npm/host.js`.
 
 use std::time::Duration;
 
@@ -38,23 +38,23 @@ extern "C" {
         body: Option<&[u8]>,
         limit: usize,
     ) -> Effect;
-    /// Whether this is a web page, or a worker of one.
+    /// Returns `true` in a web page or web worker.
     #[wasm_bindgen(js_name = isPage)]
     fn is_page() -> bool;
-    /// Whether the address has another origin than the page.
+    /// Returns `true` if `url` is cross-origin for the page.
     #[wasm_bindgen(js_name = isForeign)]
     fn is_foreign(url: &str) -> bool;
 }
 
 #[wasm_bindgen(raw_module = "../files.js")]
 extern "C" {
-    /// A function that reads this file.
+    /// Returns a function that reads the file at `path`.
     fn file(path: &str) -> JsValue;
 }
 
 #[wasm_bindgen]
 extern "C" {
-    /// A key pair; `npm/dpop.js` has it. Its methods return functions for `obtain`.
+    /// A DPoP key pair, implemented in `npm/dpop.js`. Its methods return functions to pass to `obtain`.
     #[derive(Clone)]
     pub type DpopKey;
 
@@ -74,25 +74,25 @@ pub struct FetchHost {
 }
 
 impl FetchHost {
-    /// `fetch` is a function like the platform's, or undefined for the platform's own. `token` returns a token, if settings say so.
+    /// Creates a host. `fetch` replaces the global `fetch`, and `token` is the token function. Both may be undefined.
     pub fn new(fetch: JsValue, token: JsValue) -> Self {
         Self { fetch, token, dpop_key: None, is_page: is_page() }
     }
 
-    /// The function that returns the token, or undefined.
+    /// Returns the application's token function, or undefined.
     #[must_use]
     pub fn token_function(&self) -> &JsValue {
         &self.token
     }
 
-    /// The same with the key that access tokens are bound to, if there is one.
+    /// Sets the DPoP key that access tokens are bound to.
     #[must_use]
     pub fn with_dpop_key(self, dpop_key: Option<DpopKey>) -> Self {
         Self { dpop_key, ..self }
     }
 
-    /// The same for connections by these settings. One that the runtime can't follow is refused.
-    pub fn connecting(self, settings: &Settings) -> Result<Self, JsValue> {
+    /// Applies the connection settings. Fails if the runtime doesn't support one of them.
+    pub fn with_connection_settings(self, settings: &Settings) -> Result<Self, JsValue> {
         Ok(Self { fetch: connect(settings, self.fetch)?, ..self })
     }
 
@@ -104,8 +104,8 @@ impl FetchHost {
         response(&outcome_of(send(&self.fetch, method.as_str(), node.as_str(), &target, headers, body, limit)).await)
     }
 
-    /// Sends a request whose body, or that of its answer, is a snapshot. Here it passes through memory all the same.
-    async fn carry(&self, request: &Request, transfer: &Transfer) -> Result<Response, Failure> {
+    /// Uploads or downloads a snapshot. This host buffers it in memory instead of streaming it.
+    async fn send_transfer(&self, request: &Request, transfer: &Transfer) -> Result<Response, Failure> {
         let mut body = None;
         if let Transfer::Upload(source) = transfer {
             let mut bytes = vec![0; usize::try_from(source.rewind()?).unwrap_or_default()];
@@ -128,7 +128,7 @@ impl Host for FetchHost {
 
     fn random(&self, buffer: &mut [u8]) {
         if self.try_random(buffer).is_err() {
-            warn("crypto.getRandomValues failed: retries and request ids are not random");
+            warn("crypto.getRandomValues failed: retries and request IDs are not random");
         }
     }
 
@@ -149,27 +149,27 @@ impl Host for FetchHost {
             false => request,
         };
         match request.transfer() {
-            Some(transfer) => self.carry(&request, transfer).await,
+            Some(transfer) => self.send_transfer(&request, transfer).await,
             None => self.exchange(&request, request.body().map(AsRef::as_ref), MAX_ANSWER_BYTES).await,
         }
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
-        // If the program has a function that returns the token, there is no file.
+        // A token function takes the place of the token file.
         let function = if self.token.is_undefined() { &file(path) } else { &self.token };
-        returned(function, FailureKind::Caller).await.map(SecretString::from)
+        call_for_string(function, FailureKind::Caller).await.map(SecretString::from)
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {
         match &self.dpop_key {
-            Some(key) => returned(&key.public_key(), FailureKind::NotSigned).await.map(Some),
+            Some(key) => call_for_string(&key.public_key(), FailureKind::NotSigned).await.map(Some),
             None => Ok(None),
         }
     }
 
     async fn sign(&self, text: &str) -> Result<String, Failure> {
         let signing = self.dpop_key.as_ref().map_or(JsValue::UNDEFINED, |key| key.sign(text));
-        returned(&signing, FailureKind::NotSigned).await
+        call_for_string(&signing, FailureKind::NotSigned).await
     }
 
     async fn sleep(&self, duration: Duration) {
@@ -188,7 +188,7 @@ pub async fn call(function: &JsValue) -> Result<JsValue, String> {
 }
 
 /// Calls a function that must return a string.
-async fn returned(function: &JsValue, kind: FailureKind) -> Result<String, Failure> {
+async fn call_for_string(function: &JsValue, kind: FailureKind) -> Result<String, Failure> {
     let value = call(function).await.map_err(|reason| Failure::new(kind, reason))?;
     value.as_string().ok_or_else(|| Failure::new(kind, "it returned no string"))
 }
@@ -206,7 +206,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
             "body" => FailureKind::Body,
             "too-large" => FailureKind::TooLarge,
             "not-http" => FailureKind::NotHttp,
-            // The one kind that means a local failure before anything was sent.
+            // `NotSigned` is the only kind for a local failure before anything was sent.
             "no-fetch" => FailureKind::NotSigned,
             "cors" => FailureKind::Cors,
             _ => FailureKind::AfterSend,

@@ -1,13 +1,13 @@
-//! What the modules of the npm package share: core's host over the platform's `fetch`, and how errors, settings and secrets
-//! pass between Rust and JavaScript. `npm/host.js` calls the platform. Nothing is decided here.
+//! Code shared by the npm package's modules: core's host over the platform's `fetch`, and conversions of errors,
+//! settings and secrets between Rust and JavaScript. `npm/host.js` calls the platform. All client logic is in core.
 //!
-//! | module | what it is for |
+//! | module | purpose |
 //! |---|---|
-//! | `host` | one request over `fetch`, both clocks, randomness |
-//! | `task` | operations under way, and what they wait for |
-//! | `settings` | options and environments into core's settings |
-//! | `secrets` | secrets on their way to JavaScript |
-//! | `values` | errors and other values on their way to JavaScript |
+//! | `host` | single requests over `fetch`, clocks, randomness |
+//! | `task` | running operations, and the I/O they wait for |
+//! | `settings` | builds core's settings from options and environment variables |
+//! | `secrets` | passes secrets to JavaScript |
+//! | `values` | converts errors and other values |
 
 mod host;
 mod secrets;

@@ -1,5 +1,5 @@
-//! Hands secrets to JavaScript. Their bytes leave the module's memory immediately, because the garbage collector doesn't know
-//! how much of that memory an object holds, and some runtimes never run finalizers.
+//! Hands secrets to JavaScript. Their bytes leave the module's memory immediately, because the garbage collector
+//! doesn't know how much of that memory an object holds, and some runtimes never run finalizers.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -12,9 +12,9 @@ use crate::values::{ErrorTemplate, error_template, js_error, to_json};
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
 extern "C" {
-    /// Copies a string as UTF-8. Any other value comes as JSON, with the error that `exposeString` throws.
+    /// Copies a value: a string as UTF-8, anything else as JSON, with the error for `exposeString` to throw.
     fn content(bytes: &[u8], not_string: Option<ErrorTemplate>) -> JsValue;
-    /// The content of a response that is neither JSON nor text.
+    /// Creates the content of a response that is neither JSON nor text.
     fn unreadable(error: ErrorTemplate) -> JsValue;
 
     #[wasm_bindgen(js_name = secretValue)]
@@ -73,7 +73,7 @@ pub fn response(result: Result<Response>) -> Promise {
     Ok(new_response(content, fingerprint(&(status, body)), status, headers, body))
 }
 
-/// Returns the value's copy in JavaScript's memory, and its fingerprint.
+/// Copies the value into JavaScript's memory. Returns the copy and its fingerprint.
 fn copy_out(value: &SecretValue) -> Result<(JsValue, Option<u64>), JsValue> {
     match value.expose_str() {
         Ok(text) => Ok((content(text.as_bytes(), None), fingerprint(&(true, text.as_bytes())))),
@@ -84,8 +84,8 @@ fn copy_out(value: &SecretValue) -> Result<(JsValue, Option<u64>), JsValue> {
     }
 }
 
-/// A keyed hash by which test frameworks compare secrets. They may print it: without the key, it can't be used to check a guess.
-/// Returns `None` if the platform has no random source.
+/// Returns a keyed hash that lets test frameworks compare secrets, or `None` if the platform has no random source.
+/// It is safe to print: without the key, it can't be used to verify a guess.
 fn fingerprint(value: &impl Hash) -> Option<u64> {
     let mut key = [0; 16];
     fingerprint_key(&mut key).ok()?;

@@ -1,4 +1,4 @@
-//! Makes core's settings of options and an environment. Core checks all of them.
+//! Builds core's settings from options and environment variables. Core validates them.
 
 use baokit_core::config::{Credential, Pem, Scheme, Settings, SettingsBuilder};
 use baokit_core::{Code, Error};
@@ -9,10 +9,10 @@ use crate::values::{js_error, pairs};
 
 #[wasm_bindgen]
 extern "C" {
-    /// An environment by its keys. `client.js` sees to the types, and throws where one is wrong.
+    /// Looks up environment variables. The JavaScript side throws if a value has the wrong type.
     pub type Lookup;
 
-    /// The value of a key, if it is set.
+    /// Returns the value of a variable, if it is set.
     #[wasm_bindgen(method, catch)]
     pub fn text(this: &Lookup, name: &str) -> Result<Option<String>, JsValue>;
 }
@@ -52,8 +52,8 @@ extern "C" {
     fn warn_if_proxy_is_bypassed(setting: &str, nodes: Vec<String>);
 }
 
-/// The settings of a client: those of the environment, where there is one, overruled by options. `options` has names
-/// and values by turns; the two lists come separately. The host may have a function that returns the token.
+/// Builds a client's settings. Options override `env`. `options` has alternating names and values, so the lists `urls`
+/// and `mounts` are passed separately. `has_token` is `true` if the host has a token function.
 pub fn settings(
     provider: Option<String>,
     options: &[String],
@@ -78,20 +78,20 @@ pub fn settings(
     builder.build().map_err(js_error)
 }
 
-/// Reads the environment. What that throws reaches the caller.
+/// Reads the environment variables. Exceptions from `env` propagate to the caller.
 pub fn read_environment(provider: Option<String>, env: Option<&Lookup>) -> Result<SettingsBuilder, JsValue> {
     SettingsBuilder::from_environment(provider.as_deref(), |key| env.map_or(Ok(None), |env| env.text(key)))
 }
 
-/// The `fetch` of a client: the given one, or if that is undefined the runtime's own. That one can't follow settings about
-/// connections, so Node gets something else for TLS; elsewhere such a setting is refused by its name. Without a node that uses
-/// `https`, nothing about TLS matters.
+/// Returns the `fetch` function for a client: `fetch` itself (undefined selects the runtime's), or one based on
+/// `node:https` if TLS settings require it in Node. Any other connection setting that `fetch` can't apply is an error
+/// that names the setting. TLS settings are ignored if no node uses `https`.
 pub(crate) fn connect(settings: &Settings, fetch: JsValue) -> Result<JsValue, JsValue> {
     let (tls, nodes) = (settings.tls(), settings.nodes());
-    // Variables that are about all programs of the machine are left to the runtime.
+    // Leave system-wide variables to the runtime.
     let ca = tls.ca().filter(|_| !["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"].contains(&tls.ca_setting()));
     let is_tls = nodes.iter().any(|node| node.scheme() == Scheme::Https);
-    let (mut made, mut setting) = (JsValue::UNDEFINED, "url, or *_URL, *_ADDR: a Unix socket");
+    let (mut tls_fetch, mut setting) = (JsValue::UNDEFINED, "url, or *_URL, *_ADDR: a Unix socket");
     if nodes.iter().all(|node| node.socket().is_none()) {
         setting = if settings.proxy().is_some() {
             "proxy, or *_PROXY_ADDR, *_HTTP_PROXY"
@@ -111,16 +111,16 @@ pub(crate) fn connect(settings: &Settings, fetch: JsValue) -> Result<JsValue, Js
         if fetch.is_undefined() && settings.proxy().is_none() {
             let client = tls.client();
             let (certificate, key) = (client.map(|it| text(&it.certificate)), client.map(|it| text(&it.key)));
-            made = connected(ca.map(text), certificate, key, tls.server_name(), tls.verify());
+            tls_fetch = connected(ca.map(text), certificate, key, tls.server_name(), tls.verify());
         }
     }
-    if made.is_function() {
+    if tls_fetch.is_function() {
         warn_if_proxy_is_bypassed(&camel_case(setting), nodes.iter().map(|node| node.as_str().to_owned()).collect());
-        return Ok(made);
+        return Ok(tls_fetch);
     }
     let mut reason = "fetch can't use this setting: remove it".to_owned();
-    if !made.is_undefined() {
-        let refusal = Refusal::from(made);
+    if !tls_fetch.is_undefined() {
+        let refusal = Refusal::from(tls_fetch);
         setting = match refusal.part().as_str() {
             "ca" => tls.ca_setting(),
             "cert" => tls.client_settings().0,

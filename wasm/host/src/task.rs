@@ -1,8 +1,7 @@
-//! Operations as tasks that JavaScript drives, and what JavaScript does for them meanwhile.
+//! Runs operations as tasks that JavaScript polls, and awaits JavaScript's I/O from them.
 //!
-//! There is no executor here: `run` in `npm/host.js` makes a promise of a task and polls it whenever something it waits
-//! for has happened. So each task runs in the context of its own request. Dropping a task drops its future, which
-//! cancels what it waited for.
+//! There is no executor here: `run` in `npm/host.js` wraps a task in a promise and polls it whenever it is woken, so
+//! each task runs in the context of its own request. Dropping a task drops its future, which cancels its pending I/O.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -14,29 +13,30 @@ use wasm_bindgen::prelude::*;
 
 use crate::values::Header;
 
-/// What an operation returns to JavaScript: a promise, or what it throws.
+/// The value that an operation returns to JavaScript, or the exception that it throws.
 pub type Promise = Result<JsValue, JsValue>;
 
 #[wasm_bindgen(raw_module = "../host.js")]
 extern "C" {
-    /// Makes JavaScript poll the task of this number soon.
+    /// Schedules the task with this number to be polled.
     fn wake(task: u32);
 
-    /// Makes a promise of a task, which begins at once. The signal, if there is one, ends it.
+    /// Starts a task immediately and returns its promise. Aborting `signal` cancels the task.
     fn run(task: RawTask, signal: JsValue, token: &JsValue) -> JsValue;
 
-    /// A request or a timer that is under way.
+    /// A pending request, timer or function call.
     pub type Effect;
 
-    /// What came of it, or nothing yet: then this task is woken later.
+    /// Returns the outcome if it is ready. Otherwise, registers `task` to be woken.
     #[wasm_bindgen(method)]
     fn poll(this: &Effect, task: u32) -> Option<Outcome>;
 
-    /// Cancels it.
+    /// Cancels the effect.
     #[wasm_bindgen(method)]
     fn end(this: &Effect);
 
-    /// `{ status, headers, body }` for a request, `{ value }` for a function, `{}` for a timer, or `{ failure, reason }`.
+    /// `{ status, headers, body }` for a request, `{ value }` for a function, `{}` for a timer, or
+    /// `{ failure, reason }`.
     pub type Outcome;
 
     #[wasm_bindgen(method, getter)]
@@ -66,21 +66,22 @@ impl Wake for TaskWaker {
     }
 }
 
-/// An operation under way.
+/// A running operation.
 #[wasm_bindgen]
 pub struct RawTask(Pin<Box<dyn Future<Output = Promise>>>);
 
 /// Starts an operation, and returns its promise.
 ///
-/// `token` is the function that returns the token, or undefined. Its exception becomes the `cause` of the operation's error.
+/// `token` is the function that returns the token, or undefined. Its exception becomes the `cause` of the operation's
+/// error.
 pub fn start(future: impl Future<Output = Promise> + 'static, signal: JsValue, token: &JsValue) -> JsValue {
     run(RawTask(Box::pin(future)), signal, token)
 }
 
 #[wasm_bindgen]
 impl RawTask {
-    /// Polls the operation, which is woken by this number. Returns `pending` while it has to wait; after any other result it
-    /// must not be called again.
+    /// Polls the operation, with a waker for task `number`. Returns `pending` if it isn't finished. Must not be called
+    /// again after any other result.
     pub fn poll(&mut self, number: u32, pending: JsValue) -> Result<JsValue, JsValue> {
         let outer = CURRENT.replace(number);
         let waker = Arc::new(TaskWaker(number)).into();
@@ -102,7 +103,7 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// Waits for what comes of an effect.
+/// Awaits the outcome of an effect.
 pub(crate) async fn outcome_of(effect: Effect) -> Outcome {
     let running = CancelOnDrop(effect);
     poll_fn(|_| match running.0.poll(CURRENT.get()) {

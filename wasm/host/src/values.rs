@@ -1,4 +1,4 @@
-//! Converts errors and values for JavaScript, and values from it.
+//! Converts errors and values between Rust and JavaScript.
 
 use std::mem;
 
@@ -13,7 +13,7 @@ extern "C" {
     /// The fields of a `BaokitError` that JavaScript can throw now or later.
     pub type ErrorTemplate;
 
-    /// Takes the fields of the error's code from the caller.
+    /// Creates a template. The caller supplies the code's family, status and advice.
     #[wasm_bindgen(constructor)]
     #[allow(clippy::too_many_arguments)]
     pub fn new(
@@ -62,7 +62,7 @@ impl Header {
     }
 }
 
-/// Converts core's error into the one that JavaScript throws.
+/// Converts core's error into a `BaokitError`.
 pub fn js_error(error: Error) -> JsValue {
     error_template(&error).create()
 }
@@ -87,10 +87,10 @@ pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
 pub fn parse_value(json: String) -> Result<SecretValue, JsValue> {
     let json = Zeroizing::new(json);
     from_json(json.as_bytes())
-        .map_err(|_| js_error(Error::new(Code::InvalidValue).because("it has a lone surrogate or too many levels")))
+        .map_err(|_| js_error(Error::new(Code::InvalidValue).because("it has a lone surrogate or is nested too deeply")))
 }
 
-/// Converts a JSON value into one of JavaScript.
+/// Converts a JSON value into a JavaScript value.
 pub fn to_js(value: &Value) -> Result<JsValue, JsValue> {
     match value {
         Value::String(text) => Ok(text.as_str().into()),
@@ -98,14 +98,14 @@ pub fn to_js(value: &Value) -> Result<JsValue, JsValue> {
     }
 }
 
-/// The JSON text of a value.
+/// Serializes a value as JSON.
 pub fn to_json(value: &impl Serialize) -> Result<String, JsValue> {
     // Core's writer leaves no unwiped copy behind.
     let mut json = baokit_core::to_json(value).map_err(js_error)?;
     String::from_utf8(mem::take(&mut *json)).map_err(|_| js_error(Error::new(Code::Internal)))
 }
 
-/// Pairs of name and value, from a list where they alternate.
-pub fn pairs(texts: &[String]) -> impl Iterator<Item = (&str, &str)> {
-    texts.chunks_exact(2).filter_map(|pair| if let [name, value] = pair { Some((&**name, &**value)) } else { None })
+/// Splits a list of alternating names and values into pairs.
+pub fn pairs(items: &[String]) -> impl Iterator<Item = (&str, &str)> {
+    items.chunks_exact(2).filter_map(|pair| if let [name, value] = pair { Some((&**name, &**value)) } else { None })
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The command `baokit`: a first try, and a server to try programs on.
+// The `baokit` command: a quickstart, and a dev server to test applications against.
 
 import { Buffer } from "node:buffer";
 import { spawn } from "node:child_process";
@@ -11,10 +11,10 @@ import { DevServer } from "baokit/testing";
 
 const SECRET = "openbao+kv2://secret/baokit/quickstart";
 const HELP = `usage: baokit quickstart              writes, reads and rotates ${SECRET}
-                                       on the server that OPENBAO_URL names, or on one in memory
-       baokit dev-server [COMMAND...]  serves an OpenBao-compatible server in memory on 127.0.0.1:8200 until you stop
-                                       it; with a command, on any port, until that ends. The command gets OPENBAO_URL,
-                                       OPENBAO_TOKEN and TENANT_ALLOWED_MOUNTS`;
+                                       on the server at OPENBAO_URL, or on an in-memory server if that is unset
+       baokit dev-server [COMMAND...]  runs an in-memory OpenBao-compatible server on 127.0.0.1:8200 until you stop it.
+                                       With COMMAND, uses a free port and stops when the command exits. The command gets
+                                       OPENBAO_URL, OPENBAO_TOKEN and TENANT_ALLOWED_MOUNTS`;
 
 async function quickstart() {
   const client = connect();
@@ -29,7 +29,7 @@ async function quickstart() {
   client.close();
 }
 
-/** A client for the server that the environment names, else for a new one in memory. */
+/** Returns a client for the server in the environment, or for a new in-memory server if none is configured. */
 function connect() {
   const options = { allowedMounts: ["secret"], timeout: 5 };
   try {
@@ -40,7 +40,7 @@ function connect() {
     const isUnset = error instanceof BaokitError && error.code === "MISSING_SETTING" && error.subject === "OPENBAO_URL";
     if (!isUnset) throw error;
     const { env, fetch } = new DevServer();
-    show("connect", "a server in memory");
+    show("connect", "an in-memory server");
     return Client.fromEnv(env, { ...options, fetch });
   }
 }
@@ -53,9 +53,9 @@ function show(name, value) {
 /** @param {string[]} command */
 async function devServer(command) {
   const model = new DevServer();
-  // Who hangs up, or sends what `fetch` can't, ends no more than the own request.
+  // A client that disconnects, or sends something that `fetch` rejects, fails only its own request.
   const server = createServer((/** @type {any} */ request, /** @type {any} */ response) => {
-    answer(model, request, response).catch(() => response.destroy());
+    forward(model, request, response).catch(() => response.destroy());
   });
   server.listen(command.length > 0 ? 0 : 8200, "127.0.0.1");
   await once(server, "listening");
@@ -64,9 +64,9 @@ async function devServer(command) {
     console.log(`listening on ${url}; the token is ${model.rootToken}`);
     return;
   }
-  const [program, ...words] = command;
-  const child = spawn(program, words, { env: { ...process.env, ...model.env, OPENBAO_URL: url }, stdio: "inherit" });
-  // The command ends first; a terminal tells both of them.
+  const [program, ...args] = command;
+  const child = spawn(program, args, { env: { ...process.env, ...model.env, OPENBAO_URL: url }, stdio: "inherit" });
+  // Outlive the child. Don't forward SIGINT: the terminal sends it to both processes.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => signal === "SIGTERM" && child.kill(signal));
   try {
     const [status] = await once(child, "exit");
@@ -77,27 +77,27 @@ async function devServer(command) {
 }
 
 /** @param {DevServer} model @param {any} request @param {any} response */
-async function answer(model, request, response) {
+async function forward(model, request, response) {
   const chunks = [];
   for await (const chunk of request) chunks.push(chunk);
   const { method, url, headers } = request;
-  // OpenBao ignores the body of a GET, and `fetch` refuses it.
+  // OpenBao ignores the body of a GET, and `fetch` rejects it.
   const body = chunks.length > 0 && !["GET", "HEAD"].includes(method) ? Buffer.concat(chunks) : undefined;
-  const answered = await model.fetch(`http://127.0.0.1${url}`, { method, headers, body });
-  response.writeHead(answered.status, Object.fromEntries(answered.headers));
-  response.end(Buffer.from(await answered.arrayBuffer()));
+  const reply = await model.fetch(`http://127.0.0.1${url}`, { method, headers, body });
+  response.writeHead(reply.status, Object.fromEntries(reply.headers));
+  response.end(Buffer.from(await reply.arrayBuffer()));
 }
 
-const [name, ...words] = process.argv.slice(2);
+const [name, ...args] = process.argv.slice(2);
 try {
-  if (name === "quickstart" && words.length === 0) await quickstart();
-  else if (name === "dev-server") await devServer(words);
+  if (name === "quickstart" && args.length === 0) await quickstart();
+  else if (name === "dev-server") await devServer(args);
   else {
     console.log(HELP);
     process.exitCode = ["-h", "--help"].includes(name) ? 0 : 2;
   }
 } catch (error) {
-  // Other errors than those of baokit and of the system are bugs.
+  // Anything other than a baokit or system error is a bug.
   if (!(error instanceof Error && (error instanceof BaokitError || "syscall" in error))) throw error;
   console.error(`baokit: ${error.message}`);
   process.exitCode = 1;

@@ -1,4 +1,4 @@
-// The entry for browsers, Deno, Bun and bundlers: the module is part of the code, so that no tool can lose it.
+// The entry point for browsers, Deno, Bun and bundlers. The module is embedded, so that no bundler can drop it.
 
 import encoded from "../wasm/baokit_base64.js";
 import { initSync } from "../wasm/baokit.js";

@@ -1,5 +1,5 @@
-// The entry for Node. It serves `import` and `require`, so that an application has one copy. The module is embedded, because
-// a bundler with custom conditions selects this entry too, and would leave a separate file behind.
+// The entry point for Node. It serves `import` and `require`, so that an application has one copy. The module is embedded,
+// because a bundler with custom conditions selects this entry point too, and would leave a separate file behind.
 
 const { initSync } = require("../cjs/wasm/baokit.js");
 

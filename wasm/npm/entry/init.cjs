@@ -1,4 +1,4 @@
-// The same for `require`.
+// The CommonJS version of init.js.
 
 const { initSync } = require("../cjs/wasm/baokit.js");
 

@@ -1,4 +1,4 @@
-// The entry without a module, for tools that can't use the others: the program brings it.
+// The entry point for tools that can't use the others: the application supplies the WebAssembly module.
 
 import { initSync } from "../wasm/baokit.js";
 

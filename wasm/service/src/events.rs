@@ -1,4 +1,4 @@
-//! The audit's events as a stream.
+//! Streams audit events.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -9,10 +9,10 @@ use baokit_service::audit::{Delivery, Subscription};
 use baokit_wasm_host::{FetchHost, Promise, start};
 use wasm_bindgen::prelude::*;
 
-/// The stream has something this often, since proxies and browsers close a silent one.
+/// The keep-alive interval. Proxies and browsers close an idle stream.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
-/// How often it is looked for events where one request can't wake another.
-const PAUSE: Duration = Duration::from_millis(500);
+/// The polling interval in runtimes where one request can't wake another.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A stream of server-sent events.
 #[wasm_bindgen]
@@ -21,7 +21,7 @@ pub struct Events(Rc<RefCell<Option<State>>>);
 struct State {
     host: FetchHost,
     subscription: Subscription,
-    /// When the caller has to be checked again, on the monotonic clock; none before the first part.
+    /// When the stream closes so that the caller is authorized again, in monotonic time. `None` before the first chunk.
     end: Option<Duration>,
 }
 
@@ -33,7 +33,7 @@ impl Events {
 
 #[wasm_bindgen]
 impl Events {
-    /// The next part, or undefined at the end.
+    /// Returns the next chunk, or undefined at the end of the stream.
     pub fn next(&self) -> Promise {
         let state = self.0.clone();
         let work = async move {
@@ -58,7 +58,7 @@ impl State {
             return None;
         }
         let event = within(&self.host, left.min(KEEP_ALIVE), event(&self.host, &mut self.subscription)).await;
-        // A comment, which every reader of such streams passes over.
+        // On timeout, send an SSE comment, which clients ignore.
         Some(event.map_or_else(|| ":\n\n".to_owned(), |event| event.to_server_sent_event()))
     }
 }
@@ -68,7 +68,7 @@ async fn event(host: &FetchHost, subscription: &mut Subscription) -> Delivery {
         if let Some(event) = subscription.try_next() {
             return event;
         }
-        host.sleep(PAUSE).await;
+        host.sleep(POLL_INTERVAL).await;
     }
     subscription.next().await
 }

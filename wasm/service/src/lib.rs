@@ -1,6 +1,6 @@
-//! The Secrets API for JavaScript: the checks and end points of `baokit-service` over the platform's `fetch`.
+//! The Secrets API for JavaScript: the checks and endpoints of `baokit-service` over the platform's `fetch`.
 //!
-//! `npm/service.js` turns requests and answers of the platform into those of this module. Nothing is decided there.
+//! `npm/service.js` only converts between the platform's requests and responses and this module's.
 
 mod events;
 mod settings;
@@ -23,17 +23,17 @@ use crate::signatures::WebCrypto;
 
 #[wasm_bindgen]
 extern "C" {
-    /// What `npm/service.js` does with the module's results.
+    /// Callbacks that `npm/service.js` provides.
     #[derive(Clone)]
     pub type Platform;
 
     /// Creates a `Response`.
     #[wasm_bindgen(method)]
     fn answer(this: &Platform, status: u16, headers: Vec<Header>, body: &[u8]) -> JsValue;
-    /// Makes an answer whose body is a stream.
+    /// Creates a `Response` with a streaming body.
     #[wasm_bindgen(method)]
     fn stream(this: &Platform, status: u16, headers: Vec<Header>, events: Events) -> JsValue;
-    /// Makes a function that returns `true` if the key signed the message.
+    /// Creates a function that returns `true` if the signature is valid.
     #[wasm_bindgen(method)]
     fn verifier(this: &Platform, key: &str, algorithm: &str, message: &[u8], signature: &[u8]) -> JsValue;
     /// Records an audit event.
@@ -51,7 +51,7 @@ pub struct Service {
 
 #[wasm_bindgen]
 impl Service {
-    /// With these settings. `names` are all variables of `env`. `token` is a function that returns OpenBao's token, or undefined.
+    /// Creates the service. `names` lists all variables in `env`. `token` returns the OpenBao token, or is undefined.
     #[wasm_bindgen(constructor)]
     pub fn new(
         env: &Lookup,
@@ -68,7 +68,7 @@ impl Service {
         for warning in warnings.chain(enforced.warnings().into_iter().map(str::to_owned)) {
             warn(&warning);
         }
-        let client = Arc::new(Client::new(host.clone().connecting(&client)?, client));
+        let client = Arc::new(Client::new(host.clone().with_connection_settings(&client)?, client));
         let shared = env.text("SECRETS_STORE")?;
         let store = AnyStore::from_lookup(&client, |_| shared.clone()).map_err(js_error)?;
         let is_open = !enforced.require_auth;
@@ -83,8 +83,7 @@ impl Service {
         Ok(Self { api: if is_open { api.only_local() } else { api }, host, platform })
     }
 
-    /// Answers a request. `path` and `query` are escaped; `peer` is the address of the
-    /// other end, if it is known.
+    /// Handles a request. `path` and `query` are percent-encoded. `peer` is the remote address, if it is known.
     pub fn handle(
         &self,
         method: String,
@@ -99,14 +98,14 @@ impl Service {
         let work = async move {
             let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, &query);
-            (request.headers, request.peer) = (each(&headers), peer.and_then(|peer| peer.parse().ok()));
+            (request.headers, request.peer) = (split_headers(&headers), peer.and_then(|peer| peer.parse().ok()));
             request.body = body;
-            Ok(show(&platform, api.handle(request).await, host))
+            Ok(to_js_response(&platform, api.handle(request).await, host))
         };
         Ok(start(work, JsValue::UNDEFINED, self.host.token_function()))
     }
 
-    /// Reads a secret for the sender of a request that came to an end point of the program itself.
+    /// Reads a secret on behalf of the sender of a request to one of the application's own endpoints.
     pub fn read(
         &self,
         uri: String,
@@ -119,40 +118,40 @@ impl Service {
         let work = async move {
             let headers: Vec<_> = headers.into_iter().map(Header::into_parts).collect();
             let mut request = api::Request::new(&method, &path, "");
-            (request.headers, request.peer) = (each(&headers), peer.and_then(|peer| peer.parse().ok()));
+            (request.headers, request.peer) = (split_headers(&headers), peer.and_then(|peer| peer.parse().ok()));
             match api.run(request, &uri, Operation::Read).await {
                 Ok(Outcome::Value(found)) => secret_value(Ok(found.value)),
                 Ok(_) => Ok(JsValue::UNDEFINED),
-                Err(error) => Err(thrown(&error)),
+                Err(error) => Err(to_js_error(&error)),
             }
         };
         Ok(start(work, JsValue::UNDEFINED, self.host.token_function()))
     }
 
-    /// The answer to a request from this origin whose body is too long.
+    /// Returns the response to a request from `origin` whose body is too large.
     #[wasm_bindgen(js_name = tooLarge)]
     #[must_use]
     pub fn too_large(&self, origin: Option<String>) -> JsValue {
         let answer = self.api.share(origin.as_deref(), self.api.turn_away(Code::BodyTooLarge));
-        show(&self.platform, answer, self.host.clone())
+        to_js_response(&self.platform, answer, self.host.clone())
     }
 }
 
-/// The most bytes that a request's body may have.
+/// Returns the maximum size of a request body, in bytes.
 #[wasm_bindgen(js_name = longestBody)]
 #[must_use]
 pub fn longest_body() -> usize {
     api::Request::MAX_BODY
 }
 
-/// The headers, without those that aren't ASCII: the API needs none. The platform has joined headers of one name.
-fn each(headers: &[(String, String)]) -> Vec<(&str, &str)> {
+/// Splits repeated headers, which the platform has joined. Drops non-ASCII headers, which the API doesn't need.
+fn split_headers(headers: &[(String, String)]) -> Vec<(&str, &str)> {
     let headers = headers.iter().filter(|(_, value)| value.is_ascii());
     headers.flat_map(|(name, values)| values.split(", ").map(move |value| (name.as_str(), value))).collect()
 }
 
-/// The error that JavaScript throws. Those of checks have codes that the client's table doesn't know.
-fn thrown(error: &Error) -> JsValue {
+/// Converts a service error into a `BaokitError`. Enforcement errors have codes that aren't in core's table.
+fn to_js_error(error: &Error) -> JsValue {
     if let Some(error) = error.core() {
         return js_error(error.clone());
     }
@@ -162,7 +161,7 @@ fn thrown(error: &Error) -> JsValue {
     ErrorTemplate::new(&text, name, family, status, status == 503, advice, None, None, 0, JsValue::UNDEFINED).create()
 }
 
-fn show(platform: &Platform, response: api::Response, host: FetchHost) -> JsValue {
+fn to_js_response(platform: &Platform, response: api::Response, host: FetchHost) -> JsValue {
     if let Some(error) = response.failure.filter(|error| error.code().status() >= 500) {
         warn(&format!("a request failed: {}", error.without_path()));
     }

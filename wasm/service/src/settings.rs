@@ -1,4 +1,4 @@
-//! The settings of policy enforcement, as far as they can hold where JavaScript runs.
+//! Reads the enforcement settings, and rejects those that JavaScript runtimes can't support.
 
 use std::cell::Cell;
 
@@ -9,7 +9,7 @@ use baokit_wasm_host::{Lookup, js_error};
 use serde_json::Value;
 use wasm_bindgen::JsValue;
 
-/// Reads the settings. What the environment throws reaches the caller.
+/// Reads the settings. Exceptions from `env` propagate to the caller.
 pub fn read(env: &Lookup) -> Result<Settings, JsValue> {
     let failure = Cell::new(None);
     let lookup = |key: &str| {
@@ -28,23 +28,23 @@ pub fn read(env: &Lookup) -> Result<Settings, JsValue> {
     settings.map_err(js_error)
 }
 
-/// The rules of `SECRETS_POLICY`.
+/// Parses the rules in `SECRETS_POLICY`.
 pub fn rules(settings: &Settings) -> baokit_core::Result<Option<Value>> {
     let read = |text: &String| serde_json::from_slice(text.as_bytes());
     settings.policy.as_ref().map(read).transpose().map_err(|_| {
-        let reason = "there are no files here: write the rules themselves into it, as JSON";
+        let reason = "files are not supported in JavaScript: set it to the rules themselves, as JSON";
         Error::new(Code::InvalidSetting).about("SECRETS_POLICY").because(reason)
     })
 }
 
 fn check(settings: &Settings, is_open_on_purpose: bool) -> baokit_core::Result<()> {
-    const FILES: &str = "there are no files here: remove this setting";
+    const FILES: &str = "files are not supported in JavaScript: remove this setting";
     let refuse = |code, key: &'static str, reason| Err(Error::new(code).about(key).because(reason));
     let is_open = settings.is_development() && is_open_on_purpose;
     if !(settings.require_auth || is_open) {
-        // Everybody can reach a Worker, wherever it listens.
-        let reason = "without it, everybody who reaches this program could read and change all secrets: set it to true, or \
-                      ENVIRONMENT=dev to serve requests to localhost";
+        // A Worker is publicly reachable, regardless of the address it listens on.
+        let reason = "without it, anyone who can reach this service could read and change all secrets: set it to \
+                      true, or set ENVIRONMENT=dev to serve requests to localhost";
         return refuse(Code::MissingSetting, "SECRETS_API_REQUIRE_AUTH", reason);
     }
     if settings.yaml_file.is_some() {

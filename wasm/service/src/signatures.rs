@@ -1,4 +1,4 @@
-//! Signatures of tokens and proofs, which the platform's own cryptography checks.
+//! Verifies the signatures of tokens and DPoP proofs with WebCrypto.
 
 use baokit_service::bearer::Signatures;
 use baokit_service::shared::BoxFuture;
@@ -6,7 +6,7 @@ use baokit_wasm_host::call;
 
 use crate::Platform;
 
-/// The platform's cryptography.
+/// A signature verifier backed by the platform's WebCrypto.
 pub struct WebCrypto(pub Platform);
 
 impl Signatures for WebCrypto {

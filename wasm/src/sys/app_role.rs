@@ -1,15 +1,15 @@
-//! AppRole: its roles, their role ids, and the secret ids that are given out.
+//! Manages AppRole roles, role IDs and secret IDs.
 
 use baokit_core::sys::AppRole as CoreAppRole;
 use baokit_wasm_host::{FetchHost, Promise, js_error};
 use wasm_bindgen::prelude::*;
 
 use super::Handle;
-use super::shapes::{Number, RoleFields, period};
-use crate::results::answer;
+use super::shapes::{Number, RoleFields, parse_duration};
+use crate::results::js_result;
 use crate::shapes::{CallOptions, Text};
 
-/// The operations on AppRole at one mount.
+/// The AppRole operations for one mount.
 #[wasm_bindgen]
 pub struct AppRole(pub(super) Handle);
 
@@ -32,69 +32,69 @@ impl AppRole {
     /// Lists the names of the roles.
     #[wasm_bindgen(unchecked_return_type = "Promise<string[]>")]
     pub fn roles(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |app_role| answer(app_role.roles().await))
+        self.run(options, async move |app_role| js_result(app_role.roles().await))
     }
 
     /// Reads a role.
     #[wasm_bindgen(unchecked_return_type = "Promise<Role>")]
     pub fn role(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| answer(app_role.role(&name).await))
+        self.run(options, async move |app_role| js_result(app_role.role(&name).await))
     }
 
-    /// Creates or changes a role. Its role id and existing secret ids stay valid.
+    /// Creates or updates a role. Its role ID and existing secret IDs stay valid.
     #[wasm_bindgen(js_name = putRole, unchecked_return_type = "Promise<void>")]
     pub fn put_role(&self, name: &Text, role: &RoleFields, options: Option<CallOptions>) -> Promise {
         let (name, role) = (name.text("name")?, role.read()?);
-        self.run(options, async move |app_role| answer(app_role.put_role(&name, &role).await))
+        self.run(options, async move |app_role| js_result(app_role.put_role(&name, &role).await))
     }
 
-    /// Deletes a role with its secret ids.
+    /// Deletes a role and its secret IDs.
     #[wasm_bindgen(js_name = deleteRole, unchecked_return_type = "Promise<void>")]
     pub fn delete_role(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| answer(app_role.delete_role(&name).await))
+        self.run(options, async move |app_role| js_result(app_role.delete_role(&name).await))
     }
 
-    /// Reads a role's id.
+    /// Reads a role's ID.
     #[wasm_bindgen(js_name = roleId, unchecked_return_type = "Promise<SecretValue>")]
     pub fn role_id(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| answer(app_role.role_id(&name).await))
+        self.run(options, async move |app_role| js_result(app_role.role_id(&name).await))
     }
 
-    /// Creates a secret id.
+    /// Creates a secret ID.
     #[wasm_bindgen(js_name = secretId, unchecked_return_type = "Promise<SecretId>")]
     pub fn secret_id(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| answer(app_role.secret_id(&name).await))
+        self.run(options, async move |app_role| js_result(app_role.secret_id(&name).await))
     }
 
-    /// Creates a secret id and wraps it for `ttl` seconds, so that it can be passed on to the program that unwraps it.
+    /// Creates a secret ID and wraps it for `ttl` seconds, for delivery to the application that unwraps it.
     #[wasm_bindgen(js_name = wrappedSecretId, unchecked_return_type = "Promise<Wrapped>")]
     pub fn wrapped_secret_id(&self, name: &Text, ttl: &Number, options: Option<CallOptions>) -> Promise {
-        let (name, ttl) = (name.text("name")?, period(ttl, "ttl")?);
-        self.run(options, async move |app_role| answer(app_role.wrapped_secret_id(&name, ttl).await))
+        let (name, ttl) = (name.text("name")?, parse_duration(ttl, "ttl")?);
+        self.run(options, async move |app_role| js_result(app_role.wrapped_secret_id(&name, ttl).await))
     }
 
-    /// Lists the accessors of a role's secret ids.
+    /// Lists the accessors of a role's secret IDs.
     #[wasm_bindgen(js_name = secretIdAccessors, unchecked_return_type = "Promise<string[]>")]
     pub fn secret_id_accessors(&self, name: &Text, options: Option<CallOptions>) -> Promise {
         let name = name.text("name")?;
-        self.run(options, async move |app_role| answer(app_role.secret_id_accessors(&name).await))
+        self.run(options, async move |app_role| js_result(app_role.secret_id_accessors(&name).await))
     }
 
-    /// Reads how long a secret id is valid, by its accessor.
+    /// Looks up the expiry of a secret ID by its accessor.
     #[wasm_bindgen(js_name = secretIdInfo, unchecked_return_type = "Promise<SecretIdInfo>")]
     pub fn secret_id_info(&self, name: &Text, accessor: &Text, options: Option<CallOptions>) -> Promise {
         let (name, accessor) = (name.text("name")?, accessor.text("accessor")?);
-        self.run(options, async move |app_role| answer(app_role.secret_id_info(&name, &accessor).await))
+        self.run(options, async move |app_role| js_result(app_role.secret_id_info(&name, &accessor).await))
     }
 
-    /// Destroys a secret id, by its accessor.
+    /// Destroys a secret ID by its accessor.
     #[wasm_bindgen(js_name = destroySecretId, unchecked_return_type = "Promise<void>")]
     pub fn destroy_secret_id(&self, name: &Text, accessor: &Text, options: Option<CallOptions>) -> Promise {
         let (name, accessor) = (name.text("name")?, accessor.text("accessor")?);
-        self.run(options, async move |app_role| answer(app_role.destroy_secret_id(&name, &accessor).await))
+        self.run(options, async move |app_role| js_result(app_role.destroy_secret_id(&name, &accessor).await))
     }
 }

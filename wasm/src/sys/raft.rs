@@ -1,4 +1,4 @@
-//! The Raft cluster as an operator sees it: members, autopilot, snapshots.
+//! Manages the Raft cluster: members, autopilot and snapshots.
 
 use std::io::Cursor;
 
@@ -7,11 +7,11 @@ use baokit_wasm_host::{FetchHost, Promise, js_error};
 use wasm_bindgen::prelude::*;
 
 use super::Handle;
-use super::shapes::{AutopilotFields, JoinOptions, Snapshot, bytes, copied, joining};
-use crate::results::answer;
+use super::shapes::{AutopilotFields, JoinOptions, Snapshot, bytes, copied, join_request};
+use crate::results::js_result;
 use crate::shapes::{CallOptions, Text};
 
-/// The operations on the Raft cluster.
+/// The Raft operations.
 #[wasm_bindgen]
 pub struct Raft(pub(super) Handle);
 
@@ -31,54 +31,54 @@ impl Raft {
 
 #[wasm_bindgen]
 impl Raft {
-    /// Joins one node to a cluster, through any node of that cluster, whose address is `leader`. `caPem` is the authority that
-    /// signed its certificate. With `retry`, the node tries until it has joined.
+    /// Joins a node to a cluster. `leader` is the address of any node in that cluster, and `caPem` is the CA that
+    /// signed its certificate. With `retry`, the node retries until it has joined.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn join(&self, leader: &Text, options: Option<JoinOptions>) -> Promise {
-        let join = joining(leader, options.as_deref())?;
-        self.run(options, async move |raft| answer(raft.join(join).await))
+        let join = join_request(leader, options.as_deref())?;
+        self.run(options, async move |raft| js_result(raft.join(join).await))
     }
 
     /// Lists the members of the cluster.
     #[wasm_bindgen(unchecked_return_type = "Promise<RaftConfiguration>")]
     pub fn configuration(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |raft| answer(raft.configuration().await))
+        self.run(options, async move |raft| js_result(raft.configuration().await))
     }
 
-    /// Removes a member by its id. A missing member is no error. Stop the node first.
+    /// Removes a member by its ID. Stop the node first. Succeeds if the member doesn't exist.
     #[wasm_bindgen(js_name = removePeer, unchecked_return_type = "Promise<void>")]
     pub fn remove_peer(&self, id: &Text, options: Option<CallOptions>) -> Promise {
         let id = id.text("id")?;
-        self.run(options, async move |raft| answer(raft.remove_peer(&id).await))
+        self.run(options, async move |raft| js_result(raft.remove_peer(&id).await))
     }
 
-    /// Allows a member to vote.
+    /// Promotes a member to a voter.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn promote(&self, id: &Text, options: Option<CallOptions>) -> Promise {
         let id = id.text("id")?;
-        self.run(options, async move |raft| answer(raft.promote(&id).await))
+        self.run(options, async move |raft| js_result(raft.promote(&id).await))
     }
 
-    /// Takes a member's vote away.
+    /// Demotes a member to a non-voter.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn demote(&self, id: &Text, options: Option<CallOptions>) -> Promise {
         let id = id.text("id")?;
-        self.run(options, async move |raft| answer(raft.demote(&id).await))
+        self.run(options, async move |raft| js_result(raft.demote(&id).await))
     }
 
     /// Reads the state of the cluster, as autopilot sees it.
     #[wasm_bindgen(js_name = autopilotState, unchecked_return_type = "Promise<AutopilotState>")]
     pub fn autopilot_state(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |raft| answer(raft.autopilot_state().await))
+        self.run(options, async move |raft| js_result(raft.autopilot_state().await))
     }
 
-    /// Reads the settings of autopilot.
+    /// Reads the autopilot configuration.
     #[wasm_bindgen(js_name = autopilotConfiguration, unchecked_return_type = "Promise<AutopilotConfiguration>")]
     pub fn autopilot_configuration(&self, options: Option<CallOptions>) -> Promise {
-        self.run(options, async move |raft| answer(raft.autopilot_configuration().await))
+        self.run(options, async move |raft| js_result(raft.autopilot_configuration().await))
     }
 
-    /// Writes the settings of autopilot. Read them first, and change some of them.
+    /// Writes the whole autopilot configuration. Pass a modified result of `autopilotConfiguration`.
     #[wasm_bindgen(js_name = setAutopilotConfiguration, unchecked_return_type = "Promise<void>")]
     pub fn set_autopilot_configuration(
         &self,
@@ -86,7 +86,7 @@ impl Raft {
         options: Option<CallOptions>,
     ) -> Promise {
         let configuration = configuration.read()?;
-        self.run(options, async move |raft| answer(raft.set_autopilot_configuration(&configuration).await))
+        self.run(options, async move |raft| js_result(raft.set_autopilot_configuration(&configuration).await))
     }
 
     /// Returns a snapshot of the cluster's whole storage, encrypted with the key that the unseal key protects.
@@ -98,17 +98,18 @@ impl Raft {
         })
     }
 
-    /// Replaces the cluster's whole storage by one of its snapshots. Later writes are lost.
+    /// Restores the cluster's whole storage from one of its own snapshots. Writes since the snapshot are lost.
     #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
     pub fn restore(&self, snapshot: &Snapshot, options: Option<CallOptions>) -> Promise {
         let snapshot = Cursor::new(bytes(snapshot)?);
-        self.run(options, async move |raft| answer(raft.restore(snapshot).await))
+        self.run(options, async move |raft| js_result(raft.restore(snapshot).await))
     }
 
-    /// Replaces the cluster's whole storage by a snapshot of another cluster, whose unseal key is valid from then on.
+    /// Restores the cluster's whole storage from another cluster's snapshot. That cluster's unseal key applies
+    /// afterwards.
     #[wasm_bindgen(js_name = restoreForce, unchecked_return_type = "Promise<void>")]
     pub fn restore_force(&self, snapshot: &Snapshot, options: Option<CallOptions>) -> Promise {
         let snapshot = Cursor::new(bytes(snapshot)?);
-        self.run(options, async move |raft| answer(raft.restore_force(snapshot).await))
+        self.run(options, async move |raft| js_result(raft.restore_force(snapshot).await))
     }
 }

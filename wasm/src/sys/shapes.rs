@@ -1,4 +1,4 @@
-//! Arguments of the operations for operators, by their types in TypeScript.
+//! The TypeScript types and conversions of the operator API's arguments.
 
 use std::time::Duration;
 
@@ -62,7 +62,7 @@ impl AutopilotFields {
             fields.insert(name.to_owned(), value.clone());
             Some(())
         })?;
-        let reason = "change what autopilotConfiguration() returns: a field is missing or has a wrong type";
+        let reason = "a field is missing or has the wrong type: pass a modified result of autopilotConfiguration()";
         let refused = |_| js_error(Error::new(Code::InvalidValue).about("configuration").because(reason));
         serde_json::from_value(Value::Object(fields)).map_err(refused)
     }
@@ -90,18 +90,18 @@ impl RoleFields {
     }
 }
 
-/// A number of shares.
-pub fn small(value: &JsValue, name: &'static str) -> Result<u8, JsValue> {
+/// Converts a number of key shares.
+pub fn share_count(value: &JsValue, name: &'static str) -> Result<u8, JsValue> {
     let refused = |_| js_error(Error::new(Code::InvalidValue).about(name).because("it must be at most 255"));
     u8::try_from(count(value, name)?).map_err(refused)
 }
 
-pub fn period(value: &JsValue, name: &str) -> Result<Duration, JsValue> {
+pub fn parse_duration(value: &JsValue, name: &str) -> Result<Duration, JsValue> {
     Ok(Duration::try_from_secs_f64(seconds(value, name)?).unwrap_or(Duration::MAX))
 }
 
-/// What to mount.
-pub fn mounted(kind: &Text, options: Option<&MountOptions>) -> Result<MountConfig, JsValue> {
+/// Builds the configuration of a new mount.
+pub fn mount_config(kind: &Text, options: Option<&MountOptions>) -> Result<MountConfig, JsValue> {
     let mut config = MountConfig::new(kind.text("kind")?);
     if let Some(options) = options {
         config = config.description(word(Some(options), "description")?.unwrap_or_default());
@@ -112,8 +112,8 @@ pub fn mounted(kind: &Text, options: Option<&MountOptions>) -> Result<MountConfi
     Ok(config)
 }
 
-/// How a node is to join.
-pub fn joining(leader: &Text, options: Option<&JsValue>) -> Result<Join, JsValue> {
+/// Builds a Raft join request.
+pub fn join_request(leader: &Text, options: Option<&JsValue>) -> Result<Join, JsValue> {
     let join = Join::to(leader.text("leader")?);
     let join = if let Some(pem) = word(options, "caPem")? { join.ca_pem(pem) } else { join };
     let join = if flag(options, "nonVoter")? { join.non_voter() } else { join };

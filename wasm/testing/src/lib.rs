@@ -1,7 +1,6 @@
-//! The dev server for JavaScript: the pure model, to be put behind a `fetch` function.
+//! The dev server for JavaScript: the sans-IO model, which is served through a `fetch` function.
 //!
-//! A module of its own, so that the main one carries none of it. `npm/testing.js` makes the
-//! `DevServer` of it that users see.
+//! It is a separate module to keep it out of the main one. `npm/testing.js` wraps it in the public `DevServer` class.
 
 use std::time::Duration;
 
@@ -25,14 +24,14 @@ pub struct RawServer(Model);
 
 #[wasm_bindgen]
 impl RawServer {
-    /// A fresh server; the seed decides its ids.
+    /// Creates a server. `seed` determines the IDs that it generates.
     #[wasm_bindgen(constructor)]
     #[must_use]
     pub fn new(seed: u32, root_token: &str) -> Self {
         Self(Model::new(seed.into(), root_token))
     }
 
-    /// Answers a request. `now` is the time since 1970.
+    /// Handles a request. `now_milliseconds` is the Unix time.
     pub fn handle(
         &mut self,
         now_milliseconds: f64,
@@ -47,23 +46,23 @@ impl RawServer {
         RawResponse(self.0.handle(now, &request))
     }
 
-    /// All but the status end points answers 503 from now on.
+    /// Seals the server: all but the status endpoints respond with 503.
     pub fn seal(&mut self) {
         self.0.seal();
     }
 
-    /// Opens the server again.
+    /// Unseals the server.
     pub fn unseal(&mut self) {
         self.0.unseal();
     }
 
-    /// Forgets a token.
+    /// Revokes a token.
     pub fn revoke(&mut self, token: &str) {
         self.0.revoke(token);
     }
 }
 
-/// An answer.
+/// An HTTP response.
 #[wasm_bindgen]
 pub struct RawResponse(Response);
 

@@ -1,5 +1,5 @@
 import { scenario } from "./scenario.mjs";
 import servers from "./settings.mjs";
 
-/** What a runtime reports: `ok`, or what went wrong. */
+/** Runs the scenario, and returns `ok` or the error. */
 export const answer = () => scenario(servers).then(() => "ok", (error) => `${error.code ?? ""} ${error.stack}`);

@@ -1,13 +1,13 @@
-// What every runtime does with the package: log in, write, read, rotate, list, watch, be refused, and go on when a node fails. Then
-// the same client rotates over the Secrets API, with a token that is bound to a key of the runtime's.
+// The scenario that every runtime runs: login, write, read, rotate, list, watch, denied access and failover. It then rotates
+// through the Secrets API, with a token bound to a key that the runtime generated.
 
 import { Client } from "baokit";
 import { Client as ApiClient } from "baokit/api";
 
 /**
- * Throws where something else comes out than must.
+ * Throws if any result is unexpected.
  * @param {{ url: string, failing: string, api: string, tokens: string, roleId: string, secretId: string }} servers `failing` is a node
- *   of the same cluster that breaks off each request for a secret named `failover`. `tokens` answers a public key with an access token.
+ *   of the same cluster that drops each read of a secret named `failover`. `tokens` issues an access token for a public key.
  */
 export async function scenario({ url, failing, api, tokens, roleId, secretId }) {
   const options = { roleId, secretId, allowedMounts: ["secret"] };
