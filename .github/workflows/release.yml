@@ -1,4 +1,4 @@
-# Builds the packages of a release, and attests where they were built. It publishes nothing: the packages are artifacts of the run.
+# Builds the release packages and attests their provenance. Publishes nothing: the packages are artifacts of the run.
 name: release
 on:
   push:
@@ -8,7 +8,7 @@ on:
 permissions: {}
 
 jobs:
-  # What Linux can't build. tests/run release takes the libraries into the jar.
+  # Builds what Linux can't. `tests/run release` adds these libraries to the jar.
   other-systems:
     strategy:
       matrix:
@@ -21,7 +21,7 @@ jobs:
       contents: read
     env:
       MACOSX_DEPLOYMENT_TARGET: "11.0"
-      # The cryptography's assembler comes compiled, since Windows has none.
+      # The Windows runner has no NASM for aws-lc's assembly.
       AWS_LC_SYS_PREBUILT_NASM: "1"
     defaults:
       run:
@@ -71,7 +71,7 @@ jobs:
           path: target/packages
           if-no-files-found: error
 
-  # Alone, so that nothing that builds can sign.
+  # A separate job, so that build steps have no permission to sign.
   provenance:
     needs: packages
     runs-on: ubuntu-24.04

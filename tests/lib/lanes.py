@@ -1,4 +1,4 @@
-"""Runs parts at the same time. What a part prints is kept until it is done, so that it can be read."""
+"""Runs suites in parallel. Each suite's output is buffered until it finishes, so that outputs don't interleave."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
 
 
 class _Output(io.TextIOBase):
-    """Stands in for sys.stdout: a thread can keep what it prints."""
+    """A replacement for sys.stdout that lets each thread buffer its output."""
 
     def __init__(self) -> None:
         self.real, self.own = sys.stdout, threading.local()
 
     def write(self, text: str) -> int:
-        output: TextIO = getattr(self.own, "kept", self.real)
+        output: TextIO = getattr(self.own, "buffer", self.real)
         return output.write(text)
 
     def flush(self) -> None:
@@ -37,8 +37,8 @@ class _Output(io.TextIOBase):
 
 
 def beside(waiting: list[str], working: list[str], run_part: Callable[[str], None]) -> None:
-    """Runs the parts that wait beside those that work. A processor goes to the former whenever they need one; whichever lane
-    is done first takes over parts of the other from the end."""
+    """Runs the mostly idle suites (`waiting`) alongside the CPU-bound ones (`working`), at a higher priority. When the first
+    lane finishes, it takes suites from the end of `working`."""
     output, left = _Output(), deque(working)
 
     def rest(take: Callable[[], str]) -> Iterator[str]:
@@ -47,10 +47,10 @@ def beside(waiting: list[str], working: list[str], run_part: Callable[[str], Non
                 yield take()
 
     def lane(names: Iterable[str], niceness: int) -> None:
-        # A thread hands its priority on to the processes that it starts.
+        # Child processes inherit the thread's priority.
         os.nice(niceness)
         for name in names:
-            output.own.kept = text = io.StringIO()
+            output.own.buffer = text = io.StringIO()
             run_part(name)
             output.real.write(text.getvalue())
             output.real.flush()

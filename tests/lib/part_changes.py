@@ -1,4 +1,4 @@
-"""The part changes: a cluster changes under clients in Rust, Python and JavaScript."""
+"""The `changes` suite: reconfigures a cluster while Rust, Python and JavaScript clients use it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def changes(part: Part) -> None:
-    """adds, replaces and removes nodes, upgrades, and changes the CA, under clients in three languages"""
+    """adds, replaces, removes and upgrades nodes, and changes the CA, with clients running in three languages"""
     tools.python_pip()
     npm = part_wasm.package(part)
     if not npm or not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
@@ -23,7 +23,7 @@ def changes(part: Part) -> None:
     tools.haproxy()
     programs = built.programs("ha-cluster")
     client = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", "client"]
-    if not part.check("the client in Rust", client, env=built.LINTED):
+    if not part.check("build the Rust client", client, env=built.LINTED):
         return
     environment = {
         "HA_CLUSTER": str(programs / "ha-cluster"),
@@ -31,4 +31,4 @@ def changes(part: Part) -> None:
         "NPM_PACKAGE": str(npm),
         "PYTHONPATH": str(part_flow.debug_package()),
     }
-    part.check("clients notice nothing", [sys.executable, "tests/openbao/chaos/changes.py"], env=environment)
+    part.check("clients see no errors", [sys.executable, "tests/openbao/chaos/changes.py"], env=environment)

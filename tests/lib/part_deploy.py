@@ -1,4 +1,4 @@
-"""The parts deploy and proxies: the files of examples/deploy, as their users get them."""
+"""The `deploy` and `proxies` suites: test the files in examples/deploy as they are shipped."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ LIMIT = 60
 
 
 def deploy(part: Part) -> None:
-    """linters for the files of examples/deploy, and a real OpenBao for those that configure one"""
+    """lints the files in examples/deploy, and starts a real OpenBao with each server configuration"""
     folder = tools.python_packages(PINNED / "requirements-lint.txt")
     packages = {"PYTHONPATH": str(folder)}
-    # DL3064 takes SECRETS_API_REQUIRE_AUTH for a secret.
+    # DL3064 mistakes SECRETS_API_REQUIRE_AUTH for a secret.
     part.check("hadolint", [folder / "bin" / "hadolint", "--ignore=DL3064", *DEPLOY.glob("*.Dockerfile")])
     validate = [sys.executable, "-m", "kubernetes_validate", "--strict"]
     part.check("kubernetes-validate", [*validate, DEPLOY / "kubernetes.yaml"], env=packages)
@@ -46,21 +46,21 @@ def deploy(part: Part) -> None:
     with tempfile.TemporaryDirectory() as name:
         work = Path(name)
         if shutil.which("systemd-analyze"):
-            _units(part, work)
+            _check_units(part, work)
         # The first commands in README.md.
         commands = (DEPLOY / "README.md").read_text().partition("```sh\n")[2].partition("```")[0]
         part.check("a certificate for all names", ["sh", "-ec", commands], cwd=work)
         values = (DEPLOY / "openbao-values.yaml").read_text().partition("      config: |\n")[2]
-        # It registers itself in Kubernetes, and there is none.
-        _node(part, "openbao-values.yaml", re.sub(r"^ {8}|service_registration .*", "", values, flags=re.MULTILINE), work)
-        _node(part, "compose.hcl", (DEPLOY / "compose.hcl").read_text(), work)
-        metrics = _node(part, "node.hcl", (DEPLOY / "node.hcl").read_text(), work)
+        # Drop the service registration, which needs Kubernetes.
+        _check_node(part, "openbao-values.yaml", re.sub(r"^ {8}|service_registration .*", "", values, flags=re.MULTILINE), work)
+        _check_node(part, "compose.hcl", (DEPLOY / "compose.hcl").read_text(), work)
+        metrics = _check_node(part, "node.hcl", (DEPLOY / "node.hcl").read_text(), work)
         (work / "metrics").write_text(metrics)
         part.check("queries of alerts and dashboard", [sys.executable, "tests/lib/queries.py", work / "metrics"], env=packages)
 
 
-def _units(part: Part, work: Path) -> None:
-    """systemd has nothing to say of the units. Programs that are not installed here are replaced."""
+def _check_units(part: Part, work: Path) -> None:
+    """Checks that systemd-analyze reports nothing. Stubs out ExecStart, since those binaries aren't installed here."""
     units = []
     for unit in [*DEPLOY.glob("*.service"), *DEPLOY.glob("*.timer")]:
         units.append(work / unit.name)
@@ -68,12 +68,12 @@ def _units(part: Part, work: Path) -> None:
     part.check("systemd-analyze verify", ["systemd-analyze", "verify", *units], expect=str.strip)
 
 
-def _node(part: Part, name: str, config: str, work: Path) -> str:
-    """OpenBao starts with a configuration, knows all of its settings, and writes the audit. Returns its metrics."""
+def _check_node(part: Part, name: str, config: str, work: Path) -> str:
+    """Checks that OpenBao starts with `config`, recognizes all its settings and writes an audit log. Returns its metrics."""
     folder = work / name
     folder.mkdir()
     api, cluster, metrics = _ports()
-    # Addresses and paths of this machine. The node is alone.
+    # Substitute local addresses and paths, for a single node.
     for old, new in {
         r"https://openbao-\d[\w.-]*:8200": f"https://localhost:{api}",
         r"https://openbao-\d[\w.-]*:8201": f"https://localhost:{cluster}",
@@ -93,15 +93,15 @@ def _node(part: Part, name: str, config: str, work: Path) -> str:
         try:
             api_url, metrics_url = f"https://localhost:{api}/v1/sys", f"https://localhost:{metrics}/v1/sys/metrics?format=prometheus"
             ca = work / "tls" / "ca.crt"
-            keys = json.loads(_ask(f"{api_url}/init", ca, {"secret_shares": 1, "secret_threshold": 1}))
-            _ask(f"{api_url}/unseal", ca, {"key": keys["keys"][0]})
-            # It answers once it leads.
-            _ask(f"{api_url}/mounts", ca, token=keys["root_token"])
-            # This metric comes last, a second later.
-            found = _ask(metrics_url, ca, has="vault_expire_num_leases") if "metrics_only" in config else ""
+            keys = json.loads(_request(f"{api_url}/init", ca, {"secret_shares": 1, "secret_threshold": 1}))
+            _request(f"{api_url}/unseal", ca, {"key": keys["keys"][0]})
+            # This succeeds once the node is the leader.
+            _request(f"{api_url}/mounts", ca, token=keys["root_token"])
+            # This metric appears last, a second later.
+            found = _request(metrics_url, ca, has="vault_expire_num_leases") if "metrics_only" in config else ""
             audited = (folder / "audit.log").stat().st_size > 0
             unknown = re.findall(r"unknown or unsupported field.*", log.read_text())
-            part.verdict(f"OpenBao runs with {name}", ", ".join(unknown) or (not audited and "it writes no audit"))
+            part.verdict(f"OpenBao runs with {name}", ", ".join(unknown) or (not audited and "the audit log is empty"))
             return found
         except (OSError, CannotRun) as error:
             part.verdict(f"OpenBao runs with {name}", f"{error}; exit status {child.poll()}\n{log.read_text()[-2000:]}")
@@ -109,7 +109,7 @@ def _node(part: Part, name: str, config: str, work: Path) -> str:
 
 
 def _ports() -> list[int]:
-    """Three free ports, of those that no outgoing connection takes meanwhile."""
+    """Returns three free ports below the ephemeral range, so that no outgoing connection takes them."""
     free = []
     for port in random.sample(range(10_000, 18_000), 50):
         with suppress(OSError), socket.create_server(("127.0.0.1", port)):
@@ -117,8 +117,8 @@ def _ports() -> list[int]:
     return free[:3]
 
 
-def _ask(url: str, ca: Path, body: object = None, token: str = "", has: str = "") -> str:
-    """The answer, as soon as there is one with this text. A change that is refused is not tried again."""
+def _request(url: str, ca: Path, body: object = None, token: str = "", has: str = "") -> str:
+    """Retries until the response contains `has`, and returns it. A write that fails with an HTTP error isn't retried."""
     direct = urllib.request.build_opener(
         urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ssl.create_default_context(cafile=str(ca)))
     )
@@ -126,9 +126,9 @@ def _ask(url: str, ca: Path, body: object = None, token: str = "", has: str = ""
     end = time.monotonic() + LIMIT
     while True:
         try:
-            with direct.open(request, timeout=10) as answer:
-                text = str(answer.read().decode())
-            wrong = "" if has in text else f"it has no {has}"
+            with direct.open(request, timeout=10) as response:
+                text = str(response.read().decode())
+            wrong = "" if has in text else f"the response lacks {has}"
         except OSError as error:
             text, wrong = "", str(error)
             if body and isinstance(error, urllib.error.HTTPError):
@@ -136,12 +136,12 @@ def _ask(url: str, ca: Path, body: object = None, token: str = "", has: str = ""
         if not wrong:
             return text
         if time.monotonic() > end:
-            raise CannotRun(f"{url} gave no good answer: {wrong}")
+            raise CannotRun(f"the request to {url} failed: {wrong}")
         time.sleep(0.1)
 
 
 def proxies(part: Part) -> None:
-    """Traefik, HAProxy and Envoy with the files of examples/deploy, before a cluster that loses two nodes"""
+    """Traefik, HAProxy and Envoy with the files in examples/deploy, in front of a cluster that loses two nodes"""
     tools.haproxy()
     folder = tools.python_packages(PINNED / "requirements.txt")
     programs = {"TRAEFIK": str(folder / "bin" / "traefik"), "ENVOY": str(folder / "envoy" / "_bin" / "envoy")}

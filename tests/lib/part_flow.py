@@ -1,6 +1,6 @@
-"""The part flow: one real server, and the Python client as a user meets it first.
+"""The `flow` suite: a new user's first steps with the Python client, against one real server.
 
-The package is put together from the source and what the tests have compiled; the part python packs and tests the wheel.
+The package is assembled from the source and the debug build. The `python` suite builds and tests the wheel.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from report import Part
 
-FACE = ROOT / "python"
+BINDING = ROOT / "python"
 
 
 def flow(part: Part) -> None:
@@ -31,15 +31,15 @@ def flow(part: Part) -> None:
         return
     folder = debug_package()
     pytest = [sys.executable, "-m", "pytest", "-q", "-p", "baokit._pytest", "-p", "no:cacheprovider", "tests/test_flow.py"]
-    path = f"{folder}:{tools.python_packages(FACE / 'tests' / 'requirements-flow.txt')}"
-    part.pytest("the flow in Python", pytest, cwd=FACE, env={**launcher(), "PYTHONPATH": path})
+    path = f"{folder}:{tools.python_packages(BINDING / 'tests' / 'requirements-flow.txt')}"
+    part.pytest("the flow in Python", pytest, cwd=BINDING, env={**launcher(), "PYTHONPATH": path})
     program = [built.programs("baokit-devserver") / "baokit-devserver", sys.executable, "examples/quickstart.py"]
     part.check("examples/quickstart.py", program, env={"PYTHONPATH": str(folder)}, expect=says("rotated: version 1 -> 2"))
 
 
 def with_hvac_and_fastapi() -> dict[str, str]:
-    """The environment of a program that uses the package with what goes well with it."""
-    return {"PYTHONPATH": f"{debug_package()}:{tools.python_packages(FACE / 'tests' / 'requirements-full.txt')}"}
+    """Returns environment variables that put baokit, hvac and FastAPI on PYTHONPATH."""
+    return {"PYTHONPATH": f"{debug_package()}:{tools.python_packages(BINDING / 'tests' / 'requirements-full.txt')}"}
 
 
 @functools.cache
@@ -49,9 +49,9 @@ def debug_package() -> Path:
 
 
 def package(library: Path) -> Path:
-    """A folder for PYTHONPATH with the package, of its source and this library."""
+    """Assembles the package from its source and `library`. Returns the folder to put on PYTHONPATH."""
     folder = ROOT / "target" / "python"
     shutil.rmtree(folder, ignore_errors=True)
-    shutil.copytree(FACE / "python", folder)
+    shutil.copytree(BINDING / "python", folder)
     shutil.copy(library, folder / "baokit" / "_baokit.abi3.so")
     return folder

@@ -1,4 +1,4 @@
-"""The parts identity and hydra: access tokens of real identity providers."""
+"""The `identity` and `hydra` suites: access tokens from real identity providers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def identity(part: Part) -> None:
-    """the guide's calls with tokens of Keycloak, and of the npm package oidc-provider"""
+    """the guide's calls with tokens from Keycloak and from the npm package oidc-provider"""
     tools.system_package("curl", "curl")
     tools.system_package("mvn", "maven")
     tools.haproxy()
@@ -22,11 +22,11 @@ def identity(part: Part) -> None:
     if part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
         packages = tools.npm_packages("oidc-provider", ROOT / "tests" / "identity" / "oidc-provider")
         programs = {"KEYCLOAK": str(tools.keycloak()), "OIDC_PROVIDER": str(packages)}
-        # Hydra has a part of its own.
+        # Hydra has its own suite.
         built.test(part, "secrets-api".__eq__, "--ignored", "--skip=hydra", "identity_provider", env=programs)
 
 
 def hydra(part: Part) -> None:
-    """the guide's calls with tokens of Ory Hydra; it is compiled first, for some minutes"""
+    """the guide's calls with tokens from Ory Hydra, which takes several minutes to compile first"""
     tools.system_package("curl", "curl")
     built.test(part, "secrets-api".__eq__, "--ignored", "hydra", env={"HYDRA": str(tools.hydra())})

@@ -1,4 +1,4 @@
-"""The suite install: the source installs of the README, with the profiles and features that users get."""
+"""The `install` suite: the documented source installs, with the profiles and features that users get."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def install(part: Part) -> None:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         python = folder / "venv" / "bin" / "python"
-        part.check("a new environment", [sys.executable, "-m", "venv", folder / "venv"])
+        part.check("create a virtualenv", [sys.executable, "-m", "venv", folder / "venv"])
         if part.check("pip install ./python", [python, "-m", "pip", "install", "./python"]):
             part.check("examples/quickstart.py", [devserver, python, "examples/quickstart.py"], expect=rotated)
         if part_wasm.build(part, folder / "node_modules" / "baokit"):

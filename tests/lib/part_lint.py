@@ -1,6 +1,6 @@
-"""What each language's usual linter says of the source, tests included, and the types of Python and JavaScript.
+"""Runs each language's standard linter on the source and tests, and type-checks Python and JavaScript.
 
-Files that are older than these checks are listed in tests/lint/exempt.txt. A new file is never added to them.
+Files that predate these checks are listed in tests/lint/exempt.txt. Never add a new file to that list.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ MAVEN = ["mvn", "--batch-mode", "--quiet", "--no-transfer-progress", "-Dstyle.co
 
 
 def new_files(*endings: str) -> list[str]:
-    """The files with these endings that are not exempt, committed or not."""
+    """Returns the non-exempt files with these extensions, whether committed or not."""
     exempt = set((LINT / "exempt.txt").read_text().split())
     command = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "--", *(f"*{it}" for it in endings)]
     _, text = run(command, timeout=60, quiet=True)
@@ -28,7 +28,7 @@ def new_files(*endings: str) -> list[str]:
 
 
 def python(part: Part) -> None:
-    """ruff over all new Python, mypy over what is no test."""
+    """Runs ruff on all non-exempt Python, and mypy on all of it except tests."""
     files = new_files(".py", ".pyi")
     folder = tools.python_tools()
     part.check("ruff", [folder / "bin" / "ruff", "check", "--no-cache", "--config", LINT / "ruff.toml", *files])
@@ -42,13 +42,13 @@ def others(part: Part) -> None:
     files = new_files(".js", ".mjs", ".ts")
     programs = tools.node_tools()
     part.check("biome", [programs / ".bin" / "biome", "lint", "--config-path", LINT, *files])
-    # What tests and examples import is there only once the package is built; they are compiled where they run.
+    # Tests and examples import the built package, so they are compiled by the suites that run them.
     source = [name for name in files if "test" not in name and not name.startswith("examples/")]
     if source:
         tsc = [programs / ".bin" / "tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck"]
         target = ["--target", "esnext", "--module", "nodenext", "--lib", "esnext,dom", "--types", ""]
         _, text = run([*tsc, *target, *source], timeout=300, quiet=True)
-        # It checks what they import as well, and misses what is made when the package is built.
+        # Ignore errors in imported files, and imports of files that only exist in the built package.
         built = re.compile(r"TS2307: Cannot find module '[./]+/wasm/")
         wrong = [line for line in text.splitlines() if line.startswith(tuple(source)) and not built.search(line)]
         part.verdict("tsc", "\n".join(wrong))

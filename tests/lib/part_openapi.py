@@ -1,4 +1,4 @@
-"""The part openapi: the Secrets API against its own description."""
+"""The `openapi` suite: tests the Secrets API against its OpenAPI description."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LIMIT = 300
 
 
 def openapi(part: Part) -> None:
-    """the Secrets API against its own description, with legal and illegal requests by schemathesis"""
+    """the Secrets API against its OpenAPI description, with valid and invalid requests from schemathesis"""
     if sys.version_info < (3, 11):
         raise CannotRun("schemathesis needs Python 3.11 or later")
     packages = tools.python_packages(FOLDER / "requirements.txt")
@@ -27,7 +27,7 @@ def openapi(part: Part) -> None:
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{free.getsockname()[1]}"
-    # The cases at the limits of each field, always the same ones. Random ones take as long as one lets them.
+    # Only the deterministic boundary cases of each field. Random fuzzing has no natural end.
     schemathesis = [sys.executable, "-m", "schemathesis.cli", "--config-file", FOLDER / "schemathesis.toml", "run"]
     words = [f"http://{address}/openapi.json", "--wait-for-schema", "30", "--phases", "coverage"]
     with server([program], env={"BIND": address, "AUDIT_FILE": os.devnull}):

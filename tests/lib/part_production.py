@@ -1,6 +1,6 @@
-"""The part production: carries out docs/production.md on real servers, block by block, as it is printed.
+"""The `production` suite: runs the shell blocks of docs/production.md verbatim against real servers.
 
-tests/production has what stands in for the hosts.
+The scripts in tests/production simulate the hosts.
 """
 
 from __future__ import annotations
@@ -26,19 +26,19 @@ if TYPE_CHECKING:
 
 PAGE, HOSTS = ROOT / "docs" / "production.md", ROOT / "tests" / "production"
 SERVERS = ROOT / "tests" / "openbao" / ".servers"
-# The page upgrades to the second one.
+# The page upgrades from the first version to the second.
 VERSIONS = ("2.6.2", "2.7.2")
 NAMES = ("openbao-1", "openbao-2", "openbao-3", "openbao-4", "openbao")
 PROGRAMS = ("ha-cluster", "secrets-api")
 LIMIT = 900
 BEFORE = {
-    # New nodes get their vote sooner.
+    # Promote new nodes to voters sooner.
     "Engine, policy and AppRole": "bao operator raft autopilot set-config -server-stabilization-time=2s\n",
-    # The disaster.
+    # Simulate the disaster.
     "After a disaster": "for n in 1 3 4; do ssh openbao-$n.internal 'systemctl stop openbao; rm -r /opt/openbao/data'; done\n",
-    # The first root token is revoked.
+    # Check that the first root token was revoked.
     "Generate a new root token": "BAO_TOKEN=$(jq -r .root_token init.json) bao token lookup 2>&1 | grep 'permission denied'\n",
-    # The lockout: the unseal keys are all that is left.
+    # Simulate the lockout: only the unseal keys are left.
     "Recover from a lockout": "unset BAO_TOKEN\nbao operator generate-root -init 2>&1 | grep 'permission denied'\n",
 }
 # At the end: every node has been upgraded, the recovered root token reads the first secret, and the recovery listener is gone.
@@ -82,7 +82,7 @@ def production(part: Part) -> None:
 
 
 def _blocks(text: str) -> Iterator[str]:
-    """Each block for a shell, below the name of its section."""
+    """Yields each shell block, preceded by an `echo` of its section's name."""
     for found in pages.BLOCK.finditer(text):
         if found[3] == "sh" and found[1] != "not run:":
             section = pages.HEADING.findall(pages.BLOCK.sub("", text[: found.start()]))[-1]
@@ -90,9 +90,9 @@ def _blocks(text: str) -> Iterator[str]:
 
 
 def _ports() -> Iterator[str]:
-    """Commands for sed that turn the addresses of all hosts, the Secrets API and the recovery listener into free ports."""
-    # Below those that Linux gives to outgoing connections, or a node that restarts would find its own taken. ha-cluster takes the
-    # first of each hundred.
+    """Yields sed commands that map the addresses of all hosts, the Secrets API and the recovery listener to free ports."""
+    # Stay below Linux's ephemeral range, or a restarting node could find its port taken. ha-cluster uses the first ports of each
+    # hundred.
     possible = [port for port in range(20_000, 32_000) if port % 100 >= 60]
     free = filter(_is_free, random.sample(possible, len(possible)))
     for name in NAMES:

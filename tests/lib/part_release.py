@@ -1,6 +1,6 @@
-"""The group release: builds all packages into target/packages, and tries each as its users would. Publishes nothing.
+"""The `release` group: builds all packages into target/packages and smoke-tests them. Publishes nothing.
 
-Each is installed in a new folder, and reads a secret from the dev server.
+Each package is installed in a new folder and reads a secret from the dev server.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from report import Part
 
 OUT = ROOT / "target" / "packages"
-# In the order in which crates.io takes them.
+# In publishing order.
 CRATES = ("baokit-devserver", "baokit-core", "baokit-service", "baokit")
-FILE_OF_A_CRATE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo_vcs_info\.json$")
+CRATE_FILE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo_vcs_info\.json$")
 POMS = ("bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/kotlin-tests/pom.xml", "examples/kotlin/pom.xml")
 WHEELS = {
     "x86_64-unknown-linux-gnu": "manylinux_2_28",
@@ -36,11 +36,11 @@ WHEELS = {
     "x86_64-unknown-linux-musl": "musllinux_1_2",
     "aarch64-unknown-linux-musl": "musllinux_1_2",
 }
-# Where the jar has its libraries, by JNA's names. Those of other systems are taken from the same folder.
+# The jar's native libraries, in folders with JNA's platform names. Those built on other systems are put here too.
 LIBRARIES = ROOT / "target" / "libraries"
 SYSTEMS = {"x86_64-unknown-linux-gnu": "linux-x86-64", "aarch64-unknown-linux-gnu": "linux-aarch64"}
-# What each package is made of, by the crate behind it. The npm package has three modules.
-BILLS = {
+# The SBOM file of each crate, and the package that it describes. The npm package has three modules.
+SBOMS = {
     "baokit.cdx.json": "crate", "baokit-python.cdx.json": "wheel", "baokit-uniffi.cdx.json": "jar",
     "baokit-wasm.cdx.json": "npm", "baokit-wasm-service.cdx.json": "npm-service", "baokit-wasm-testing.cdx.json": "npm-testing",
 }
@@ -50,25 +50,25 @@ ROTATED = "rotated: version 1 -> 2"
 
 
 def packages(part: Part) -> None:
-    """what a release packs: one version, no stray files, and a workflow for GitHub"""
+    """release checks: consistent versions, no stray files in crates, and valid GitHub workflows"""
     version = _version()
     wrong = [pom for pom in POMS if f"<version>{version}</version>" not in (ROOT / pom).read_text()]
     part.verdict(f"{version} is the version of all packages", ", ".join(wrong))
     if os.environ.get("GITHUB_REF_TYPE") == "tag":
-        part.verdict("the tag has it too", os.environ["GITHUB_REF_NAME"] != f"v{version}" and "it has another one")
+        part.verdict("the tag matches the version", os.environ["GITHUB_REF_NAME"] != f"v{version}" and "it differs")
     for crate in CRATES:
         command = ["cargo", "package", "--quiet", "--list", "--allow-dirty", "--locked", "-p", crate]
         _, text = run(command, timeout=60, quiet=True)
         files = text.splitlines()
-        stray = [name for name in files if not FILE_OF_A_CRATE.match(name)]
+        stray = [name for name in files if not CRATE_FILE.match(name)]
         part.verdict(f"the files of {crate}", ", ".join(stray) or ("src/lib.rs" not in files and "there is no src/lib.rs"))
     schema = [sys.executable, "-m", "check_jsonschema", "--builtin-schema", "vendor.github-workflows"]
     workflows = (ROOT / ".github" / "workflows").glob("*.yml")
-    part.check("the workflow", [*schema, *workflows], env={"PYTHONPATH": str(tools.python_tools())})
+    part.check("the GitHub workflows", [*schema, *workflows], env={"PYTHONPATH": str(tools.python_tools())})
 
 
 def crates(part: Part) -> None:
-    """the crates, each compiled from what is packed"""
+    """the crates, each compiled from its packaged source"""
     chosen = [word for name in CRATES for word in ("-p", name)]
     if part.check("cargo package", ["cargo", "package", "--locked", *chosen], timeout=LIMIT):
         for name in CRATES:
@@ -83,11 +83,11 @@ def wheels(part: Part) -> None:
         tools.rust_target(target)
         name = f"{system}_{target.split('-')[0]}"
         if check(f"the wheel for {name}", [*build, "--target", target, "--compatibility", system]) and "gnu" in target:
-            # It knows no musl that Zig has linked.
+            # auditwheel doesn't recognize musl wheels that Zig linked.
             check(f"auditwheel, {name}", ["auditwheel", "show", *_wheel(name)], expect=partial(_lacks, f'"{name}"'))
     with tempfile.TemporaryDirectory() as folder:
         python = Path(folder) / "bin" / "python"
-        part.check("a new environment", [sys.executable, "-m", "venv", folder])
+        part.check("create a virtualenv", [sys.executable, "-m", "venv", folder])
         part.check("pip install", [python, "-m", "pip", "install", "--no-index", *_wheel("manylinux_2_28_x86_64")])
         part.check("examples/quickstart.py", [*DEVSERVER, python, "examples/quickstart.py"], expect=says(ROTATED))
 
@@ -99,17 +99,17 @@ def npm(part: Part) -> None:
     part.check("baokit-wasm-build", ["cargo", "run", "--locked", "-p", "baokit-wasm-build", "--", "--release"], timeout=LIMIT)
     part.check("npm pack", ["npm", "pack", tools.target_folder() / "npm", "--pack-destination", _out()])
     with tempfile.TemporaryDirectory() as folder:
-        # By an absolute path, npx would run the file itself; and from the same folder, what an older tarball had.
+        # Copy it to a new folder: npx would execute an absolute path directly, and reuse an older tarball from the same folder.
         name = Path(shutil.copy(OUT / f"baokit-{_version()}.tgz", folder)).name
         expect = says("    expose  the token is now second-value")
-        part.check("its own quickstart", ["npx", "--yes", f"./{name}", "quickstart"], cwd=folder, expect=expect)
+        part.check("npx quickstart", ["npx", "--yes", f"./{name}", "quickstart"], cwd=folder, expect=expect)
 
 
 def jar(part: Part) -> None:
     """the jar, with the native libraries for Linux and those of other systems in target/libraries"""
     target = tools.target_folder()
     build = ["cargo-zigbuild", "build", "--release", "--locked", "-p", "baokit-uniffi", "--features", "cli"]
-    # UniFFI makes the Kotlin sources from the library's symbols. Told to strip debug information, Zig strips those too.
+    # UniFFI generates the Kotlin sources from the library's symbols, which Zig strips along with debug information.
     build += ["--config", "profile.release.package.baokit-uniffi.strip=false"]
     for triple, system in SYSTEMS.items():
         tools.rust_target(triple)
@@ -118,11 +118,11 @@ def jar(part: Part) -> None:
         (LIBRARIES / system).mkdir(parents=True, exist_ok=True)
         shutil.copy(target / triple / "release" / "libbaokit_uniffi.so", LIBRARIES / system)
     tools.system_package("mvn", "maven")
-    # The repository of the part uniffi, so that no jar of the user is replaced.
+    # Use the `uniffi` suite's Maven repository, so that the user's own jars aren't replaced.
     maven = {"MAVEN_OPTS": part_uniffi.REPOSITORY}
     compiled = {"BAOKIT_BUILT": str(target / "x86_64-unknown-linux-gnu" / "release")}
     if part.check("bindings/uniffi/build kotlin", ["bindings/uniffi/build", "kotlin"], env=compiled | maven):
-        # Where the example finds it.
+        # Update the jar in place, because the example loads it from there.
         made = part_uniffi.BUILD / "m2" / "org" / "baokit" / "baokit" / _version() / f"baokit-{_version()}.jar"
         part.check("all libraries in the jar", ["jar", "--update", "--file", made, "-C", LIBRARIES, "."])
         example = [*DEVSERVER, "mvn", "--quiet", "--file", "examples/kotlin", "compile", "exec:java"]
@@ -131,20 +131,20 @@ def jar(part: Part) -> None:
 
 
 def sums(part: Part) -> None:
-    """what the packages are made of (CycloneDX), and their checksums"""
+    """SBOMs (CycloneDX) and checksums of the packages"""
     program = tools.crate("cargo-cyclonedx")
     part.check("cargo cyclonedx", [program, "cyclonedx", "--format", "json", "--spec-version", "1.5", "--target", "all"])
-    # It writes one beside the manifest of each package, and names those of this repository by where they are on this machine.
+    # It writes an SBOM next to each manifest, with absolute paths for this repository's crates.
     _, made = run(["git", "ls-files", "--others", "--exclude-standard", "--", "*.cdx.json"], timeout=60, quiet=True)
     for name in made.splitlines():
-        bill = ROOT / name
-        if bill.name in BILLS:
-            (_out() / f"baokit-{_version()}-{BILLS[bill.name]}.cdx.json").write_text(bill.read_text().replace(str(ROOT), ""))
-        bill.unlink()
-    # Older versions may lie there too.
+        sbom = ROOT / name
+        if sbom.name in SBOMS:
+            (_out() / f"baokit-{_version()}-{SBOMS[sbom.name]}.cdx.json").write_text(sbom.read_text().replace(str(ROOT), ""))
+        sbom.unlink()
+    # The folder may also contain older versions.
     files = sorted(OUT.glob(f"*-{_version()}[-.]*"))
-    bills = sum(file.name.endswith(".cdx.json") for file in files)
-    part.verdict("a bill for each of them", bills != len(BILLS) and f"there are {bills}")
+    sboms = sum(file.name.endswith(".cdx.json") for file in files)
+    part.verdict("an SBOM for each package", sboms != len(SBOMS) and f"found {sboms}")
     (OUT / "SHA256SUMS").write_text("".join(f"{hashlib.sha256(file.read_bytes()).hexdigest()}  {file.name}\n" for file in files))
     for file in files:
         print(f"{file.stat().st_size / 1e6:7.2f} MB  {file.name}")
@@ -171,7 +171,7 @@ def _out() -> Path:
 
 
 def _builders() -> dict[str, str]:
-    """The environment with maturin, Zig and auditwheel. No program learns the folders of this machine there."""
+    """Returns an environment with maturin, Zig and auditwheel that keeps local paths out of the binaries."""
     folder = tools.python_packages(ROOT / "tests" / "release" / "requirements.txt")
     cargo = os.environ.get("CARGO_HOME") or Path.home() / ".cargo"
     return {

@@ -1,7 +1,7 @@
-"""The part released: code written against a released commit works unchanged.
+"""The `released` suite: code written against a released commit still works unchanged.
 
 The public items of the Rust crates are compared with the latest release, and the programs in tests/released, which are never
-edited, run with today's packages.
+edited, run against the current packages.
 """
 
 from __future__ import annotations
@@ -38,21 +38,21 @@ def released(part: Part) -> None:
 
 
 def _items(part: Part) -> None:
-    """cargo-semver-checks compares what rustdoc says of both commits."""
+    """Compares the rustdoc JSON of both commits with cargo-semver-checks."""
     program = tools.crate("cargo-semver-checks")
     if "docs" not in part.finished:
         built.documentation(part)
     before = _baseline()
     for crate in CRATES:
         files = ["--baseline-rustdoc", before / f"{crate}.json", "--current-rustdoc", built.PUBLIC_ITEMS / f"{crate}.json"]
-        # New items are welcome.
+        # A minor release may add items.
         status, text = run([program, "semver-checks", *files, "--release-type", "minor"], timeout=built.LIMIT)
         lints = re.findall(r"^--- failure (\w+):", COLOUR.sub("", text), re.MULTILINE)
         part.verdict(f"cargo-semver-checks, {crate}", status != 0 and (", ".join(lints) or f"exit status {status}"))
 
 
 def _baseline() -> Path:
-    """What rustdoc says of the released commit. That stays so, and only the compiler changes how it is written."""
+    """Returns the rustdoc JSON of the released commit. Cached per compiler version, which determines the format."""
     version = run(["rustc", "--version"], timeout=60, quiet=True)[1].split()[1]
     folder = tools.CACHE / f"rustdoc-{COMMIT}-{version}"
     if not folder.exists():
@@ -86,7 +86,7 @@ def _python(part: Part) -> None:
     if program:
         part.pytest("programs in Python", [program, "-m", "pytest", "-q", "-p", "no:cacheprovider", PROGRAMS / "python"])
         mypy = [program, "-m", "mypy", "--strict", "--cache-dir", ROOT / "target" / "mypy", PROGRAMS / "python"]
-        part.check("their types", mypy)
+        part.check("mypy on the programs", mypy)
 
 
 def _javascript(part: Part) -> None:

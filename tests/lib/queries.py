@@ -1,7 +1,7 @@
 """Checks the queries in examples/deploy/alerts.yaml and dashboard.json: their syntax, and that their metrics exist.
 
-python queries.py FILE: the file is what OpenBao answers in Prometheus's text format. The metrics of the Secrets API are those
-of its documentation, which is compared with the code.
+python queries.py FILE, where FILE has OpenBao's metrics in the Prometheus text format. The Secrets API's metrics are read from
+its documentation, which another test compares with the code.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ DEPLOY = ROOT / "examples" / "deploy"
 
 
 def queries() -> dict[str, str]:
-    """By the name of the alert or panel."""
+    """Returns the queries, keyed by the name of their alert or panel."""
     groups = yaml.safe_load((DEPLOY / "alerts.yaml").read_text())["groups"]
     found = {rule["alert"]: rule["expr"] for group in groups for rule in group["rules"]}
     for panel in json.loads((DEPLOY / "dashboard.json").read_text())["panels"]:
         for target in panel.get("targets", []):
-            # Grafana fills it in.
+            # Grafana substitutes this variable.
             found[f"{panel['title']} {target['refId']}"] = target["expr"].replace("$__rate_interval", "5m")
     return found
 
 
 def metrics(openbao: str) -> set[str]:
-    """What Prometheus has of both, and its own `up`."""
+    """Returns the metric names of OpenBao and the Secrets API, plus Prometheus's own `up`."""
     kinds = re.findall(r"^# TYPE (\w+) (\w+)$", openbao, re.MULTILINE)
     service = (ROOT / "docs" / "secrets-api.md").read_text()
     kinds += re.findall(r"^\| `(\w+)` \| (counter|histogram) \|", service, re.MULTILINE)
@@ -50,16 +50,16 @@ def names(query: str) -> set[str]:
 
 
 def main() -> int:
-    there, wrong = metrics(Path(sys.argv[1]).read_text()), 0
+    known, wrong = metrics(Path(sys.argv[1]).read_text()), 0
     for title, query in queries().items():
         try:
-            missing = names(query) - there
+            missing = names(query) - known
         except ValueError as error:
             missing = {str(error)}
         if missing:
             wrong += 1
-            print(f"{title}: there is no {', '.join(sorted(missing))}")
-    print(f"{len(queries())} queries, {wrong} wrong")
+            print(f"{title}: unknown metric or invalid query: {', '.join(sorted(missing))}")
+    print(f"{len(queries())} queries, {wrong} failed")
     return 1 if wrong else 0
 
 

@@ -1,4 +1,4 @@
-"""The npm package in each runtime and behind each bundler that it is made for: wasm/tests/runtimes."""
+"""Tests the npm package in each supported runtime and bundler; see wasm/tests/runtimes."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|worker
 
 
 def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: bool) -> None:
-    """Installs the tarball in a new project below the tools, which finds both."""
+    """Installs the tarball in a new project inside the tools' folder, so that it can import both."""
     if (platform.system(), platform.machine()) != ("Linux", "x86_64"):
         print("the runtimes and bundlers are tested on Linux with x86-64 only")
         return
@@ -30,7 +30,7 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: b
     tools.system_package("chromium", "chromium")
     checks = {
         "publint": ["publint/src/cli.js", tarball, "--strict"],
-        # What is no JavaScript needs no form for `require`.
+        # The wasm file isn't JavaScript, so it needs no CommonJS entry point.
         "attw": ["@arethetypeswrong/cli/dist/index.js", tarball, "--exclude-entrypoints", "baokit.wasm", "--format", "ascii"],
     }
     for name, (program, *words) in checks.items():
