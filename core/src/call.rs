@@ -27,7 +27,7 @@ use crate::error::{Code, Error, Result};
 use crate::http::{Body, Header, Method, Transfer};
 use crate::secret::{SecretValue, to_body};
 use crate::uri::path::ApiPath;
-pub(crate) use answer::Answer;
+pub(crate) use answer::ServerResponse;
 pub(crate) use observation::Observation;
 
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).
@@ -171,7 +171,7 @@ impl RequestSpec {
 }
 
 /// Converts a response into a `T`.
-pub(crate) type Parser<T> = fn(&RequestSpec, Answer) -> Result<T>;
+pub(crate) type Parser<T> = fn(&RequestSpec, ServerResponse) -> Result<T>;
 
 /// A request and its response parser.
 #[derive(Debug)]
@@ -273,7 +273,7 @@ impl<T> Call<T> {
     ///
     /// If an earlier attempt at a change is in doubt, an error becomes `Indeterminate`: that attempt may have caused
     /// the mismatch, or may have been applied before this one was rejected.
-    pub fn parse(&self, answer: Answer) -> Result<T> {
+    pub fn parse(&self, answer: ServerResponse) -> Result<T> {
         let (in_doubt, is_success) = (answer.in_doubt, answer.is_success());
         (self.parser)(&self.spec, answer).map_err(|error| {
             let is_unknown = in_doubt || (is_success && error.code() == Code::MalformedAnswer);
@@ -285,7 +285,7 @@ impl<T> Call<T> {
 impl Call<()> {
     /// Creates a `DELETE` call. It is never retried: a delayed duplicate could remove newer data.
     pub fn delete(path: &str) -> Result<Self> {
-        Ok(Self::new(Method::Delete, target(path)?, Replay::Unsafe, Answer::nothing))
+        Ok(Self::new(Method::Delete, target(path)?, Replay::Unsafe, ServerResponse::nothing))
     }
 }
 

@@ -5,7 +5,7 @@ mod dpop;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use crate::call::Answer;
+use crate::call::ServerResponse;
 use crate::config::Source;
 use crate::error::Result;
 use crate::host::{Host, Notice, Signal, within};
@@ -57,7 +57,7 @@ impl SharedSession {
 }
 
 /// Drives a call to completion, executing each step on the host and feeding back the result.
-pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallRun) -> Result<Answer> {
+pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut CallRun) -> Result<ServerResponse> {
     let mut input = Input::Start;
     // This request's slot in the per-secret queue.
     let mut slot = None;

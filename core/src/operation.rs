@@ -37,7 +37,7 @@ use std::time::Duration;
 
 use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::kv2::Address;
-use crate::call::{self, Answer, Call, RequestSpec};
+use crate::call::{self, Call, RequestSpec, ServerResponse};
 use crate::config::{DAY, Settings};
 use crate::drive::{SharedSession, drive};
 use crate::error::{Code, Error, Result};
@@ -390,7 +390,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Sends a request that isn't tracked per secret. A change clears the cache; a stale read is repeated at the leader.
-    async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
+    async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(ServerResponse, CallSummary)> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
             .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
@@ -416,7 +416,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Sends a request and returns the unparsed response.
-    async fn send_spec(&self, spec: Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
+    async fn send_spec(&self, spec: Arc<RequestSpec>) -> Result<(ServerResponse, CallSummary)> {
         self.send_to(spec, self.node, self.deadline, false).await
     }
 
@@ -428,7 +428,7 @@ impl<H: Host> Operation<'_, H> {
         node: Option<NodeId>,
         deadline: Duration,
         in_doubt: bool,
-    ) -> Result<(Answer, CallSummary)> {
+    ) -> Result<(ServerResponse, CallSummary)> {
         self.enter().await?;
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;

@@ -25,7 +25,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 use crate::call::auth::Proof;
-use crate::call::{Answer, Bearer, Replay, RequestSpec};
+use crate::call::{Bearer, Replay, RequestSpec, ServerResponse};
 use crate::config::Source;
 use crate::error::{Code, Error, Result};
 use crate::host::Now;
@@ -35,7 +35,7 @@ use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::session::token::{Generation, Need, Purpose, Renewed};
 use crate::shared_request::Waiter;
-use log_in::{LogIn, LogInProgress};
+use log_in::{Login, LoginProgress};
 use retry::{Progress, RetriedRequest};
 
 /// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
@@ -74,7 +74,7 @@ pub(crate) enum Step {
     /// Load a credential from the source, with this timeout.
     Load(Source, Duration),
     /// The call is complete.
-    Done(Result<Answer>),
+    Done(Result<ServerResponse>),
 }
 
 /// A call in progress.
@@ -108,7 +108,7 @@ pub(crate) struct CallSummary {
 enum Phase {
     Fresh,
     Waiting(Waiter),
-    GettingToken(Box<LogIn>),
+    GettingToken(Box<Login>),
     Calling,
     Done,
 }
@@ -152,15 +152,14 @@ impl CallRun {
                 let progress = self.request.step(session, now, input);
                 self.call(session, now, progress)
             }
-            (Phase::Fresh | Phase::Waiting(_) | Phase::Done, _) => self.done(
-                session,
-                Err(Error::new(Code::Internal).because("a call received an unexpected input")),
-            ),
+            (Phase::Fresh | Phase::Waiting(_) | Phase::Done, _) => {
+                self.done(session, Err(Error::new(Code::Internal).because("a call received an unexpected input")))
+            }
         }
     }
 
     /// Completes the call. An error becomes `Indeterminate` if an earlier attempt at a change may have been applied.
-    fn done(&self, session: &Session, result: Result<Answer>) -> Step {
+    fn done(&self, session: &Session, result: Result<ServerResponse>) -> Step {
         let is_change = self.request.spec.replay != Replay::Harmless && session.rules.is_active(Rule::DoubtIsTold);
         let in_doubt = self.request.in_doubt && is_change;
         Step::Done(result.map_err(|error| if in_doubt { error.into_indeterminate() } else { error }))
@@ -186,7 +185,7 @@ impl CallRun {
             Bearer::None => {}
             Bearer::Token(token) => {
                 let token = token.clone();
-                self.request.carry(token);
+                self.request.set_proof(token);
             }
             Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
                 Ok(Need::Use(proof, generation)) => self.use_token(session, proof, generation),
@@ -197,7 +196,7 @@ impl CallRun {
                         // Leave time for the request that follows the renewal.
                         until = now.saturating_add(RENEWAL_LIMIT.min(until.saturating_sub(now) / 2));
                     }
-                    let mut log_in = Box::new(LogIn::new(requester, purpose, now, until));
+                    let mut log_in = Box::new(Login::new(requester, purpose, now, until));
                     let progress = log_in.begin(session, now, &mut self.request, Ok(step));
                     return self.get_token(session, now, log_in, progress);
                 }
@@ -222,7 +221,7 @@ impl CallRun {
     fn use_token(&mut self, session: &Session, proof: Proof, generation: Generation) {
         self.generation = Some(generation);
         self.reserved_attempt = session.tokens.has_limited_uses().then(|| self.request.tries.saturating_add(1));
-        self.request.carry(proof);
+        self.request.set_proof(proof);
     }
 
     /// Starts or resumes the request, once its token is available.
@@ -237,7 +236,7 @@ impl CallRun {
 
     /// Continues or finishes the login or renewal that all calls share. If the old token is still valid, the call uses
     /// it, unless there is a new one and the result is tied to the token.
-    fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<LogIn>, progress: LogInProgress) -> Step {
+    fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<Login>, progress: LoginProgress) -> Step {
         let result = match progress {
             ControlFlow::Continue(step) => {
                 if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(Source::Function(_) | Source::Host, time) =
@@ -251,10 +250,10 @@ impl CallRun {
             ControlFlow::Break(result) => result,
         };
         // Re-check the token after a login, or if its lease has only now become known and may be about to expire.
-        let mut must_recheck = log_in.purpose == Purpose::LogIn;
+        let mut must_recheck = log_in.purpose == Purpose::Login;
         let mut failure = None;
         match (log_in.purpose, result) {
-            (Purpose::LogIn | Purpose::Replacement, Ok((grant, sent))) => {
+            (Purpose::Login | Purpose::Replacement, Ok((grant, sent))) => {
                 session.tokens.obtained(&log_in.requester, grant, sent);
                 if log_in.purpose == Purpose::Replacement
                     && self.request.spec.is_tied_to_token()
@@ -263,7 +262,7 @@ impl CallRun {
                     self.use_token(session, proof, generation);
                 }
             }
-            (Purpose::LogIn, Err(error)) => {
+            (Purpose::Login, Err(error)) => {
                 // All waiters share a rejection. After a timeout, waiters with a later deadline may retry.
                 let grace = grace(now.saturating_sub(log_in.began));
                 let until =

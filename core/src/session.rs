@@ -116,7 +116,13 @@ impl Session {
     }
 
     /// Like [`Self::confirm`], for a write. It leaves the cache alone, because every change invalidates it anyway.
-    pub fn record_write(&mut self, key: &str, observation: &Observation, pin: Option<u64>, revision: u64) -> Option<u64> {
+    pub fn record_write(
+        &mut self,
+        key: &str,
+        observation: &Observation,
+        pin: Option<u64>,
+        revision: u64,
+    ) -> Option<u64> {
         if !self.rules.is_active(Rule::FloorsFall) {
             self.seen.note(key, observation, revision);
             return None;

@@ -96,7 +96,13 @@ fn unsigned_list(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<
 }
 
 /// Converts each item of an iterable. Rejects str and bytes, which are iterable but always passed by mistake.
-fn sequence<T>(label: &str, expected: &str, value: &Bound<'_, PyAny>, code: Code, each: Converter<T>) -> PyResult<Vec<T>> {
+fn sequence<T>(
+    label: &str,
+    expected: &str,
+    value: &Bound<'_, PyAny>,
+    code: Code,
+    each: Converter<T>,
+) -> PyResult<Vec<T>> {
     let wrong = || wrong_type(label, expected, value, code);
     if value.is_instance_of::<PyString>() || value.is_instance_of::<PyBytes>() {
         return Err(wrong());

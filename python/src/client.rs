@@ -7,7 +7,7 @@ use baokit::{Change, Copied, CopyOptions, Metadata, ReadOptions, Renewal, Rotate
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
 
-use crate::answers::{Coroutine, JsonObject, Blocking, Names, names};
+use crate::answers::{Blocking, Coroutine, JsonObject, Names, names};
 use crate::arguments::{
     AllVersions, Alphabet, Body, Changes, Checked, Data, Every, FromUri, Headers, Increment, Length, Method,
     MinVersion, Mount, MustExist, Namespace, OperationId, Overwrite, Owner, Path, Query, Recorded, Text, Timeout,

@@ -14,7 +14,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 use serde_json::json;
 
-use crate::answers::{Coroutine, JsonObject, IntoPython};
+use crate::answers::{Coroutine, IntoPython, JsonObject};
 use crate::arguments::{Data, Uri, text, texts};
 use crate::client::AsyncClient;
 use crate::errors;
@@ -61,7 +61,8 @@ impl Enforcer {
         }
         let builder = builder.map_err(|error| errors::raise(py, error))?.sink(AuditLog);
         let builder = builder.check_spelling(variable_names(&env)?, &[]);
-        let enforcer = providers.into_iter().fold(builder, |builder, name| builder.provider(name, ExternalProvider)).build();
+        let enforcer =
+            providers.into_iter().fold(builder, |builder, name| builder.provider(name, ExternalProvider)).build();
         let enforcer = errors::logged(py, enforcer)?;
         if enforcer.settings().audit_required {
             let error = baokit::Error::new(baokit::Code::InvalidSetting).about("AUDIT_REQUIRED");
@@ -72,14 +73,25 @@ impl Enforcer {
     }
 
     /// Reads a secret or one key of it.
-    fn read(&self, py: Python<'_>, uri: Uri, caller: CallerState) -> PyResult<Coroutine<ServiceResult<baokit::SecretValue>>> {
+    fn read(
+        &self,
+        py: Python<'_>,
+        uri: Uri,
+        caller: CallerState,
+    ) -> PyResult<Coroutine<ServiceResult<baokit::SecretValue>>> {
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
             Ok(ServiceResult(enforcer.get_credentials(uri.0, &caller.0).await))
         })
     }
 
     /// Replaces a secret or one key of it.
-    fn rotate(&self, py: Python<'_>, uri: Uri, value: Data, caller: CallerState) -> PyResult<Coroutine<ServiceResult<JsonObject>>> {
+    fn rotate(
+        &self,
+        py: Python<'_>,
+        uri: Uri,
+        value: Data,
+        caller: CallerState,
+    ) -> PyResult<Coroutine<ServiceResult<JsonObject>>> {
         Coroutine::run(py, self.enforcer.clone(), |enforcer| async move {
             Ok(ServiceResult(rotate(&enforcer, &uri.0, value.0, caller.0).await))
         })

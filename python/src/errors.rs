@@ -23,7 +23,8 @@ pub fn _error_codes() -> Vec<Row> {
 pub fn raise(py: Python<'_>, error: Error) -> PyErr {
     static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let messages = Py::new(py, SecretValue::from(error.server_messages()));
-    let fields = (error.to_string(), error.code().as_str(), error.subject(), error.node(), error.tries(), messages.ok());
+    let fields =
+        (error.to_string(), error.code().as_str(), error.subject(), error.node(), error.tries(), messages.ok());
     let made = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
     made.map_or_else(|failed| failed, PyErr::from_value)
 }

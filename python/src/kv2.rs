@@ -4,7 +4,7 @@ use baokit::{Change, Code, Error, Kv2Config, Metadata, MetadataChange, Secret, W
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 
-use crate::answers::{Coroutine, Entries, Blocking, Names, names};
+use crate::answers::{Blocking, Coroutine, Entries, Names, names};
 use crate::arguments::{
     Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Timeout, Version, Versions, count, custom_metadata,
     flag,

@@ -9,7 +9,7 @@ use baokit::{Error, NativeHost, SecretValue};
 use pyo3::prelude::*;
 use pyo3::types::PyCFunction;
 
-use crate::answers::{Bytes, Coroutine, Blocking};
+use crate::answers::{Blocking, Bytes, Coroutine};
 use crate::arguments::{
     Accessor, Autopilot, CaPem, Data, Description, Extension, File, Id, Kind, Leader, LeaseId, Mount, MountOptions,
     Name, NonVoter, Nonce, Path, Policy, Retry, RoleSettings, Share, Shares, Snapshot, Threshold, Timeout, Ttl, Url,
@@ -42,8 +42,8 @@ impl PythonFile {
     ) -> io::Result<T> {
         let (reply, receiver) = channel();
         let begin = |py: Python<'_>| {
-            let reply = PyCFunction::new_closure(py, None, None, move |answer, _| {
-                let (result, failure) = answer.extract::<(Bound<'_, PyAny>, Option<String>)>()?;
+            let reply = PyCFunction::new_closure(py, None, None, move |response, _| {
+                let (result, failure) = response.extract::<(Bound<'_, PyAny>, Option<String>)>()?;
                 let result = match failure {
                     Some(failure) => Err(io::Error::other(failure)),
                     None => Ok(result.extract::<T>().map_err(Into::<PyErr>::into)?),
@@ -120,7 +120,7 @@ macro_rules! operations {
     (@ $class:ident $of:ident, $(#[$about:meta])* |$handle:ident| $it:ident = $open:expr; {$($methods:tt)*}
         $($(#[$doc:meta])* $name:ident($($argument:ident: $type:ident),*)
             $([$($optional:ident: $optional_type:ident),*])? $({$($named:ident: $named_type:ident),*})?
-            -> $answer:ty = $call:expr;)*
+            -> $response:ty = $call:expr;)*
     ) => {
         $(#[$about])*
         #[pyclass(module = "baokit", frozen, dict)]
@@ -145,7 +145,7 @@ macro_rules! operations {
                 $($($optional: Option<$optional_type>,)*)?
                 $($($named: Option<$named_type>,)*)?
                 timeout: Option<Timeout>,
-            ) -> PyResult<$of<$answer>> {
+            ) -> PyResult<$of<$response>> {
                 $of::run(py, self.0.with_client(self.0.client().with_timeout(py, timeout)?), |$handle| async move {
                     let $it = $open;
                     $call.await

@@ -38,8 +38,7 @@ fn to_json(label: &str, value: &Bound<'_, PyAny>, code: Code, depth: usize) -> P
     } else if value.is_instance_of::<PyInt>() {
         let number = value.extract::<i64>().map(Number::from).or_else(|_| value.extract::<u64>().map(Number::from));
         Value::Number(
-            number
-                .map_err(|_| wrong_value(py, label, "the integer doesn't fit in 64 bits: pass it as a str", code))?,
+            number.map_err(|_| wrong_value(py, label, "the integer doesn't fit in 64 bits: pass it as a str", code))?,
         )
     } else if let Ok(number) = value.cast::<PyFloat>() {
         let number = Number::from_f64(number.value());

@@ -6,7 +6,7 @@ use baokit::Watched;
 use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
-use crate::answers::{Coroutine, Blocking};
+use crate::answers::{Blocking, Coroutine};
 use crate::process::require_process;
 use crate::values::unpicklable;
 

@@ -34,7 +34,8 @@ fn endpoints() -> String {
             let scopes = operation["security"].as_array().into_iter().flatten().filter_map(|one| one.get("bearer"));
             let purposes = operation["x-purposes"].as_array().into_iter().flatten();
             let (scopes, purposes) = (one_of(scopes), one_of(purposes));
-            writeln!(table, "| `{name} {path}` | {summary} | {request} | {response} | {scopes} | {purposes} |").unwrap();
+            writeln!(table, "| `{name} {path}` | {summary} | {request} | {response} | {scopes} | {purposes} |")
+                .unwrap();
         }
     }
     table

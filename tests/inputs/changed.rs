@@ -39,7 +39,10 @@ impl Mutation {
 
     fn apply(self, input: &mut Vec<u8>) {
         // Add 1 so that the end of the input is a valid position.
-        let (Self::Replace(position, _) | Self::Insert(position, _) | Self::Remove(position, _) | Self::Repeat(position, _)) = self;
+        let (Self::Replace(position, _)
+        | Self::Insert(position, _)
+        | Self::Remove(position, _)
+        | Self::Repeat(position, _)) = self;
         let begin = position.index(input.len() + 1);
         let until = |length: usize| input.len().min(begin + length);
         match self {

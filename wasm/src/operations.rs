@@ -12,9 +12,9 @@ use wasm_bindgen::prelude::*;
 use crate::client::{Client, Core, Kv2};
 use crate::results::{IntoJs, js_result, record};
 use crate::shapes::{
-    CallOptions, CasOptions, ConfigFields, CopyOptions, DeleteOptions, IncrementOptions, MetadataFields, Numbers, Path,
-    PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri, JsonArg, copy_options,
-    flag, number, numbers, read_options, time, word,
+    CallOptions, CasOptions, ConfigFields, CopyOptions, DeleteOptions, IncrementOptions, JsonArg, MetadataFields,
+    Numbers, Path, PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri,
+    copy_options, flag, number, numbers, read_options, time, word,
 };
 
 #[wasm_bindgen]
@@ -298,7 +298,10 @@ impl Kv2 {
     pub fn read(&self, path: &Path, options: Option<PinOptions>) -> Promise {
         let (version, read_options) = (number(options.as_deref(), "version")?, read_options(options.as_deref())?);
         let path = path.text()?;
-        self.run(options, |core, mount| async move { secret(core.kv2_read(&mount, &path, version, read_options).await) })
+        self.run(
+            options,
+            |core, mount| async move { secret(core.kv2_read(&mount, &path, version, read_options).await) },
+        )
     }
 
     /// Writes a whole secret. With `cas`, the write succeeds only if that is the current version (0 for a new secret),
@@ -438,10 +441,9 @@ impl Kv2 {
     #[wasm_bindgen(unchecked_return_type = "Listed<Names, string>")]
     pub fn list(&self, folder: Option<Path>, options: Option<CallOptions>) -> Promise {
         let folder = folder_path(folder)?;
-        self.run(
-            options,
-            |core, mount| async move { js_result(collect_pages(&core, "names", core.kv2_list(&mount, &folder)).await) },
-        )
+        self.run(options, |core, mount| async move {
+            js_result(collect_pages(&core, "names", core.kv2_list(&mount, &folder)).await)
+        })
     }
 }
 

@@ -14,7 +14,7 @@ pub use self::raft::Raft;
 use self::shapes::{MountOptions, Number, mount_config, parse_duration, share_count};
 use crate::client::Client;
 use crate::results::js_result;
-use crate::shapes::{CallOptions, IncrementOptions, Path, Text, JsonArg, time};
+use crate::shapes::{CallOptions, IncrementOptions, JsonArg, Path, Text, time};
 
 type Handle = SysHandle<Client>;
 

@@ -20,8 +20,9 @@ const DEFAULTS: [(&str, &str); 1] = [("Role", "token_ttl")];
 /// Returns the Rust source of the conversions.
 pub fn conversions(core: &Core) -> String {
     each(&core.records, |record| {
-        let fields =
-            each(&record.fields, |field| format!("            ({:?}, self{}.into_python(py)?),\n", field.name, field.access));
+        let fields = each(&record.fields, |field| {
+            format!("            ({:?}, self{}.into_python(py)?),\n", field.name, field.access)
+        });
         let (name, core, module) =
             (record.name, record.rust_path(), hand_written(record).unwrap_or(record.module.python));
         format!(

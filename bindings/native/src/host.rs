@@ -23,7 +23,7 @@ use self::clients::HttpClients;
 use self::failure::failure;
 pub(crate) use self::failure::innermost;
 use crate::tls::Reloading;
-use crate::transfer::{Upload, run_blocking, download};
+use crate::transfer::{Upload, download, run_blocking};
 
 /// Initial capacity of a response buffer, unless `Content-Length` is larger.
 const BODY_CAPACITY: usize = 4 * 1024;

@@ -19,7 +19,7 @@ use secrecy::ExposeSecret;
 use zeroize::Zeroizing;
 
 pub(crate) use self::files::Reloading;
-use self::verifier::{TrustRoots, ServerVerifier};
+use self::verifier::{ServerVerifier, TrustRoots};
 
 /// Size limit for each file in a CA directory, about four times a full system CA bundle.
 const MAX_FILE: u64 = 1024 * 1024;
@@ -152,9 +152,7 @@ fn trusted(tls: &Tls) -> Result<Reloading<TrustRoots>> {
         let (ca, mut roots) = (PemText::load(&setting, &ca)?, RootCertStore::empty());
         let user_certificates = ca.certificates()?;
         for certificate in &user_certificates {
-            roots
-                .add(certificate.clone())
-                .map_err(|_| ca.invalid("a certificate in it can't be used as a CA"))?;
+            roots.add(certificate.clone()).map_err(|_| ca.invalid("a certificate in it can't be used as a CA"))?;
         }
         let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), Arc::new(provider())).build();
         Ok(TrustRoots { verifier: verifier.map_err(|_| ca.invalid("it can't be used"))?, user_certificates })

@@ -58,7 +58,8 @@ impl Body for Upload {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, ReaderFailed>>> {
         if self.chunk.is_empty() {
-            let (source, length) = (self.source.clone(), CHUNK_SIZE.min(usize::try_from(self.left).unwrap_or(CHUNK_SIZE)));
+            let (source, length) =
+                (self.source.clone(), CHUNK_SIZE.min(usize::try_from(self.left).unwrap_or(CHUNK_SIZE)));
             self.chunk.spawn_blocking(move || {
                 let mut chunk = vec![0; length];
                 let read = source.read(&mut chunk)?;

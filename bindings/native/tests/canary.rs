@@ -11,7 +11,7 @@ use std::time::Duration;
 use baokit::{Client, Code, SecretValue};
 use futures_util::{StreamExt, stream};
 use serde_json::json;
-use support::{TestCa, Behaviour, CAPTURE, MockServer, URI, answer, json as json_answer};
+use support::{Behaviour, CAPTURE, MockServer, TestCa, URI, json as json_response, response};
 
 const CANARY: &str = "canary7f3a";
 
@@ -45,34 +45,34 @@ async fn canary_never_appears_in_output() {
     let renewal = format!(r#"{{"auth":{{"client_token":"{CANARY}","lease_duration":60,"renewable":true}}}}"#);
     let echo = format!(r#"{{"errors":["{CANARY} check-and-set parameter required for this call {CANARY}"]}}"#);
     let behaviours = [
-        json_answer(200, &secret),
-        json_answer(200, &login),
-        json_answer(200, &secret[..secret.len() - 9]),
-        json_answer(200, &secret.replace("\"version\":1", &format!("\"version\":\"{CANARY}\""))),
-        json_answer(400, &echo),
-        json_answer(403, &echo),
-        json_answer(404, &echo),
-        json_answer(500, &echo),
-        json_answer(429, &echo),
-        answer(200, "Content-Type: text/html\r\n", CANARY.as_bytes()),
-        answer(502, &format!("X-Echo: {CANARY}\r\nContent-Type: text/{CANARY}\r\n"), CANARY.as_bytes()),
-        answer(307, &format!("Location: http://127.0.0.1/{CANARY}\r\n"), b""),
-        answer(307, &format!("Location: http://{CANARY}:{CANARY}@127.0.0.1/v1/\r\n"), b""),
-        answer(307, &format!("Location: /{CANARY}\r\n"), b""),
+        json_response(200, &secret),
+        json_response(200, &login),
+        json_response(200, &secret[..secret.len() - 9]),
+        json_response(200, &secret.replace("\"version\":1", &format!("\"version\":\"{CANARY}\""))),
+        json_response(400, &echo),
+        json_response(403, &echo),
+        json_response(404, &echo),
+        json_response(500, &echo),
+        json_response(429, &echo),
+        response(200, "Content-Type: text/html\r\n", CANARY.as_bytes()),
+        response(502, &format!("X-Echo: {CANARY}\r\nContent-Type: text/{CANARY}\r\n"), CANARY.as_bytes()),
+        response(307, &format!("Location: http://127.0.0.1/{CANARY}\r\n"), b""),
+        response(307, &format!("Location: http://{CANARY}:{CANARY}@127.0.0.1/v1/\r\n"), b""),
+        response(307, &format!("Location: /{CANARY}\r\n"), b""),
         Behaviour::Bytes(
             format!("HTTP/1.1 200 OK\r\nContent-Length: 9999\r\nContent-Type: application/json\r\n\r\n{CANARY}")
                 .into_bytes(),
         ),
         Behaviour::Bytes(format!("HTTP/1.1 {CANARY}\r\n\r\n").into_bytes()),
         Behaviour::Bytes(format!("HTTP/1.1 200 OK\r\n{CANARY} bad header: {CANARY}\r\n\r\n").into_bytes()),
-        answer(307, &format!("Location: http://{CANARY}.example/v1/secret/data/app/api\r\n"), b""),
-        json_answer(400, r#"{"errors":["invalid role or secret ID"]}"#),
-        json_answer(403, r#"{"errors":["permission denied"]}"#),
-        json_answer(403, r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#),
-        json_answer(404, &deleted),
-        json_answer(200, &versions),
-        json_answer(200, &token),
-        json_answer(200, &renewal),
+        response(307, &format!("Location: http://{CANARY}.example/v1/secret/data/app/api\r\n"), b""),
+        json_response(400, r#"{"errors":["invalid role or secret ID"]}"#),
+        json_response(403, r#"{"errors":["permission denied"]}"#),
+        json_response(403, r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#),
+        json_response(404, &deleted),
+        json_response(200, &versions),
+        json_response(200, &token),
+        json_response(200, &renewal),
         Behaviour::Close,
         Behaviour::Alert,
         Behaviour::Silence,
@@ -93,8 +93,9 @@ async fn canary_never_appears_in_output() {
     outputs.extend(met.concat().await);
     // Cover these successful responses even on a busy machine.
     let (secret, token) =
-        (MockServer::start(json_answer(200, &secret)).await, MockServer::start(json_answer(200, &token)).await);
-    let client = |server: &MockServer| Client::builder().url(&server.url).token(CANARY).allowed_mounts(["secret"]).build();
+        (MockServer::start(json_response(200, &secret)).await, MockServer::start(json_response(200, &token)).await);
+    let client =
+        |server: &MockServer| Client::builder().url(&server.url).token(CANARY).allowed_mounts(["secret"]).build();
     outputs.push(report(client(&secret).unwrap().read(URI).await));
     outputs.push(report(client(&token).unwrap().lookup_self().await));
     let unexposable = SecretValue::from(json!([CANARY]));

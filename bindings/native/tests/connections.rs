@@ -17,7 +17,7 @@ use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::server::ResolvesServerCertUsingSni;
 use rustls::sign::CertifiedKey;
-use support::{TestCa, Behaviour, CAPTURE, MockServer, SECRET, URI, builder, json, provider};
+use support::{Behaviour, CAPTURE, MockServer, SECRET, TestCa, URI, builder, json, provider};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -195,7 +195,10 @@ async fn each_request_logs_one_event_for_any_outcome() {
     let server = MockServer::start(json(200, SECRET)).await;
     builder(&server.url).build().unwrap().read(URI).await.unwrap();
     let logged = lines(&server);
-    assert!(matches!(&logged[..], [line] if line.contains(" response received ") && line.contains("status=200")), "{logged:?}");
+    assert!(
+        matches!(&logged[..], [line] if line.contains(" response received ") && line.contains("status=200")),
+        "{logged:?}"
+    );
 
     let silent = MockServer::start(Behaviour::Silence).await;
     let client = builder(&silent.url).deadline(Duration::from_millis(300)).build().unwrap();

@@ -6,7 +6,7 @@
 mod support;
 
 use baokit::{Client, Code};
-use support::{TestCa, CAPTURE, MockServer, SECRET, URI, child, json as json_answer};
+use support::{CAPTURE, MockServer, SECRET, TestCa, URI, child, json as json_response};
 
 #[tokio::test]
 #[ignore = "run as a child process by the tests below"]
@@ -25,7 +25,7 @@ async fn child_main() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tls_variables_are_honoured() {
     let ca = TestCa::new();
-    let server = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
+    let server = MockServer::serve(json_response(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
     let folder = std::env::temp_dir().join(format!("baokit-environment-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     let file = |name: &str, text: &str| {
@@ -63,7 +63,7 @@ async fn tls_variables_are_honoured() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invalid_ca_bundle_fails_https_but_only_warns_for_http() {
-    let server = MockServer::start(json_answer(200, SECRET)).await;
+    let server = MockServer::start(json_response(200, SECRET)).await;
     // Docker creates an empty directory if the file to be mounted doesn't exist.
     let folder = std::env::temp_dir().join(format!("baokit-bundle-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();

@@ -20,7 +20,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
-use support::{TestCa, CAPTURE, MockServer, SECRET, URI, builder, json, provider, tls_server};
+use support::{CAPTURE, MockServer, SECRET, TestCa, URI, builder, json, provider, tls_server};
 
 /// Reads a secret from a server with the given TLS configuration, trusting `ca`.
 async fn read(server: Arc<ServerConfig>, ca: String) -> Result<Secret> {
@@ -134,7 +134,8 @@ async fn ca_file_is_reloaded_on_change() {
         Err(error) => panic!("{error}"),
     };
     // Filter by file, since other tests log the same warning.
-    let is_warning = |line: &&String| line.contains("previously loaded certificates") && line.contains(file.to_str().unwrap());
+    let is_warning =
+        |line: &&String| line.contains("previously loaded certificates") && line.contains(file.to_str().unwrap());
     let warnings = || CAPTURE.lines().iter().filter(is_warning).count();
 
     assert!(works().await);

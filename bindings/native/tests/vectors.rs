@@ -181,8 +181,8 @@ async fn call(client: &Client, step: &Value) -> Result<Value> {
         "kv2_versions" => kv2().versions(path()).await.map(|found| versions(&found)),
         "request" => {
             let body = (!step["body"].is_null()).then(|| SecretValue::from(&step["body"]));
-            let answer = client.request(text(step, "method"), path(), body).await?;
-            Ok(json!({"value": answer.expose()}))
+            let response = client.request(text(step, "method"), path(), body).await?;
+            Ok(json!({"value": response.expose()}))
         }
         "send" => send(client, step).await,
         "escape" => Ok(json!({"value": baokit_core::uri::escape(text(step, "name"))})),
@@ -237,9 +237,9 @@ async fn send(client: &Client, step: &Value) -> Result<Value> {
     if step["checked"] == false {
         request = request.as_received();
     }
-    let answer = request.await?;
-    let headers: BTreeMap<_, _> = answer.headers().collect();
-    Ok(json!({"status": answer.status(), "headers": headers, "value": answer.value()?.expose()}))
+    let response = request.await?;
+    let headers: BTreeMap<_, _> = response.headers().collect();
+    Ok(json!({"status": response.status(), "headers": headers, "value": response.value()?.expose()}))
 }
 
 async fn names(mut pages: baokit::Pages) -> Result<Value> {

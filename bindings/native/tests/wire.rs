@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use baokit::{Builder, Code};
 use serde_json::json;
-use support::{TestCa, Behaviour, MockServer, SECRET, URI, json as json_answer};
+use support::{Behaviour, MockServer, SECRET, TestCa, URI, json as json_response};
 
 fn builder(server: &MockServer) -> Builder {
     support::builder(&server.url).deadline(Duration::from_secs(1))
@@ -72,12 +72,12 @@ fn tls(server: &MockServer, ca: &TestCa) -> Builder {
 #[tokio::test]
 async fn only_configured_ca_is_trusted() {
     let (ca, other) = (TestCa::new(), TestCa::new());
-    let server = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", None))).await;
+    let server = MockServer::serve(json_response(200, SECRET), Some(ca.server("127.0.0.1", None))).await;
     tls(&server, &ca).build().unwrap().read(URI).await.unwrap();
     let error = tls(&server, &other).deadline(Duration::from_secs(20)).build().unwrap().read(URI).await.unwrap_err();
     assert_eq!((error.code(), error.tries()), (Code::TlsFailed, 1), "{error}");
 
-    let misnamed = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.2", None))).await;
+    let misnamed = MockServer::serve(json_response(200, SECRET), Some(ca.server("127.0.0.2", None))).await;
     let error = tls(&misnamed, &ca).build().unwrap().read(URI).await.unwrap_err();
     assert_eq!(error.code(), Code::TlsFailed, "{error}");
     assert!(misnamed.seen().is_empty() && server.seen().len() == 1);
@@ -88,7 +88,7 @@ async fn only_configured_ca_is_trusted() {
 #[tokio::test]
 async fn client_certificate_is_sent_when_required() {
     let ca = TestCa::new();
-    let server = MockServer::serve(json_answer(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
+    let server = MockServer::serve(json_response(200, SECRET), Some(ca.server("127.0.0.1", Some(&ca)))).await;
     let (certificate, key) = ca.sign("app.internal");
     tls(&server, &ca).client_certificate_pem(certificate, key).build().unwrap().read(URI).await.unwrap();
     let error = tls(&server, &ca).build().unwrap().read(URI).await.unwrap_err();

@@ -98,7 +98,10 @@ impl Kv2 {
         timeout: Option<Seconds>,
     ) -> Result<Secret> {
         Ok(Secret(
-            self.client.with_timeout(timeout).kv2_subkeys(&self.mount, &path, version, depth, ReadOptions::new()).await?,
+            self.client
+                .with_timeout(timeout)
+                .kv2_subkeys(&self.mount, &path, version, depth, ReadOptions::new())
+                .await?,
         ))
     }
 
@@ -124,7 +127,12 @@ impl Kv2 {
         cas: Option<u64>,
         timeout: Option<Seconds>,
     ) -> Result<Change> {
-        Ok(self.client.with_timeout(timeout).kv2_patch(&self.mount, &path, &changes.into_secret()?, cas).await?.into_ffi())
+        Ok(self
+            .client
+            .with_timeout(timeout)
+            .kv2_patch(&self.mount, &path, &changes.into_secret()?, cas)
+            .await?
+            .into_ffi())
     }
 
     /// Soft-deletes the given versions, by default the latest. An empty list fails with `INVALID_VERSION`.
@@ -202,7 +210,8 @@ impl Kv2 {
     /// Lists a folder with the metadata of each secret.
     #[uniffi::method(default(folder = "", timeout = None))]
     pub async fn list_detailed(&self, folder: String, timeout: Option<Seconds>) -> Result<Entries> {
-        let (entries, is_complete) = all(self.client.with_timeout(timeout).kv2(&self.mount).list_detailed(&folder)?).await?;
+        let (entries, is_complete) =
+            all(self.client.with_timeout(timeout).kv2(&self.mount).list_detailed(&folder)?).await?;
         Ok(Entries { entries: entries.into_ffi(), is_complete })
     }
 

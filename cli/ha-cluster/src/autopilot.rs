@@ -6,7 +6,7 @@ use baokit::{Client, Origin};
 use serde::Serialize;
 
 use crate::cluster::PROBE_TIMEOUT;
-use crate::remote::{query_all, node_at};
+use crate::remote::{node_at, query_all};
 use crate::snapshot::leader;
 use crate::{Error, Result};
 
@@ -135,6 +135,10 @@ impl fmt::Display for Autopilot {
         let voters = self.members.iter().filter(|member| member.voter);
         let (all, up) = (voters.clone().count(), voters.filter(|member| member.up).count());
         let nodes = if self.may_fail == 1 { "node" } else { "nodes" };
-        writeln!(f, "{} {nodes} may fail: {up} of {all} voters are up, and the quorum is {}", self.may_fail, self.quorum)
+        writeln!(
+            f,
+            "{} {nodes} may fail: {up} of {all} voters are up, and the quorum is {}",
+            self.may_fail, self.quorum
+        )
     }
 }

@@ -22,11 +22,9 @@ pub(crate) fn find() -> Result<PathBuf> {
                 run the command again";
     if let Some(named) = env::var_os("HAPROXY_BIN").filter(|named| !named.is_empty()) {
         let program = Path::new(&named);
-        return program
-            .canonicalize()
-            .ok()
-            .filter(|program| program.is_file())
-            .ok_or_else(|| Error::new(format!("HAPROXY_BIN is set to {}, which is not a file", program.display()), next));
+        return program.canonicalize().ok().filter(|program| program.is_file()).ok_or_else(|| {
+            Error::new(format!("HAPROXY_BIN is set to {}, which is not a file", program.display()), next)
+        });
     }
     let kept = SYSTEM_FOLDERS.iter().map(|folder| Path::new(folder).join("haproxy")).filter(|path| path.is_file());
     let found = server::on_path("haproxy").into_iter().chain(kept).next();
@@ -73,7 +71,11 @@ async fn apply_config(cluster: &Cluster, text: &str) -> Result<Option<&'static s
         }
         if !serves(cluster).await? {
             return Err(Error::new(
-                format!("no node responded through HAProxy within {} s; {}", READY_TIMEOUT.as_secs(), service.log_excerpt()),
+                format!(
+                    "no node responded through HAProxy within {} s; {}",
+                    READY_TIMEOUT.as_secs(),
+                    service.log_excerpt()
+                ),
                 "check the log and whether the nodes are up (`status`), then run `up` again",
             ));
         }

@@ -135,7 +135,8 @@ async fn renew_node(cluster: &Cluster, authority: &Authority, id: NodeId, url: &
         service.reload()?;
         outcome = Outcome::Changed;
     }
-    let client = Client::builder().url(url).ca_pem(&authority.pem).without_credential().deadline(PROBE_TIMEOUT).build()?;
+    let client =
+        Client::builder().url(url).ca_pem(&authority.pem).without_credential().deadline(PROBE_TIMEOUT).build()?;
     let poller = Poller::new(RELOAD_TIMEOUT);
     while client.sys().seal_status().await.is_err() {
         if !poller.wait().await {

@@ -107,7 +107,11 @@ impl fmt::Display for Action {
             Self::Forget(id) => write!(f, "remove {id} from cluster.json"),
             Self::Start(node, is_new) => {
                 write!(f, "start {} with OpenBao {} on port {}", node.id, node.version, node.port)?;
-                f.write_str(if *is_new { ", and wait until it is a voter" } else { ", and wait until it has caught up" })
+                f.write_str(if *is_new {
+                    ", and wait until it is a voter"
+                } else {
+                    ", and wait until it has caught up"
+                })
             }
         }
     }
@@ -233,7 +237,10 @@ impl Cluster {
         }
         let free = (1..=MAX_NODES).filter_map(|number| NodeId::new(number).ok());
         let Some(id) = free.into_iter().find(|id| self.state().node(*id).is_err()) else {
-            return Err(Error::new(format!("the cluster already has the maximum of {MAX_NODES} nodes"), "remove one first"));
+            return Err(Error::new(
+                format!("the cluster already has the maximum of {MAX_NODES} nodes"),
+                "remove one first",
+            ));
         };
         let (port, cluster_port) = ports::beside(self.state().balancer_port, id)?;
         let version = self.version().to_owned();

@@ -315,8 +315,8 @@ impl Cluster {
                 .spawn(async move { Ok::<_, baokit::Error>(client.sys().at(&url)?.leader().await?.leader_address) });
         }
         let mut votes = Vec::new();
-        while let Some(answer) = questions.join_next().await {
-            if let Ok(Ok(address)) = answer {
+        while let Some(response) = questions.join_next().await {
+            if let Ok(Ok(address)) = response {
                 votes.push(address);
             }
         }
@@ -464,8 +464,10 @@ impl Cluster {
         let what = format!("all processes of {} have exited, but port {port} is still in use", self.path().display());
         Err(Error::new(
             what,
-            format!("stop the process that listens on it (see `lsof -i :{port}`), then run `down` again. No file was \
-                     removed"),
+            format!(
+                "stop the process that listens on it (see `lsof -i :{port}`), then run `down` again. No file was \
+                     removed"
+            ),
         ))
     }
 }

@@ -11,7 +11,7 @@ use semver::Version;
 
 use crate::change::{reject_downgrade, require_majority};
 use crate::cluster::PROBE_TIMEOUT;
-use crate::remote::{host_in, node_at, default_url};
+use crate::remote::{default_url, host_in, node_at};
 use crate::wait::Poller;
 use crate::{Error, Result};
 

@@ -84,9 +84,9 @@ impl Keys {
     /// Saves the keys returned by initialisation.
     pub(crate) fn keep(pending: Pending, told: Initialization) -> Result<Self> {
         let keys = Self { unseal_keys_b64: told.shares, unseal_threshold: THRESHOLD, root_token: told.root_token };
-        let text = serde_json::to_string_pretty(&keys).map(Zeroizing::new).map_err(|_| {
-            Error::new("could not serialize the keys", "remove the cluster with `down --delete-data`")
-        })?;
+        let text = serde_json::to_string_pretty(&keys)
+            .map(Zeroizing::new)
+            .map_err(|_| Error::new("could not serialize the keys", "remove the cluster with `down --delete-data`"))?;
         pending.finish(text.as_bytes())?;
         Ok(keys)
     }

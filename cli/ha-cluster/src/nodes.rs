@@ -213,7 +213,10 @@ impl Waiting {
         }
         Error::new(
             what,
-            format!("fix the error in the log and run `up` again, or run `replace {}` to rejoin it as a new node", self.id),
+            format!(
+                "fix the error in the log and run `up` again, or run `replace {}` to rejoin it as a new node",
+                self.id
+            ),
         )
     }
 }

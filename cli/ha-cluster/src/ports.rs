@@ -99,7 +99,10 @@ pub(crate) fn beside(base: u16, id: NodeId) -> Result<(u16, u16)> {
         (0..STEP / 2 - 1).filter_map(|turn| Some((first.checked_add(2 * turn)?, first.checked_add(2 * turn + 1)?)));
     pairs.into_iter().find(|(port, cluster_port)| is_free(*port) && is_free(*cluster_port)).ok_or_else(|| {
         let what = format!("no ports are free for {id} at or just after {first}");
-        Error::new(what, format!("stop the process that uses them (see `lsof -i :{first}`), then run the command again"))
+        Error::new(
+            what,
+            format!("stop the process that uses them (see `lsof -i :{first}`), then run the command again"),
+        )
     })
 }
 

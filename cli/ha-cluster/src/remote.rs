@@ -49,8 +49,8 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
 async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Origin> {
     for node in nodes {
         if let Ok(sys) = client.sys().at(node.as_str())
-            && let Ok(answer) = sys.leader().await
-            && let Ok(leader) = Origin::parse(&answer.leader_address)
+            && let Ok(response) = sys.leader().await
+            && let Ok(leader) = Origin::parse(&response.leader_address)
         {
             return Some(leader);
         }
@@ -60,8 +60,8 @@ async fn leader_of(client: &Client, nodes: &[Origin]) -> Option<Origin> {
 
 /// Returns the cluster ID reported at each of the client's addresses.
 async fn clusters(client: &Client) -> BTreeMap<String, String> {
-    let answers = query_all(client, |client, url| async move { client.sys().at(&url)?.health().await }).await;
-    answers.into_iter().filter_map(|(url, health)| Some((url, health.cluster_id?))).collect()
+    let responses = query_all(client, |client, url| async move { client.sys().at(&url)?.health().await }).await;
+    responses.into_iter().filter_map(|(url, health)| Some((url, health.cluster_id?))).collect()
 }
 
 /// Finds the node with this cluster address, such as `openbao-1.internal:8201`. A node that is down soon drops out of

@@ -155,7 +155,11 @@ impl Restore {
             (Some(cluster), KeySource::With(old)) => {
                 // From here on, the nodes need the snapshot's keys.
                 files::replace(&cluster.folder().keys(), old.text.as_bytes())?;
-                report(progress, "keys", format!("keys.json now has the snapshot's keys; the previous file is {}", kept.display()));
+                report(
+                    progress,
+                    "keys",
+                    format!("keys.json now has the snapshot's keys; the previous file is {}", kept.display()),
+                );
                 sealed(&client, &sent).await?;
                 for (id, _) in cluster.nodes() {
                     cluster.service(id)?.ensure_down().await?;

@@ -30,7 +30,10 @@ pub(crate) async fn find(version: Option<&str>, known: Option<&Path>) -> Result<
     if let Some(named) = env::var_os("BAO_BIN").filter(|named| !named.is_empty()) {
         let next = "set BAO_BIN to the `bao` binary of that version, or unset it";
         let found = query_version(Path::new(&named)).await.map_err(|reason| {
-            Error::new(format!("BAO_BIN is set to {}, which is not OpenBao: {reason}", Path::new(&named).display()), next)
+            Error::new(
+                format!("BAO_BIN is set to {}, which is not OpenBao: {reason}", Path::new(&named).display()),
+                next,
+            )
         })?;
         return if version.is_none_or(|version| version == found.version) {
             Ok(found)

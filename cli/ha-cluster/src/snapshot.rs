@@ -94,7 +94,9 @@ impl Snapshot {
         let list = || fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>();
         let mut found = list().map_err(|error| Error::file("list", folder, &error))?;
         found.retain(|path| {
-            is_own(name_of(path)) && name_of(path).get(..ID_PREFIX_LEN) == own.get(..ID_PREFIX_LEN) && crate::files::is_regular(path)
+            is_own(name_of(path))
+                && name_of(path).get(..ID_PREFIX_LEN) == own.get(..ID_PREFIX_LEN)
+                && crate::files::is_regular(path)
         });
         found.sort();
         found.truncate(found.len().saturating_sub(keep.max(1)));
@@ -179,7 +181,13 @@ async fn save(client: &Client, to: &Path, reason: &str) -> Result<Snapshot> {
 }
 
 /// Renames a verified temporary file to its final path.
-fn persist_snapshot(file: NamedTempFile, mut snapshot: Snapshot, to: &Path, id: &str, reason: &str) -> Result<Snapshot> {
+fn persist_snapshot(
+    file: NamedTempFile,
+    mut snapshot: Snapshot,
+    to: &Path,
+    id: &str,
+    reason: &str,
+) -> Result<Snapshot> {
     if !to.is_dir() {
         to.clone_into(&mut snapshot.path);
         file.persist(to).map_err(|error| Error::file("write", to, &error.error))?;
@@ -256,13 +264,13 @@ async fn cluster_id(client: &Client, url: &str) -> Result<String> {
 /// Finds the leader among the client's nodes. If several claim leadership, picks the one with the newest log: a deposed
 /// leader's is older.
 pub(crate) async fn leader(client: &Client) -> Result<(String, Leader)> {
-    let answers = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
-    let Some(any) = answers.values().max_by_key(|answer| answer.leader_address.len()).cloned() else {
+    let responses = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
+    let Some(any) = responses.values().max_by_key(|response| response.leader_address.len()).cloned() else {
         // Repeat the request to get the client's own error.
         return Err(client.sys().leader().await.err().map_or_else(no_leader, Error::from));
     };
-    let leaders = answers.into_iter().filter(|(_, answer)| answer.is_self);
-    leaders.max_by_key(|(_, answer)| answer.raft_committed_index).ok_or_else(|| {
+    let leaders = responses.into_iter().filter(|(_, response)| response.is_self);
+    leaders.max_by_key(|(_, response)| response.raft_committed_index).ok_or_else(|| {
         if !any.ha_enabled {
             return Error::new("the server doesn't use Raft storage", "use the storage backend's own backup tools");
         }

@@ -81,9 +81,9 @@ pub(crate) async fn look(cluster: &Cluster) -> Result<Status> {
         let (sealed, leader, voter, member, version) = (None, None, None, None, None);
         nodes.push(NodeStatus { id, url, process, sealed, leader, voter, member, version });
     }
-    let (answers, serves) = ask(cluster, &nodes).await;
+    let (responses, serves) = ask(cluster, &nodes).await;
     for node in &mut nodes {
-        if let Some(health) = answers.get(&node.id) {
+        if let Some(health) = responses.get(&node.id) {
             node.sealed = Some(health.sealed);
             node.leader = (!health.sealed && health.initialized).then_some(!health.standby);
             node.version = Some(health.version.clone());
@@ -139,15 +139,15 @@ async fn ask(cluster: &Cluster, nodes: &[NodeStatus]) -> (BTreeMap<NodeId, Healt
         let Ok(client) = cluster.probe([url]) else { continue };
         questions.spawn(async move { (id, client.sys().health().await) });
     }
-    let (mut answers, mut serves) = (BTreeMap::new(), false);
-    while let Some(answer) = questions.join_next().await {
-        match answer {
-            Ok((Some(id), Ok(health))) => drop(answers.insert(id, health)),
+    let (mut responses, mut serves) = (BTreeMap::new(), false);
+    while let Some(response) = questions.join_next().await {
+        match response {
+            Ok((Some(id), Ok(health))) => drop(responses.insert(id, health)),
             Ok((None, Ok(_))) => serves = true,
             _ => {}
         }
     }
-    (answers, serves)
+    (responses, serves)
 }
 
 /// The leader's view of the members.
@@ -288,9 +288,8 @@ impl Status {
             status: &'a Status,
         }
         let text = serde_json::to_string_pretty(&Document { healthy: self.is_healthy(), status: self });
-        text.map(|text| text + "\n").map_err(|error| {
-            Error::new(format!("could not serialize the status: {error}"), "please report this bug")
-        })
+        text.map(|text| text + "\n")
+            .map_err(|error| Error::new(format!("could not serialize the status: {error}"), "please report this bug"))
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::folder::{Folder, check_name};
-use crate::keys::{KeysState, Keys, SHARES, THRESHOLD, lost_keys_advice};
+use crate::keys::{Keys, KeysState, SHARES, THRESHOLD, lost_keys_advice};
 use crate::node::NodeId;
 use crate::ports::{self, Ports};
 use crate::process::ProcessState;
@@ -142,11 +142,8 @@ impl Options {
         let nodes = state.nodes.len();
         if let Some(wanted) = self.nodes.map(usize::from).filter(|wanted| *wanted != nodes) {
             let last = state.node_ids().last().map(|id| id.to_string()).unwrap_or_default();
-            let change = if wanted > nodes {
-                "`add` adds a node".to_owned()
-            } else {
-                format!("`remove {last}` removes a node")
-            };
+            let change =
+                if wanted > nodes { "`add` adds a node".to_owned() } else { format!("`remove {last}` removes a node") };
             return differs(format!("has {nodes} nodes"), &change);
         }
         if self.version.as_ref().is_some_and(|wanted| state.nodes.iter().any(|node| node.version != *wanted)) {
@@ -377,8 +374,7 @@ impl Up<'_> {
         let told = client.sys().at(&url)?.init(SHARES, THRESHOLD).await?;
         let keys = Keys::keep(pending, told)?;
         let path = self.cluster.folder().keys();
-        let text =
-            format!("{SHARES} unseal keys (threshold {THRESHOLD}) and the root token: {}", path.display());
+        let text = format!("{SHARES} unseal keys (threshold {THRESHOLD}) and the root token: {}", path.display());
         self.report("initialise", text, true);
         Ok(keys)
     }

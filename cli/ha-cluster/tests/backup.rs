@@ -21,7 +21,7 @@ use std::time::Instant;
 use baokit::{Client, Code};
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
-use support::{TestDir, RunOutput, until};
+use support::{RunOutput, TestDir, until};
 
 /// A backup folder outside the cluster, for snapshots, keys and the CA.
 struct BackupDir(PathBuf);
@@ -133,7 +133,10 @@ fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
     for (option, value, words) in [("--version", "2.6.2", "runs OpenBao 2.7.2"), ("--port-base", "19000", "port base")]
     {
         dir.run(["restore", &backup.path("good.snap"), option, value]).fails_with(&[words]);
-        assert_eq!(run_remote("https://127.0.0.1:1", "unused", None, &["restore", "good.snap", option, value]).status, Some(2));
+        assert_eq!(
+            run_remote("https://127.0.0.1:1", "unused", None, &["restore", "good.snap", option, value]).status,
+            Some(2)
+        );
     }
     assert!(
         Command::new("tar").args(["czf", "keys.tgz", "keys.json"]).current_dir(&backup.0).status().unwrap().success()

@@ -22,7 +22,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use baokit::Client;
 use ha_cluster::Cluster;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair, date_time_ymd};
-use support::{TestDir, RunOutput};
+use support::{RunOutput, TestDir};
 use tokio::task::JoinHandle;
 
 /// Returns a CA that expires in 50 days, and its key.

@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 use baokit::{Client, Code};
 use ha_cluster::{Cluster, ProcessState};
 use serde_json::{Value, json};
-use support::{TestDir, RunOutput, code, until};
+use support::{RunOutput, TestDir, code, until};
 
 /// The promised time for `up` with three and five nodes, excluding the build and the server download.
 const THREE_NODE_LIMIT: Duration = Duration::from_secs(60);
@@ -369,8 +369,7 @@ async fn check_changes_under_load(dir: &TestDir) {
 
 /// With one of four nodes down, no other node may be stopped.
 fn check_quorum_guard(dir: &TestDir) {
-    let running =
-        || status(dir).1["nodes"].as_array().unwrap().iter().filter(|it| it["process"] == "running").count();
+    let running = || status(dir).1["nodes"].as_array().unwrap().iter().filter(|it| it["process"] == "running").count();
     let before = dir.text("cluster.json");
     for command in ["replace", "remove"] {
         // If the dead node was the leader, the error differs until the election is over.
@@ -395,7 +394,11 @@ fn check_fault_recovery(dir: &TestDir) {
     let (code, seen) = status(dir);
     assert_eq!((code, &seen["nodes"][1]["process"]), (Some(1), &json!("down")));
     let repaired = dir.run(["up"]).ok();
-    assert!(repaired.err.contains("started node-2") && repaired.err.contains("unseal         node-2"), "{}", repaired.err);
+    assert!(
+        repaired.err.contains("started node-2") && repaired.err.contains("unseal         node-2"),
+        "{}",
+        repaired.err
+    );
 
     let stopped = dir.run(["stop", "leader"]).ok().out;
     let (code, seen) = status(dir);
@@ -481,7 +484,9 @@ fn check_remote_changes(dir: &TestDir) {
     on_hosts(&["remove", "--check", "node-5"]).fails_with(&["node-5 is still a member"]);
     dir.run(["kill", "node-5"]).ok();
     assert!(on_hosts(&["remove", "node-5"]).ok().out.contains("4 nodes are left"));
-    until_blocking("the others are healthy", || on_hosts(&["remove", "--check", "node-5"]).out.contains("4 nodes are healthy"));
+    until_blocking("the others are healthy", || {
+        on_hosts(&["remove", "--check", "node-5"]).out.contains("4 nodes are healthy")
+    });
     on_hosts(&["replace", "node-5", "--check"]).fails_with(&["node-5 is not a member"]);
     // The local `cluster.json` still lists the node.
     assert!(status(dir).1["problems"].to_string().contains("node-5"));

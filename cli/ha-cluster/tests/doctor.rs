@@ -16,7 +16,7 @@ use ha_cluster::{Cluster, NodeId};
 use rcgen::{CertificateParams, Issuer, KeyPair, date_time_ymd};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use support::{TestDir, RunOutput, until};
+use support::{RunOutput, TestDir, until};
 
 /// Returns access control faults: the expected code, and the request that injects the fault.
 fn access_faults() -> Vec<(&'static str, &'static str, Value)> {
@@ -138,13 +138,12 @@ async fn revert_to_first_release(dir: &TestDir, cluster: &Cluster, client: &Clie
     post(client, role, json!({"secret_id_ttl": 0})).await;
     post(client, &format!("{role}/secret-id/destroy"), secret_id.clone()).await;
     post(client, &format!("{role}/custom-secret-id"), secret_id).await;
-    until("auditing is off", async || client.sys().audit_devices().await.is_ok_and(|devices| devices.is_empty()))
-        .await;
+    until("auditing is off", async || client.sys().audit_devices().await.is_ok_and(|devices| devices.is_empty())).await;
 }
 
 async fn post(client: &Client, path: &str, body: Value) -> Value {
-    let answer = client.request("POST", path, Some(body.into())).await;
-    answer.unwrap_or_else(|error| panic!("{path}: {error}")).expose().clone()
+    let response = client.request("POST", path, Some(body.into())).await;
+    response.unwrap_or_else(|error| panic!("{path}: {error}")).expose().clone()
 }
 
 #[tokio::test(flavor = "multi_thread")]

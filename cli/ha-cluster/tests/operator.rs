@@ -77,7 +77,8 @@ async fn join_and_remove_node(cluster: &Cluster, version: Version) -> Server {
         node.sys().unseal(share).await.unwrap();
     }
     until("it is a member", async || vote(&operator, "one").await.is_some()).await;
-    until("it responds as a standby", async || node.sys().health().await.is_ok_and(|it| !it.sealed && it.standby)).await;
+    until("it responds as a standby", async || node.sys().health().await.is_ok_and(|it| !it.sealed && it.standby))
+        .await;
     assert_eq!(vote(&operator, "one").await, Some(false));
 
     // By default, a node must be healthy for 10 s before it is promoted.
@@ -204,8 +205,10 @@ async fn check_snapshot_restore(cluster: &Cluster) {
     for (_, url) in cluster.nodes() {
         let builder = Client::builder().url(url).ca_pem(cluster.ca_pem().unwrap()).allowed_mounts(["secret"]);
         let node = builder.token(root.expose_str().unwrap()).build().unwrap();
-        until("the node has the restored value", async || node.read(uri).await.is_ok_and(|it| it.expose()["v"] == "before"))
-            .await;
+        until("the node has the restored value", async || {
+            node.read(uri).await.is_ok_and(|it| it.expose()["v"] == "before")
+        })
+        .await;
     }
 }
 

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use support::{TestDir, RunOutput};
+use support::{RunOutput, TestDir};
 
 /// Returns a free port base and a listener that occupies node-2's cluster port. The ports are below the ephemeral range
 /// and unique to each test.

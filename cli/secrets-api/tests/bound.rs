@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use support::issuer::Issuer;
 use support::keys::{Key, hash};
-use support::{TempDir, Service, VALUE, code, curl};
+use support::{Service, TempDir, VALUE, code, curl};
 
 /// A certificate authority.
 struct Ca(CertifiedIssuer<'static, KeyPair>);
@@ -243,7 +243,7 @@ fn dpop_proof_is_single_use_and_bound_to_public_url() {
     assert_eq!(call(&other, "crud.example", &authorization), (401, json!("SENDER_KEY_MISMATCH")));
     let bearer = format!("Authorization: Bearer {token}");
     assert_eq!(call(&prove(&key, "POST", right), "crud.example", &bearer), (401, refused));
-    let answer = service.value(&[("Authorization", &format!("DPoP {token}"))]);
-    assert_eq!((answer.status, code(&answer).as_str()), (401, "DPOP_PROOF_INVALID"));
-    assert!(answer.header("www-authenticate").unwrap().contains("DPoP"), "{answer:?}");
+    let response = service.value(&[("Authorization", &format!("DPoP {token}"))]);
+    assert_eq!((response.status, code(&response).as_str()), (401, "DPOP_PROOF_INVALID"));
+    assert!(response.header("www-authenticate").unwrap().contains("DPoP"), "{response:?}");
 }

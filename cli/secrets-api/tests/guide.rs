@@ -21,7 +21,7 @@ use identity::IdentityProvider;
 use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::keys::Key;
-use support::pdp::{Pdp, ExternalPdp};
+use support::pdp::{ExternalPdp, Pdp};
 use support::{CANARY, Service, code, shell};
 
 /// The page with the settings for each identity provider.
@@ -32,8 +32,8 @@ fn three_calls(service: &Service, authorization: Option<&str>) -> [Value; 3] {
     let [rotate, value, versions, _] = service.calls.as_slice() else { panic!("{:?}", service.calls) };
     let header = authorization.map(|text| format!(" -H 'Authorization: {text}'")).unwrap_or_default();
     let run = |line: &String| {
-        let answer = shell(&format!("{line}{header} 2>/dev/null"));
-        serde_json::from_str(&answer).unwrap_or_else(|_| panic!("{line}: {answer}"))
+        let response = shell(&format!("{line}{header} 2>/dev/null"));
+        serde_json::from_str(&response).unwrap_or_else(|_| panic!("{line}: {response}"))
     };
     [run(rotate), run(value), run(versions)]
 }
@@ -87,8 +87,8 @@ fn succeed_with_one_token(environment: &[(&str, &str)], issuer: &Issuer) {
         (Some(issuer.bearer(json!({"scope": "other"}))), "insufficient_scope"),
         (Some(issuer.bearer(json!({"sub": "svc-other"}))), "access_denied"),
     ] {
-        let answers = three_calls(&service, authorization.as_deref());
-        assert!(answers.iter().all(|answer| answer["error"] == expected), "{expected}: {answers:?}");
+        let responses = three_calls(&service, authorization.as_deref());
+        assert!(responses.iter().all(|response| response["error"] == expected), "{expected}: {responses:?}");
     }
     // After a key rotation, the old token stays valid because its key is still published.
     issuer.rotate();
@@ -145,8 +145,8 @@ fn succeed_by_owner(pdp: &ExternalPdp) {
     {
         // The policy denies rotation of a secret that has no owner.
         let service = Service::start(&environment);
-        let answers = three_calls(&service, Some(&issuer.bearer(json!({}))));
-        assert!(answers.iter().all(|answer| answer["code"] == "SECRET_AUTHZ_FAILED"), "{answers:?}");
+        let responses = three_calls(&service, Some(&issuer.bearer(json!({}))));
+        assert!(responses.iter().all(|response| response["code"] == "SECRET_AUTHZ_FAILED"), "{responses:?}");
     }
     // Write only metadata, so that the first rotation creates version 1.
     let token = [("X-Vault-Token", server.root_token())];

@@ -7,7 +7,7 @@ mod support;
 use baokit_devserver::DevServer;
 use serde_json::json;
 use support::issuer::Issuer;
-use support::{TempDir, Service};
+use support::{Service, TempDir};
 
 /// Rules meant to let `billing` read `secret/app/api`, each paired with its incorrect field.
 const USELESS: [(&str, &str); 13] = [

@@ -17,13 +17,13 @@ use rustix::process::Signal;
 use serde_json::json;
 use support::issuer::Issuer;
 use support::pdp::Pdp;
-use support::{TempDir, Service, VALUE, code, json, shell, wait};
+use support::{Service, TempDir, VALUE, code, json, shell, wait};
 
 const URI: &str = "openbao+kv2://secret/app/api#token";
 
 fn write(service: &Service) -> (u16, String) {
-    let answer = service.send("POST", "/api/secrets", &[], &json!({"uri": URI, "value": "v"}).to_string());
-    (answer.status, json(&answer)["code"].as_str().unwrap_or_default().to_owned())
+    let response = service.send("POST", "/api/secrets", &[], &json!({"uri": URI, "value": "v"}).to_string());
+    (response.status, json(&response)["code"].as_str().unwrap_or_default().to_owned())
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn full_disk_blocks_requests_without_losing_events_if_audit_is_required() {
         Service::start(&[("AUDIT_FILE", file), ("AUDIT_REQUIRED", "true")]),
     );
     assert_eq!((write(&lax).0, write(&strict).0), (200, 200));
-    let refused = wait("a rejection", || Some(strict.value(&[])).filter(|answer| answer.status != 200));
+    let refused = wait("a rejection", || Some(strict.value(&[])).filter(|response| response.status != 200));
     assert_eq!((refused.status, code(&refused).as_str()), (503, "AUDIT_FAILED"));
     assert!(refused.header("retry-after").is_some() && json(&refused)["failed"] == "service", "{refused:?}");
     assert_eq!(write(&strict), (503, "AUDIT_FAILED".to_owned()));
@@ -153,8 +153,8 @@ fn outage_serves_cached_reads_to_authorized_callers() {
     drop(server);
     // Wait until the entry is stale, since a fresh one is served without contacting the server.
     std::thread::sleep(Duration::from_millis(1100));
-    let answer = with.value(&[]);
-    assert_eq!((answer.status, &json(&answer)["value"]), (200, &json!("v")));
+    let response = with.value(&[]);
+    assert_eq!((response.status, &json(&response)["value"]), (200, &json!("v")));
     permits.store(false, Ordering::Relaxed);
     assert_eq!(with.value(&[]).status, 403, "each read needs a permit");
     let other = with.get("/api/secrets/value?uri=openbao%2Bkv2://secret/other", &[]);

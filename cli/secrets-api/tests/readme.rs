@@ -20,8 +20,8 @@ fn responses(block: &str, service: &Service, token: &str) -> Vec<Value> {
     let block = block.replace("\\\n", " ").replace("127.0.0.1:8000", &service.address.to_string());
     let run = |line: &str| {
         assert!(line.starts_with("curl "), "{line}");
-        let answer = shell(&format!("TOKEN={token}; {line} 2>/dev/null"));
-        serde_json::from_str(&answer).unwrap_or_else(|_| panic!("{line}: {answer}"))
+        let response = shell(&format!("TOKEN={token}; {line} 2>/dev/null"));
+        serde_json::from_str(&response).unwrap_or_else(|_| panic!("{line}: {response}"))
     };
     block.lines().map(run).collect()
 }
@@ -44,7 +44,7 @@ fn run(page: &str, replaced: &[(&str, &str)], token: &str) -> Vec<Vec<Value>> {
             continue;
         };
         let found = responses(block, running, token);
-        assert!(found.iter().all(|answer| answer["error"].is_null()), "{block}: {found:?}");
+        assert!(found.iter().all(|response| response["error"].is_null()), "{block}: {found:?}");
         all_responses.last_mut().unwrap().extend(found);
     }
     all_responses

@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::pdp::Pdp;
-use support::{CANARY, TempDir, TIMEOUT, Service, HttpServer, code, json, program, shell, wait};
+use support::{CANARY, HttpServer, Service, TIMEOUT, TempDir, code, json, program, shell, wait};
 
 /// Starts the service with authorization by `pdp`.
 fn start_with_pdp(pdp: &Pdp, more: &[(&str, &str)]) -> Service {
@@ -209,8 +209,9 @@ fn shutdown_delay_fails_readiness_but_keeps_serving() {
     let mut service = Service::start(&[("SHUTDOWN_DELAY", "3600")]);
     assert_eq!(service.get("/readyz", &[]).status, 200);
     service.signal(Signal::TERM);
-    let answer = wait("/readyz to fail", || Some(service.get("/readyz", &[])).filter(|answer| answer.status != 200));
-    assert_eq!((answer.status, code(&answer).as_str()), (503, "ENDING"));
+    let response =
+        wait("/readyz to fail", || Some(service.get("/readyz", &[])).filter(|response| response.status != 200));
+    assert_eq!((response.status, code(&response).as_str()), (503, "ENDING"));
     assert_eq!((service.get("/healthz", &[]).status, write(&service, "v")), (200, 200));
     service.signal(Signal::TERM);
     assert_eq!(service.wait_for_exit().code(), Some(130), "a second signal exits immediately");
@@ -338,9 +339,9 @@ fn only_health_checks_succeed_when_all_slots_are_busy() {
         for _ in 0..100 {
             assert_eq!(service.get("/healthz", &[]).status, 200);
         }
-        let answer = service.value(&[]);
-        assert_eq!((answer.status, code(&answer).as_str()), (503, "OVERLOADED"));
-        assert_eq!((answer.header("retry-after"), answer.header("connection")), (Some("1"), Some("close")));
+        let response = service.value(&[]);
+        assert_eq!((response.status, code(&response).as_str()), (503, "OVERLOADED"));
+        assert_eq!((response.header("retry-after"), response.header("connection")), (Some("1"), Some("close")));
         let elsewhere = format!("curl --silent --interface 127.0.0.2 http://{}/readyz", service.address);
         assert_eq!(shell(&elsewhere), r#"{"status":"ready"}"#);
         pdp.hold(false);
@@ -361,11 +362,11 @@ fn banner_shows_mode_and_what_it_exposes() {
 #[test]
 fn oversized_requests_are_rejected_and_unknown_path_returns_json() {
     let service = Service::start(&[]);
-    let answer = service.get("/healthz", &[("X-Long", &"x".repeat(200 * 1024))]);
-    assert_eq!(answer.status, 431);
-    let answer = service.get("/api/nothing", &[]);
-    assert_eq!((answer.status, code(&answer).as_str()), (404, "ROUTE_NOT_FOUND"));
-    assert_eq!(answer.header("x-request-id").unwrap().len(), 32);
+    let response = service.get("/healthz", &[("X-Long", &"x".repeat(200 * 1024))]);
+    assert_eq!(response.status, 431);
+    let response = service.get("/api/nothing", &[]);
+    assert_eq!((response.status, code(&response).as_str()), (404, "ROUTE_NOT_FOUND"));
+    assert_eq!(response.header("x-request-id").unwrap().len(), 32);
     let long = json!({"uri": "openbao+kv2://secret/app/api#token", "value": "x".repeat(3_000_000)}).to_string();
     assert_eq!(service.send("POST", "/api/secrets", &[], &long).status, 413);
 }
@@ -477,9 +478,9 @@ fn log_shows_expected_and_actual_audience_and_scope() {
             "lacks the scope secrets.read; in SECRETS_SCOPE_CLAIMS (scope, scp) it has openid",
         ),
     ] {
-        let answer = service.value(&[("Authorization", &issuer.bearer(claims))]);
-        assert_eq!((answer.status, code(&answer).as_str()), (403, "SECRET_AUTHZ_FAILED"));
-        assert!(json(&answer)["message"].as_str().unwrap().contains(expected), "{answer:?}");
+        let response = service.value(&[("Authorization", &issuer.bearer(claims))]);
+        assert_eq!((response.status, code(&response).as_str()), (403, "SECRET_AUTHZ_FAILED"));
+        assert!(json(&response)["message"].as_str().unwrap().contains(expected), "{response:?}");
         service.log_with(expected);
     }
 }
@@ -493,8 +494,8 @@ fn service_is_live_but_not_ready_when_server_is_down() {
     {
         let service = Service::start(environment);
         assert_eq!(service.get("/healthz", &[]).status, 200);
-        let answer = service.get("/readyz", &[]);
-        assert_eq!((answer.status, json(&answer)["code"].as_str().unwrap()), (503, "SERVER_UNREACHABLE"));
+        let response = service.get("/readyz", &[]);
+        assert_eq!((response.status, json(&response)["code"].as_str().unwrap()), (503, "SERVER_UNREACHABLE"));
     }
 }
 

@@ -8,7 +8,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use support::{TempDir, Service, VALUE};
+use support::{Service, TempDir, VALUE};
 
 /// Sends `text` and then stalls. Returns what was received before the server closed the connection, and the time taken.
 fn stall(service: &Service, text: &str) -> (String, Duration) {
@@ -16,12 +16,12 @@ fn stall(service: &Service, text: &str) -> (String, Duration) {
     socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
     let begun = Instant::now();
     socket.write_all(text.as_bytes()).unwrap();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // A reset also counts as closed; a read timeout doesn't.
-    if let Err(error) = socket.read_to_end(&mut answer) {
+    if let Err(error) = socket.read_to_end(&mut response) {
         assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset, "{text}: {error}");
     }
-    (String::from_utf8_lossy(&answer).into_owned(), begun.elapsed())
+    (String::from_utf8_lossy(&response).into_owned(), begun.elapsed())
 }
 
 const SIZE: usize = 1_000_000;

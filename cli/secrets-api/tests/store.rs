@@ -60,9 +60,9 @@ fn status(to: SocketAddr, headers: &str) -> u16 {
     let mut socket = TcpStream::connect(to).unwrap();
     socket.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
     write!(socket, "GET {VALUE} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{headers}\r\n").unwrap();
-    let mut answer = String::new();
-    socket.read_to_string(&mut answer).unwrap();
-    answer.split(' ').nth(1).unwrap().parse().unwrap()
+    let mut response = String::new();
+    socket.read_to_string(&mut response).unwrap();
+    response.split(' ').nth(1).unwrap().parse().unwrap()
 }
 
 /// Sends a thousand concurrent requests with `headers`. Returns the number of responses per status.

@@ -212,12 +212,12 @@ impl Bearer {
 
     /// Fetches each issuer's keys and returns the results, labelled by issuer.
     pub(crate) async fn check_issuers<H: Host>(&self, host: &H) -> Vec<(String, Result<()>)> {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for (issuer, keys) in &self.issuers {
             let name = ["issuer ", issuer.as_deref().unwrap_or("of AUTH_JWKS_URL")].concat();
-            answers.push((name, keys.get(host, 0).await.map(drop)));
+            responses.push((name, keys.get(host, 0).await.map(drop)));
         }
-        answers
+        responses
     }
 
     /// Returns the number of access token signature checks so far. Cached tokens are not checked again.
@@ -388,9 +388,7 @@ fn certificate_of(claims: &Claims, presented: Option<&SenderKey>) -> Result<Opti
     match (&claims.certificate, presented) {
         (None, _) => Ok(None),
         (Some(bound), Some(SenderKey::CertificateThumbprint(sent))) if bound == sent => Ok(presented.cloned()),
-        (Some(_), None) => {
-            Err(mismatch("the token is bound to a client certificate, but the request has none"))
-        }
+        (Some(_), None) => Err(mismatch("the token is bound to a client certificate, but the request has none")),
         (Some(_), Some(_)) => Err(mismatch("the client certificate does not match the token's cnf.x5t#S256")),
     }
 }

@@ -40,7 +40,7 @@ use crate::providers::Providers;
 use crate::purpose::Purpose;
 use crate::resource::{Resource, ResourceGuard};
 use crate::settings::Settings;
-use crate::shared_answer::SharedAnswer;
+use crate::shared_answer::SharedResult;
 
 /// The maximum age of the events replayed to a reconnecting subscriber.
 const MAX_REPLAY_AGE: Duration = Duration::from_secs(120);
@@ -66,7 +66,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     guard: ResourceGuard,
     mounts: Mounts,
     leases: Leases,
-    readiness: SharedAnswer<Result<()>>,
+    readiness: SharedResult<Result<()>>,
     bearer: Bearer,
     pdp: Option<Pdp>,
     /// `None` if no rules are configured. If `SECRETS_POLICY` is set, this starts out empty and denies everything.
@@ -143,7 +143,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             guard,
             mounts: Mounts::default(),
             leases: Leases::default(),
-            readiness: SharedAnswer::default(),
+            readiness: SharedResult::default(),
             bearer: Bearer::new(&settings),
             pdp: settings.pdp.as_ref().map(Pdp::new),
             rules: RwLock::new(settings.policy.as_ref().map(|_| Rules::default())),
@@ -431,10 +431,10 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     }
 
     /// Records the latency of a PDP call, and whether it failed.
-    fn record_pdp_metrics<T>(&self, asked: Duration, answer: Result<T>) -> Result<T> {
+    fn record_pdp_metrics<T>(&self, asked: Duration, response: Result<T>) -> Result<T> {
         let metrics = self.audit.metrics();
         metrics.pdp_latency(self.host.now().monotonic.saturating_sub(asked));
-        answer.inspect_err(|_| metrics.pdp_error())
+        response.inspect_err(|_| metrics.pdp_error())
     }
 
     /// Executes a permitted operation.

@@ -52,8 +52,10 @@ pub fn check_audience(settings: &Settings, caller: &Caller) -> Result<()> {
     {
         return Ok(());
     }
-    let (there, ours) = (format_names(&mut caller.audience.iter().map(String::as_str)), format_names(&mut settings.audiences()));
-    Err(Error::new(Code::AudienceMismatch).because(format!("the token's aud is {there}, but SECRETS_AUDIENCE is {ours}")))
+    let (there, ours) =
+        (format_names(&mut caller.audience.iter().map(String::as_str)), format_names(&mut settings.audiences()));
+    Err(Error::new(Code::AudienceMismatch)
+        .because(format!("the token's aud is {there}, but SECRETS_AUDIENCE is {ours}")))
 }
 
 /// Checks that the token has the scope for `purpose`, if `SECRETS_ENFORCE_SCOPES` is on. A caller without a token has

@@ -6,20 +6,20 @@ use std::time::Duration;
 use baokit_core::{Host, LEASE, SharedRequest};
 
 /// A cached result with its expiry time, and the in-flight request that refreshes it.
-pub(crate) struct SharedAnswer<T>(Mutex<State<T>>);
+pub(crate) struct SharedResult<T>(Mutex<State<T>>);
 
 struct State<T> {
     last: Option<(T, Duration)>,
     request: SharedRequest,
 }
 
-impl<T> Default for SharedAnswer<T> {
+impl<T> Default for SharedResult<T> {
     fn default() -> Self {
         Self(Mutex::new(State { last: None, request: SharedRequest::default() }))
     }
 }
 
-impl<T: Clone> SharedAnswer<T> {
+impl<T: Clone> SharedResult<T> {
     /// Returns the result and its monotonic expiry time, running `work` if nothing valid is cached. Only one caller
     /// runs `work` at a time; the others wait up to `limit`, then get `None`.
     pub async fn get<H: Host>(
@@ -46,14 +46,14 @@ impl<T: Clone> SharedAnswer<T> {
             }
             waiter.wait(host, left.min(end.saturating_sub(now))).await;
         };
-        let answer = work.await;
+        let response = work.await;
         let mut state = self.lock();
         // If this caller stalled and another took over, don't overwrite the newer result.
         if state.request.finish(&requester, None) {
-            state.last = Some(answer.clone());
+            state.last = Some(response.clone());
         }
         drop(state);
-        Some(answer)
+        Some(response)
     }
 
     /// Invalidates the result that expires at `until`, unless it has already been replaced.

@@ -20,17 +20,17 @@ const MAX_ERROR_BYTES: usize = 64 * 1024;
 
 /// The final response to a request, after any retries.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ServerResponse {
     pub response: Response,
     /// The classification of the response, unless it is a success.
-    pub error_answer: Option<ErrorAnswer>,
+    pub error_response: Option<ErrorResponse>,
     /// Whether an earlier attempt of the same call may have been applied, or may still be.
     pub in_doubt: bool,
 }
 
 /// The classification of an unsuccessful response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ErrorAnswer {
+pub(crate) enum ErrorResponse {
     /// The token is unknown, expired or revoked.
     TokenDead,
     /// The token is valid, but no policy allows the request.
@@ -51,7 +51,7 @@ pub(crate) enum ErrorAnswer {
     Foreign,
 }
 
-impl ErrorAnswer {
+impl ErrorResponse {
     /// Classifies an unsuccessful response.
     pub fn parse(response: &Response) -> Self {
         let body = response.body();
@@ -203,43 +203,45 @@ struct Envelope<T> {
     data: T,
 }
 
-impl Answer {
+impl ServerResponse {
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.response.status())
     }
 
     /// Returns `true` for OpenBao's plain 404: no such secret or version, or an empty list.
     pub fn is_not_found(&self) -> bool {
-        self.response.status() == 404 && self.error_answer == Some(ErrorAnswer::Nothing)
+        self.response.status() == 404 && self.error_response == Some(ErrorResponse::Nothing)
     }
 
     /// Returns `true` if the response may describe a deleted or destroyed version: a 404 with a success body.
     pub fn is_deleted_version(&self) -> bool {
-        self.response.status() == 404 && matches!(self.error_answer, Some(ErrorAnswer::Document | ErrorAnswer::Foreign))
+        self.response.status() == 404
+            && matches!(self.error_response, Some(ErrorResponse::Document | ErrorResponse::Foreign))
     }
 
     /// Returns `true` if a revocation was rejected because the token is a batch token.
     pub fn is_about_batch_token(&self) -> bool {
-        matches!(self.error_answer, Some(ErrorAnswer::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)
+        matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)
     }
 
     /// Returns `true` if the response came from inside a wrapping token. OpenBao wraps successes and 404s with data.
     pub fn is_unwrapped(&self) -> bool {
         self.is_success()
             || self.is_deleted_version()
-            || matches!(self.error_answer, Some(ErrorAnswer::Phrase { phrase, .. }) if *phrase == NO_SUCH_PATH)
+            || matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == NO_SUCH_PATH)
     }
 
     /// Converts an unsuccessful response into an error.
     pub fn into_error(self, spec: &RequestSpec) -> Error {
-        let error = self.error_answer.unwrap_or(ErrorAnswer::Foreign).into_error(spec, self.response.status());
+        let error = self.error_response.unwrap_or(ErrorResponse::Foreign).into_error(spec, self.response.status());
         error.answered(self.response)
     }
 
     /// Fails if the response is an error or isn't from OpenBao. A deleted version or a node status isn't an error.
     pub fn checked(spec: &RequestSpec, answer: Self) -> Result<Response> {
         let (status, response) = (answer.response.status(), &answer.response);
-        let is_document = answer.error_answer == Some(ErrorAnswer::Document) && (status == 404 || spec.is_node_status);
+        let is_document =
+            answer.error_response == Some(ErrorResponse::Document) && (status == 404 || spec.is_node_status);
         if !answer.is_success() && !is_document {
             return Err(answer.into_error(spec));
         }
@@ -365,20 +367,20 @@ pub(crate) fn json(status: u16, body: &str) -> Response {
 mod tests {
     use super::*;
 
-    fn classify(body: &str) -> ErrorAnswer {
-        ErrorAnswer::parse(&json(400, body))
+    fn classify(body: &str) -> ErrorResponse {
+        ErrorResponse::parse(&json(400, body))
     }
 
     #[test]
     fn invalid_token_is_distinguished_from_missing_capability() {
-        assert_eq!(classify(r#"{"errors":["permission denied"]}"#), ErrorAnswer::TokenDead);
+        assert_eq!(classify(r#"{"errors":["permission denied"]}"#), ErrorResponse::TokenDead);
         assert_eq!(
             classify(r#"{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}"#),
-            ErrorAnswer::TokenDead
+            ErrorResponse::TokenDead
         );
         assert_eq!(
             classify(r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#),
-            ErrorAnswer::MissingCapability
+            ErrorResponse::MissingCapability
         );
     }
 
@@ -394,16 +396,16 @@ mod tests {
 
     #[test]
     fn non_openbao_bodies_are_classified_as_foreign() {
-        assert_eq!(classify(r#"{"errors":[]}"#), ErrorAnswer::Nothing);
-        assert_eq!(classify(r#"{"errors":["something new"]}"#), ErrorAnswer::Unknown);
-        assert_eq!(classify(r#"{"sealed":true}"#), ErrorAnswer::Document);
+        assert_eq!(classify(r#"{"errors":[]}"#), ErrorResponse::Nothing);
+        assert_eq!(classify(r#"{"errors":["something new"]}"#), ErrorResponse::Unknown);
+        assert_eq!(classify(r#"{"sealed":true}"#), ErrorResponse::Document);
         for foreign in ["", "[]", r#"{"errors":"x"}"#, r#"{"errors":[1]}"#, r#"{"errors":["#, "<html>"] {
-            assert_eq!(classify(foreign), ErrorAnswer::Foreign, "{foreign}");
+            assert_eq!(classify(foreign), ErrorResponse::Foreign, "{foreign}");
         }
-        assert_eq!(ErrorAnswer::parse(&json(404, "")), ErrorAnswer::Nothing);
+        assert_eq!(ErrorResponse::parse(&json(404, "")), ErrorResponse::Nothing);
         let html = Response::new(404, zeroize::Zeroizing::new(br#"{"errors":[]}"#.to_vec()))
             .header("Content-Type", b"text/html");
-        assert_eq!(ErrorAnswer::parse(&html), ErrorAnswer::Foreign);
+        assert_eq!(ErrorResponse::parse(&html), ErrorResponse::Foreign);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::object::null_as_default;
-use super::{Answer, Bearer, Call, Fields, Replay, RequestSpec};
+use super::{Bearer, Call, Fields, Replay, RequestSpec, ServerResponse};
 use crate::config::check_token;
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
@@ -80,7 +80,7 @@ impl LeasedProof {
 }
 
 /// The result of one login step.
-pub(crate) enum LogInAnswer {
+pub(crate) enum LoginResponse {
     Proof(LeasedProof),
     /// The `creation_path` of a wrapping token.
     CreationPath(String),
@@ -88,20 +88,20 @@ pub(crate) enum LogInAnswer {
     SecretId(SecretString),
 }
 
-impl fmt::Debug for LogInAnswer {
+impl fmt::Debug for LoginResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("LogInAnswer([redacted])")
     }
 }
 
 /// A login's endpoint and parameters. It is sent as its own request, or inline in the headers of every request.
-pub(crate) struct LogIn<'a> {
+pub(crate) struct Login<'a> {
     /// The path, starting with `auth/`.
     path: String,
     parameters: Vec<(&'static str, &'a str)>,
 }
 
-impl<'a> LogIn<'a> {
+impl<'a> Login<'a> {
     fn at(mount: &ApiPath, rest: &str, parameters: Vec<(&'static str, &'a str)>) -> Self {
         Self { path: format!("auth/{}/login{rest}", mount.wire()), parameters }
     }
@@ -137,7 +137,7 @@ impl<'a> LogIn<'a> {
     ///
     /// It is safe to retry: a second login only creates a second token, which expires with its lease. A single-use
     /// secret ID is consumed by the first attempt, so the retry is rejected.
-    pub fn call(&self) -> Result<Call<LogInAnswer>> {
+    pub fn call(&self) -> Result<Call<LoginResponse>> {
         let (target, body) = (format!("/v1/{}", self.path), Fields(&self.parameters));
         Ok(Call::with_body(Method::Post, target, Replay::Harmless, &body, parse_log_in)?.unauthenticated())
     }
@@ -174,15 +174,15 @@ impl<T> Call<T> {
     }
 }
 
-fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
-    let in_doubt = answer.in_doubt;
+fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
+    let in_doubt = response.in_doubt;
     let requires_mfa =
-        answer.is_success() && answer.part(spec, "auth", |mut auth| auth.object("mfa_requirement")).is_ok();
+        response.is_success() && response.part(spec, "auth", |mut auth| auth.object("mfa_requirement")).is_ok();
     if requires_mfa {
         let reason = "the login requires a second factor (MFA), which baokit doesn't support: use a role without one";
         return Err(Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason));
     }
-    let grant = answer.auth_as(spec, |mut auth| {
+    let grant = response.auth_as(spec, |mut auth| {
         let Renewal { lease_duration, renewable } = auth.parse()?;
         let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
         let Value::String(token) = auth.take("client_token").take() else { return None };
@@ -202,7 +202,7 @@ fn parse_log_in(spec: &RequestSpec, answer: Answer) -> Result<LogInAnswer> {
     match check_token("client_token", &token) {
         Ok(()) => {
             let proof = Proof::Token(Arc::new(token));
-            Ok(LogInAnswer::Proof(LeasedProof {
+            Ok(LoginResponse::Proof(LeasedProof {
                 proof,
                 lease_duration,
                 whole_lease: lease_duration,
@@ -302,8 +302,8 @@ struct TokenLease {
 
 /// `GET auth/token/lookup-self`. Consumes one use of a token with limited uses.
 pub(crate) fn lookup_self() -> Call<TokenInfo> {
-    Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, answer| {
-        answer.data_as(spec, |data| {
+    Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, response| {
+        response.data_as(spec, |data| {
             let TokenLease { ttl, renewable, num_uses, .. } = data.parse()?;
             Some(TokenInfo {
                 accessor: data.get("accessor")?,
@@ -320,12 +320,12 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
 /// `GET auth/token/lookup-self`, to find the lease of a token supplied by the application.
 ///
 /// A token with limited uses is treated as non-renewable, because each renewal would consume a use.
-pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LogInAnswer> {
-    let call = Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, answer| {
-        let lease: TokenLease = answer.data_as(spec, |data| data.parse())?;
+pub(crate) fn look_up_lease(token: Arc<SecretString>) -> Call<LoginResponse> {
+    let call = Call::new(Method::Get, LOOKUP_SELF.to_owned(), Replay::Harmless, |spec, response| {
+        let lease: TokenLease = response.data_as(spec, |data| data.parse())?;
         let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
         let proof = Proof::Token(token.clone());
-        Ok(LogInAnswer::Proof(LeasedProof {
+        Ok(LoginResponse::Proof(LeasedProof {
             proof,
             lease_duration: lease.ttl,
             whole_lease: lease.creation_ttl.max(lease.period),
@@ -380,8 +380,8 @@ impl Renewal {
 pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
     let increment = increment.map(|seconds| ("increment", format!("{seconds}s")));
     let body = Fields(increment.as_slice());
-    Call::with_body(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, &body, |spec, answer| {
-        answer.auth_as(spec, |auth| auth.parse())
+    Call::with_body(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, &body, |spec, response| {
+        response.auth_as(spec, |auth| auth.parse())
     })
 }
 
@@ -389,7 +389,7 @@ const LOOKUP_SELF: &str = "/v1/auth/token/lookup-self";
 const RENEW_SELF: &str = "/v1/auth/token/renew-self";
 
 /// `POST auth/token/renew-self` for the token's own period. The response has the same format as a login's.
-pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LogInAnswer> {
+pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LoginResponse> {
     Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, parse_log_in).with_token(token)
 }
 
@@ -397,12 +397,12 @@ const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";
 
 /// `POST auth/token/revoke-self`. Safe to retry: a second attempt finds the token already revoked.
 pub(crate) fn revoke_self() -> Call<()> {
-    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, Answer::nothing)
+    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, ServerResponse::nothing)
 }
 
 /// Like [`revoke_self`], but succeeds for a batch token, which can only expire.
 pub(crate) fn log_out() -> Call<()> {
-    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, |spec, answer| {
-        if answer.is_about_batch_token() { Ok(()) } else { Answer::nothing(spec, answer) }
+    Call::new(Method::Post, REVOKE_SELF.to_owned(), Replay::Harmless, |spec, response| {
+        if response.is_about_batch_token() { Ok(()) } else { ServerResponse::nothing(spec, response) }
     })
 }

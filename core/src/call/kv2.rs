@@ -22,7 +22,7 @@ use serde_json::Value;
 use super::metadata::Metadata;
 use super::object::{Object, null_as_default};
 use super::time::{since_epoch, timestamp};
-use super::{Answer, Call, Fields, Observation, Parser, Replay, RequestSpec};
+use super::{Call, Fields, Observation, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
 use crate::secret::{MAX_DEPTH, Secret, SecretValue, require_depth};
@@ -125,14 +125,14 @@ impl VersionState {
 
 /// The result of reading one secret.
 #[derive(Debug)]
-pub(crate) enum ReadAnswer {
+pub(crate) enum ReadResponse {
     /// A version, with its data if it is readable.
     Version(VersionState),
     /// The metadata, or `None` if the secret doesn't exist.
     Metadata(Option<Box<Metadata>>),
 }
 
-impl ReadAnswer {
+impl ReadResponse {
     /// Summarises this result for staleness checks.
     pub fn observation(&self) -> Observation {
         match self {
@@ -159,7 +159,7 @@ impl ReadAnswer {
 }
 
 /// `GET mount/data/path`: reads `version`, or the latest version.
-pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadAnswer> {
+pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadResponse> {
     let mut target = at.target("data");
     if let Some(version) = version {
         target.push_str("?version=");
@@ -169,17 +169,17 @@ pub(crate) fn read_call(at: Address<'_>, version: Option<u64>) -> Call<ReadAnswe
 }
 
 /// `GET mount/subkeys/path`: reads only the key names, `depth` levels deep (0 for all).
-pub(crate) fn subkeys_call(at: Address<'_>, version: Option<u64>, depth: u64) -> Call<ReadAnswer> {
+pub(crate) fn subkeys_call(at: Address<'_>, version: Option<u64>, depth: u64) -> Call<ReadResponse> {
     let target = format!("{}?version={}&depth={depth}", at.target("subkeys"), version.unwrap_or_default());
     Call::new(Method::Get, target, Replay::Harmless, |spec, answer| parse_read(spec, answer, "subkeys"))
 }
 
-fn parse_read(spec: &RequestSpec, answer: Answer, part: &str) -> Result<ReadAnswer> {
+fn parse_read(spec: &RequestSpec, answer: ServerResponse, part: &str) -> Result<ReadResponse> {
     if answer.is_not_found() {
-        return Ok(ReadAnswer::Version(VersionState::Nothing));
+        return Ok(ReadResponse::Version(VersionState::Nothing));
     }
     let is_found = answer.is_success();
-    parse_kv2(spec, answer, |data| parse_version(data, part, is_found)).map(ReadAnswer::Version)
+    parse_kv2(spec, answer, |data| parse_version(data, part, is_found)).map(ReadResponse::Version)
 }
 
 /// Parses the `data` of a response. `parser` returns `Some(None)` for data that can't have come from KVv2.
@@ -188,7 +188,7 @@ fn parse_read(spec: &RequestSpec, answer: Answer, part: &str) -> Result<ReadAnsw
 /// only if the secret has its own `ttl` or `lease` key, which KVv2 never has at that level.
 pub(super) fn parse_kv2<T>(
     spec: &RequestSpec,
-    answer: Answer,
+    answer: ServerResponse,
     parser: impl FnOnce(Object) -> Option<Option<T>>,
 ) -> Result<T> {
     // A deleted version returns 404 with a success body.
@@ -303,7 +303,7 @@ impl Written {
 
 /// The result of a write.
 #[derive(Debug)]
-pub(crate) enum WriteAnswer {
+pub(crate) enum WriteResponse {
     Version(Written),
     /// The check-and-set parameter didn't match. This isn't necessarily a conflict: the node may be behind, or an
     /// earlier attempt of the same write may have created the version.
@@ -311,7 +311,7 @@ pub(crate) enum WriteAnswer {
 }
 
 /// `POST mount/data/path`. With `cas`, a retry can't create a second version.
-pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) -> Result<Call<WriteAnswer>> {
+pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
     change_data(Method::Post, at, data, cas, |spec, answer| {
         if answer.response.status() == 204 {
             // Only KVv1 returns 204. It has stored the value under a literal `data/` prefix.
@@ -322,7 +322,7 @@ pub(crate) fn write_call(at: Address<'_>, data: &SecretValue, cas: Option<u64>) 
 }
 
 /// `PATCH mount/data/path`: merges `changes` into the latest version. With `cas`, a retry can't merge them twice.
-pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64>) -> Result<Call<WriteAnswer>> {
+pub(crate) fn patch_call(at: Address<'_>, changes: &SecretValue, cas: Option<u64>) -> Result<Call<WriteResponse>> {
     change_data(Method::Patch, at, changes, cas, |spec, answer| {
         // The secret doesn't exist, or its latest version is deleted.
         if answer.is_not_found() || answer.is_deleted_version() {
@@ -338,8 +338,8 @@ fn change_data(
     at: Address<'_>,
     data: &SecretValue,
     cas: Option<u64>,
-    parser: Parser<WriteAnswer>,
-) -> Result<Call<WriteAnswer>> {
+    parser: Parser<WriteResponse>,
+) -> Result<Call<WriteResponse>> {
     let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
     require_depth(data, MAX_DEPTH)?;
     let body = WriteBody { data: data.expose(), options: cas.map(|cas| WriteOptions { cas }) };
@@ -353,18 +353,18 @@ struct WrittenFields {
     created_time: String,
 }
 
-fn parse_write(spec: &RequestSpec, answer: Answer) -> Result<WriteAnswer> {
+fn parse_write(spec: &RequestSpec, answer: ServerResponse) -> Result<WriteResponse> {
     if answer.is_success() {
         let written = |data: Object| data.parse().map(|it: WrittenFields| Written::new(it.version, it.created_time));
-        return answer.data_as(spec, written).map(WriteAnswer::Version);
+        return answer.data_as(spec, written).map(WriteResponse::Version);
     }
     let error = answer.into_error(spec);
-    if error.code() == Code::CasConflict { Ok(WriteAnswer::Mismatch(error)) } else { Err(error) }
+    if error.code() == Code::CasConflict { Ok(WriteResponse::Mismatch(error)) } else { Err(error) }
 }
 
 /// `DELETE mount/data/path`: deletes the latest version. Not retried, because a duplicate could delete a newer one.
 pub(crate) fn delete_latest(at: Address<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("data"), Replay::Unsafe, Answer::nothing)
+    Call::new(Method::Delete, at.target("data"), Replay::Unsafe, ServerResponse::nothing)
 }
 
 /// An operation on specific versions.
@@ -401,5 +401,11 @@ impl VersionChange {
 /// `POST mount/delete/path`, `mount/undelete/path` or `mount/destroy/path`.
 pub(crate) fn change_versions(at: Address<'_>, change: VersionChange, versions: &[u64]) -> Result<Call<()>> {
     let (endpoint, replay) = change.endpoint();
-    Call::with_body(Method::Post, at.target(endpoint), replay, &Fields(&[("versions", versions)]), Answer::nothing)
+    Call::with_body(
+        Method::Post,
+        at.target(endpoint),
+        replay,
+        &Fields(&[("versions", versions)]),
+        ServerResponse::nothing,
+    )
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::kv2::{Address, ReadAnswer, Versions, parse_kv2};
+use super::kv2::{Address, ReadResponse, Versions, parse_kv2};
 use super::object::Object;
 use super::time::timestamp;
-use super::{Answer, Call, MAX_SECONDS, Replay, RequestSpec, whole_seconds};
+use super::{Call, MAX_SECONDS, Replay, RequestSpec, ServerResponse, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
 
@@ -21,23 +21,23 @@ const MAX_VALUE_BYTES: usize = 512;
 
 /// The result of a metadata update.
 #[derive(Debug)]
-pub(crate) enum MetadataAnswer {
+pub(crate) enum MetadataResponse {
     Done,
     /// `metadata_cas` didn't match. This isn't necessarily a conflict: the node may be behind.
     Mismatch,
 }
 
-fn changed(spec: &RequestSpec, answer: Answer) -> Result<MetadataAnswer> {
-    if answer.is_success() {
-        return Answer::nothing(spec, answer).map(|()| MetadataAnswer::Done);
+fn changed(spec: &RequestSpec, response: ServerResponse) -> Result<MetadataResponse> {
+    if response.is_success() {
+        return ServerResponse::nothing(spec, response).map(|()| MetadataResponse::Done);
     }
-    let error = answer.into_error(spec);
-    if error.code() == Code::CasConflict { Ok(MetadataAnswer::Mismatch) } else { Err(error) }
+    let error = response.into_error(spec);
+    if error.code() == Code::CasConflict { Ok(MetadataResponse::Mismatch) } else { Err(error) }
 }
 
 /// `DELETE mount/metadata/path`: removes all versions. Not retried: a duplicate could remove a recreated secret.
 pub(crate) fn delete(at: Address<'_>) -> Call<()> {
-    Call::new(Method::Delete, at.target("metadata"), Replay::Unsafe, Answer::nothing)
+    Call::new(Method::Delete, at.target("metadata"), Replay::Unsafe, ServerResponse::nothing)
 }
 
 /// A secret's metadata: its versions, its settings and its `custom_metadata`.
@@ -172,12 +172,12 @@ impl fmt::Debug for Metadata {
 }
 
 /// `GET mount/metadata/path`. A missing secret isn't an error.
-pub(crate) fn read(at: Address<'_>) -> Call<ReadAnswer> {
-    Call::new(Method::Get, at.target("metadata"), Replay::Harmless, |spec, answer| {
-        if answer.is_not_found() {
-            return Ok(ReadAnswer::Metadata(None));
+pub(crate) fn read(at: Address<'_>) -> Call<ReadResponse> {
+    Call::new(Method::Get, at.target("metadata"), Replay::Harmless, |spec, response| {
+        if response.is_not_found() {
+            return Ok(ReadResponse::Metadata(None));
         }
-        parse_kv2(spec, answer, Metadata::parse).map(|metadata| ReadAnswer::Metadata(Some(Box::new(metadata))))
+        parse_kv2(spec, response, Metadata::parse).map(|metadata| ReadResponse::Metadata(Some(Box::new(metadata))))
     })
 }
 
@@ -377,7 +377,12 @@ impl MetadataChange {
     }
 
     /// `POST mount/metadata/path` or `PATCH mount/metadata/path`. With `cas`, it is safe to retry.
-    pub(crate) fn call(&self, at: Address<'_>, how: CustomMetadata, cas: Option<u64>) -> Result<Call<MetadataAnswer>> {
+    pub(crate) fn call(
+        &self,
+        at: Address<'_>,
+        how: CustomMetadata,
+        cas: Option<u64>,
+    ) -> Result<Call<MetadataResponse>> {
         #[derive(Serialize)]
         struct Body<'a> {
             #[serde(skip_serializing_if = "Option::is_none")]
@@ -403,12 +408,12 @@ impl MetadataChange {
         };
         let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
         let method = if how == CustomMetadata::Merge { Method::Patch } else { Method::Post };
-        Call::with_body(method, at.target("metadata"), replay, &body, |spec, answer| {
+        Call::with_body(method, at.target("metadata"), replay, &body, |spec, response| {
             // Only a patch requires an existing secret. Either it is missing or the node is behind.
-            if spec.method == Method::Patch && (answer.is_not_found() || answer.is_deleted_version()) {
-                return Ok(MetadataAnswer::Mismatch);
+            if spec.method == Method::Patch && (response.is_not_found() || response.is_deleted_version()) {
+                return Ok(MetadataResponse::Mismatch);
             }
-            changed(spec, answer)
+            changed(spec, response)
         })
     }
 }

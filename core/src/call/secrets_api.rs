@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 use super::auth::Proof;
 use super::metadata::Metadata;
 use super::object::Object;
-use super::{Answer, Call, Parser, Replay, RequestSpec};
+use super::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method, Response};
 use crate::secret::{Secret, SecretValue, from_json};
@@ -40,13 +40,7 @@ impl RequestSpec {
 }
 
 /// Creates a `GET` or `DELETE` call. Empty parameters are omitted.
-fn query<T>(
-    method: Method,
-    endpoint: &str,
-    parameters: &[(&str, &str)],
-    replay: Replay,
-    parser: Parser<T>,
-) -> Call<T> {
+fn query<T>(method: Method, endpoint: &str, parameters: &[(&str, &str)], replay: Replay, parser: Parser<T>) -> Call<T> {
     let mut target = [SECRETS, endpoint].concat();
     for (name, value) in parameters.iter().filter(|(_, value)| !value.is_empty()) {
         target.push(if target.contains('?') { '&' } else { '?' });
@@ -64,11 +58,11 @@ fn change<T>(endpoint: &str, replay: Replay, fields: Vec<(&str, Value)>, parser:
 }
 
 /// Applies `parser` to the body of a successful response.
-fn document<T>(spec: &RequestSpec, answer: Answer, parser: fn(Object) -> Option<T>) -> Result<T> {
+fn document<T>(spec: &RequestSpec, answer: ServerResponse, parser: fn(Object) -> Option<T>) -> Result<T> {
     if answer.is_success() { answer.parse(spec, parser) } else { Err(answer.into_error(spec)) }
 }
 
-fn done(spec: &RequestSpec, answer: Answer) -> Result<()> {
+fn done(spec: &RequestSpec, answer: ServerResponse) -> Result<()> {
     document(spec, answer, |_| Some(()))
 }
 
@@ -89,7 +83,7 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
 /// The versions before and after a change. The first is 0 for a new secret.
 pub(crate) type Versions = (u64, u64);
 
-fn versions(spec: &RequestSpec, answer: Answer) -> Result<Versions> {
+fn versions(spec: &RequestSpec, answer: ServerResponse) -> Result<Versions> {
     document(spec, answer, |answer| {
         let old = if answer.is_null("old_version") { 0 } else { answer.get("old_version")? };
         Some((old, answer.get("new_version")?))
@@ -131,7 +125,7 @@ pub(crate) fn set_owner(uri: &str, owner: &str) -> Result<Call<()>> {
 /// `GET /api/secrets/metadata/detail`.
 pub(crate) fn metadata(uri: &str) -> Call<Metadata> {
     query(Method::Get, "/metadata/detail", &[("uri", uri)], Replay::Harmless, |spec, answer| {
-        let parsed = Answer::whole(spec, answer).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
+        let parsed = ServerResponse::whole(spec, answer).map(to_openbao_format)?.and_then(Metadata::parse).flatten();
         parsed.ok_or_else(|| Error::new(Code::MalformedAnswer).because("the metadata has unexpected JSON"))
     })
 }

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 
-use super::auth::LogInAnswer;
-use super::{Answer, Call, Fields, Parser, Replay, RequestSpec, health};
+use super::auth::LoginResponse;
+use super::{Call, Fields, Parser, Replay, RequestSpec, ServerResponse, health};
 use crate::config::{check_secret, check_token};
 use crate::error::Result;
 use crate::http::Method;
 use crate::secret::SecretValue;
 
 /// Extracts the wrapping token from a wrapped response.
-pub(crate) fn token_of(spec: &RequestSpec, answer: &Answer) -> Result<SecretValue> {
-    answer.part(spec, "wrap_info", |mut info| Some(info.take("token")))
+pub(crate) fn token_of(spec: &RequestSpec, response: &ServerResponse) -> Result<SecretValue> {
+    response.part(spec, "wrap_info", |mut info| Some(info.take("token")))
 }
 
 fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Parser<T>) -> Result<Call<T>> {
@@ -25,7 +25,7 @@ fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Pars
 /// `POST sys/wrapping/wrap` with a dummy value, to probe for the leader. Only the leader can store it; a standby or a
 /// deposed leader returns 500.
 pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
-    let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), Answer::nothing)?;
+    let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::nothing)?;
     Ok(call.with(|spec| {
         spec.wrap_ttl = Some(seconds);
         spec.is_node_status = true;
@@ -34,12 +34,12 @@ pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
 
 /// A dummy request whose only purpose is to close its connection.
 pub(crate) fn closing() -> Call<()> {
-    health(Answer::nothing).with(|spec| spec.closes = true)
+    health(ServerResponse::nothing).with(|spec| spec.closes = true)
 }
 
 /// `POST sys/wrapping/unwrap`: returns the whole wrapped response. The wrapping token authenticates the request.
 pub(crate) fn unwrap(token: &SecretValue) -> Result<Call<SecretValue>> {
-    unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), Answer::whole)
+    unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), ServerResponse::whole)
 }
 
 fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> {
@@ -48,21 +48,21 @@ fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> 
 }
 
 /// `POST sys/wrapping/lookup`: returns the path that created the wrapped response.
-pub(crate) fn lookup_creation_path(token: &SecretString) -> Result<Call<LogInAnswer>> {
+pub(crate) fn lookup_creation_path(token: &SecretString) -> Result<Call<LoginResponse>> {
     let body = Fields(&[("token", token.expose_secret())]);
-    let call = post("lookup", Replay::Harmless, &body, |spec, answer| {
-        answer.data_as(spec, |data| data.get("creation_path").map(LogInAnswer::CreationPath))
+    let call = post("lookup", Replay::Harmless, &body, |spec, response| {
+        response.data_as(spec, |data| data.get("creation_path").map(LoginResponse::CreationPath))
     })?;
     Ok(call.unauthenticated())
 }
 
 /// Like [`unwrap`], but extracts the wrapped secret ID.
-pub(crate) fn unwrap_secret_id(token: Arc<SecretString>) -> Result<Call<LogInAnswer>> {
-    unwrap_as(token, |spec, answer| {
-        answer.data_as(spec, |mut data| {
+pub(crate) fn unwrap_secret_id(token: Arc<SecretString>) -> Result<Call<LoginResponse>> {
+    unwrap_as(token, |spec, response| {
+        response.data_as(spec, |mut data| {
             let Value::String(text) = data.take("secret_id").take() else { return None };
             let secret_id = SecretString::from(text);
-            check_secret("secret_id", &secret_id).ok().map(|()| LogInAnswer::SecretId(secret_id))
+            check_secret("secret_id", &secret_id).ok().map(|()| LoginResponse::SecretId(secret_id))
         })
     })
 }

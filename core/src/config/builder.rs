@@ -8,7 +8,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 use super::draft::Draft;
-use super::log_in::LogIn;
+use super::log_in::Login;
 use super::{Credential, DpopKey, Pem, Settings};
 use crate::error::Result;
 use crate::uri::Provider;
@@ -166,7 +166,7 @@ impl<T> Builder<T> {
             draft.credential = Some(credential);
             // Keep `inline` and a login namespace that was set in code: they apply to any credential.
             let namespace = draft.log_in.namespace.take().filter(|raw| !raw.is_variable());
-            draft.log_in = LogIn { inline: draft.log_in.inline, namespace, ..LogIn::default() };
+            draft.log_in = Login { inline: draft.log_in.inline, namespace, ..Login::default() };
             Ok(())
         })
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::log_in::LogIn;
+use super::log_in::Login;
 use super::lookup::RawSetting;
 use super::table::{SETTINGS, Setting};
 use super::{
@@ -31,7 +31,7 @@ pub(super) struct Draft {
     /// A credential that was built in code.
     pub credential: Option<Credential>,
     /// Login settings from the environment or from a binding's options.
-    pub log_in: LogIn,
+    pub log_in: Login,
     /// A client certificate whose key isn't set yet. If it never is, the certificate's PEM text must contain it.
     pub certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
@@ -52,7 +52,7 @@ impl Draft {
             urls: Vec::new(),
             urls_key: String::new(),
             credential: None,
-            log_in: LogIn::default(),
+            log_in: Login::default(),
             certificate: None,
             warnings: Vec::new(),
             verify_key: String::new(),
@@ -184,7 +184,7 @@ impl Draft {
 
     /// Sets the address of a Secrets API, and discards the OpenBao login settings, which don't apply to it.
     pub fn put_secrets_api(&mut self, url: &str) -> Result<()> {
-        (self.values.is_via_secrets_api, self.log_in) = (true, LogIn::default());
+        (self.values.is_via_secrets_api, self.log_in) = (true, Login::default());
         self.put_urls("secrets_api", [url].into_iter())
     }
 

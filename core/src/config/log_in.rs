@@ -6,9 +6,9 @@ use super::{Credential, SERVICE_ACCOUNT_TOKEN, Warning, WarningCode, check_secre
 use crate::error::{Code, Error, Result};
 use crate::uri::path::ApiPath;
 
-/// The raw login settings. [`LogIn::credential`] turns them into a [`Credential`].
+/// The raw login settings. [`Login::credential`] turns them into a [`Credential`].
 #[derive(Clone, Debug, Default)]
-pub(super) struct LogIn {
+pub(super) struct Login {
     pub token: Option<RawSetting>,
     pub role_id: Option<RawSetting>,
     pub secret_id: Option<RawSetting>,
@@ -27,7 +27,7 @@ pub(super) struct LogIn {
     pub inline: bool,
 }
 
-impl LogIn {
+impl Login {
     /// Discards credentials from the environment, because `setting` supplies one in code. Also discards the auth
     /// method's variables, unless `setting` is a JWT, a token file or a wrapped secret ID, which need them. A wrapped
     /// secret ID keeps the role ID too.

@@ -76,7 +76,9 @@ impl Origin {
     pub fn parse(text: &str) -> Result<Self> {
         if let Some(path) = text.strip_prefix(SOCKET) {
             if !path.starts_with('/') || path.ends_with('/') || path.contains(char::is_control) {
-                return Err(invalid_url("a socket needs unix:// and an absolute path, as in unix:///run/openbao/agent.sock"));
+                return Err(invalid_url(
+                    "a socket needs unix:// and an absolute path, as in unix:///run/openbao/agent.sock",
+                ));
             }
             return Ok(Self { text: text.into(), port: Scheme::Http.default_port(), scheme: Scheme::Http });
         }

@@ -33,7 +33,8 @@ impl Proxy {
     /// [`Code::InvalidSetting`] if the URL is invalid. The error doesn't include the input.
     pub fn parse(text: &str) -> Result<Self> {
         let refused = || {
-            Error::new(Code::InvalidSetting).because("a proxy must be http://host:port or http://user:password@host:port")
+            Error::new(Code::InvalidSetting)
+                .because("a proxy must be http://host:port or http://user:password@host:port")
         };
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
         let (user, host) = rest.rsplit_once('@').map_or(("", rest), |(_, host)| rest.split_at(rest.len() - host.len()));

@@ -128,7 +128,8 @@ impl Response {
             return Ok(SecretValue::default());
         }
         if self.is_json() {
-            let malformed = |_| Error::new(Code::MalformedAnswer).because("the content type is JSON, but the body isn't");
+            let malformed =
+                |_| Error::new(Code::MalformedAnswer).because("the content type is JSON, but the body isn't");
             return from_json(&self.body).map_err(malformed);
         }
         let text = std::str::from_utf8(&self.body).map(SecretValue::from);

@@ -122,7 +122,8 @@ impl<H: Host> Client<H> {
                 }
                 Some(Lookup::Read(read)) => {
                     let is_time_limited = read.has_fallback && !uses_full_deadline;
-                    let by = if is_time_limited { deadline.min(now.saturating_add(FALLBACK_TIMEOUT)) } else { deadline };
+                    let by =
+                        if is_time_limited { deadline.min(now.saturating_add(FALLBACK_TIMEOUT)) } else { deadline };
                     match self.read_shared(uri, options, &query, read, by).await {
                         // The fallback entry was purged in the meantime, or is too old to serve after this error.
                         Err(error) if error.is_retryable() && by < deadline => {

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::change::{Created, require_existing};
 use super::{Change, Operation, ReadOptions};
-use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteAnswer, Written};
+use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteResponse, Written};
 use crate::call::size::require_readable;
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
@@ -82,7 +82,7 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn write_version(
         &self,
         at: Address<'_>,
-        call: &Call<WriteAnswer>,
+        call: &Call<WriteResponse>,
         data: &SecretValue,
         base: Option<Observation>,
     ) -> Result<Written> {
@@ -100,8 +100,8 @@ impl<H: Host> Operation<'_, H> {
                 Ok(answered) => answered,
             };
             let written = match wrote {
-                WriteAnswer::Version(written) => Some(written),
-                WriteAnswer::Mismatch(error) => {
+                WriteResponse::Version(written) => Some(written),
+                WriteResponse::Mismatch(error) => {
                     self.find_written(at, data, base, self.with_node(&run, error), in_doubt).await?
                 }
             };
@@ -125,13 +125,13 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: Address<'_>,
         key: &str,
-        call: &Call<WriteAnswer>,
+        call: &Call<WriteResponse>,
         data: &SecretValue,
     ) -> Result<Written> {
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
         let written = match self.send(call).await {
-            Ok((WriteAnswer::Version(written), _)) => written,
-            Ok((WriteAnswer::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
+            Ok((WriteResponse::Version(written), _)) => written,
+            Ok((WriteResponse::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
                 // An older version with equal data doesn't prove that this write was applied.
                 Ok(VersionState::Data(secret))
@@ -152,9 +152,9 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a check-and-set change. `in_doubt` tracks, across calls, whether an attempt may have been applied without
     /// a response.
     pub(super) async fn send_guarded<T>(&self, call: &Call<T>, in_doubt: &mut bool) -> Result<(T, CallSummary)> {
-        let (answer, run) = self.send_to(call.spec.clone(), self.node, self.deadline, *in_doubt).await?;
+        let (response, run) = self.send_to(call.spec.clone(), self.node, self.deadline, *in_doubt).await?;
         *in_doubt = run.in_doubt;
-        self.name_node_on_error(call.parse(answer), run)
+        self.name_node_on_error(call.parse(response), run)
     }
 
     /// Marks a node that rejected a correct version as suspect, and waits briefly for it to catch up. Fails if there is
@@ -302,7 +302,9 @@ impl<H: Host> Operation<'_, H> {
             return Ok(());
         }
         loop {
-            let Some(held) = trust_if_unreadable(self.find_unapplied(at, change, versions).await)? else { return Ok(()) };
+            let Some(held) = trust_if_unreadable(self.find_unapplied(at, change, versions).await)? else {
+                return Ok(());
+            };
             let version = held.version();
             if created.is_some() {
                 let newest = match versions.last() {

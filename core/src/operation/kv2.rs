@@ -7,7 +7,7 @@ use super::secrets::require_object;
 use super::{Change, Client, ReadOptions};
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::list::{Entry, Folder};
-use crate::call::kv2::{self, Address, ReadAnswer, VersionChange, Versions, Written};
+use crate::call::kv2::{self, Address, ReadResponse, VersionChange, Versions, Written};
 use crate::call::metadata::{CustomMetadata, Metadata, MetadataChange};
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Result};
@@ -176,7 +176,7 @@ impl<H: Host> Client<H> {
         &self,
         at: Address<'_>,
         version: Option<u64>,
-        call: Call<ReadAnswer>,
+        call: Call<ReadResponse>,
         options: ReadOptions,
     ) -> Result<Secret> {
         check_versions(version.as_slice())?;

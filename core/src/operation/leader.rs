@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Client, Operation, PAUSE};
-use crate::call::{Answer, Needs, RequestSpec, wrapping};
+use crate::call::{Needs, RequestSpec, ServerResponse, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
@@ -68,7 +68,7 @@ impl Strategy {
 
 /// The result of a search for the leader.
 enum SearchOutcome {
-    Read((Answer, CallSummary)),
+    Read((ServerResponse, CallSummary)),
     /// No node is the leader or knows of one.
     NoLeader,
     /// Nodes respond, but none could store anything.
@@ -77,7 +77,7 @@ enum SearchOutcome {
 
 impl<H: Host> Operation<'_, H> {
     /// Reads at the leader. If only standbys respond, it retries until the deadline.
-    pub(super) async fn read_at_leader(&self, spec: &Arc<RequestSpec>) -> Result<(Answer, CallSummary)> {
+    pub(super) async fn read_at_leader(&self, spec: &Arc<RequestSpec>) -> Result<(ServerResponse, CallSummary)> {
         let mut leader_read = LeaderRead::new(self, spec);
         loop {
             if let Some(read) = leader_read.attempt().await? {
@@ -103,7 +103,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
     /// as before OpenBao 2.6.2.
-    pub async fn attempt(&mut self) -> Result<Option<(Answer, CallSummary)>> {
+    pub async fn attempt(&mut self) -> Result<Option<(ServerResponse, CallSummary)>> {
         let (operation, spec) = (self.operation, self.spec);
         if !operation.session(|session| session.rules.is_active(Rule::StrongReadsAreStrong)) {
             return operation.send_spec(spec.clone()).await.map(Some);
@@ -114,16 +114,16 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         let (mut last, mut repeats) = (no_leader_read(spec), 0);
         loop {
             let read = if can_wrap { Some(operation.send_spec(wrapped.clone()).await) } else { None };
-            let (answer, run) = match read {
-                Some(Ok((answer, run))) if !answer.is_not_found() => (answer, run),
+            let (response, run) = match read {
+                Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
                 // There was nothing to wrap, so a stale node may have responded; or no node could wrap it.
                 _ => match self.search(&mut last).await? {
                     // Once any node has returned something to wrap, a wrapped read can confirm it.
-                    SearchOutcome::Read((answer, _))
+                    SearchOutcome::Read((response, _))
                         if can_wrap
                             && repeats < self.strategy.confirmations
-                            && (repeats > 0 || !answer.is_not_found()) =>
+                            && (repeats > 0 || !response.is_not_found()) =>
                     {
                         repeats += 1;
                         continue;
@@ -135,16 +135,16 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 },
             };
             // A deleted version should have been wrapped too.
-            if !answer.is_success() && !answer.is_deleted_version() {
-                return Ok(Some((answer, run)));
+            if !response.is_success() && !response.is_deleted_version() {
+                return Ok(Some((response, run)));
             }
-            let Some(Ok(token)) = answer.is_success().then(|| wrapping::token_of(&wrapped, &answer)) else {
+            let Some(Ok(token)) = response.is_success().then(|| wrapping::token_of(&wrapped, &response)) else {
                 let reason = "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL";
                 return Err(operation.with_node(&run, stale(spec.path(), reason)));
             };
             // If this fails, the token may be spent, so the next iteration requests a new one.
             match operation.send_spec(wrapping::unwrap(&token)?.spec).await {
-                Ok((answer, run)) if answer.is_unwrapped() => return Ok(Some((answer, run))),
+                Ok((response, run)) if response.is_unwrapped() => return Ok(Some((response, run))),
                 Ok((_, run)) => last = operation.with_node(&run, no_leader_read(spec)),
                 Err(error) if error.code() == Code::ClientClosed => return Err(error),
                 Err(error) => last = leader_read_failed(spec, error),
@@ -166,15 +166,15 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             let limit = (strategy.probe_limit * self.rounds).min(LEADER_LIMIT);
             for node in nodes {
                 let read = match self.send_within(wrapping::probe(WRAP_SECONDS)?.spec, node, limit).await {
-                    Ok((answer, _)) if answer.is_success() => {
+                    Ok((response, _)) if response.is_success() => {
                         operation.session(|session| {
                             session.nodes.acknowledged(node);
                             session.served(Needs::Leader);
                         });
                         self.send_within(spec.clone(), node, LEADER_LIMIT).await
                     }
-                    Ok((answer, run)) => {
-                        let code = answer.into_error(spec).code();
+                    Ok((response, run)) => {
+                        let code = response.into_error(spec).code();
                         let reason = format!(
                             "the leader can't be determined: sys/wrapping/wrap, which the default policy allows, was \
                              refused ({code})"
@@ -210,7 +210,11 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 NextRound::PlainRead if self.rounds >= PLAIN_READ_ROUNDS => {
                     let read = operation.send_spec(spec.clone()).await?;
                     // The caller compares any other response with what the client has seen.
-                    return Ok(if read.0.is_not_found() { SearchOutcome::Read(read) } else { SearchOutcome::StandbysOnly });
+                    return Ok(if read.0.is_not_found() {
+                        SearchOutcome::Read(read)
+                    } else {
+                        SearchOutcome::StandbysOnly
+                    });
                 }
                 _ if silent == count => {
                     let (now, why) = (operation.client.host.now().monotonic, (last.code(), None));
@@ -228,7 +232,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         spec: Arc<RequestSpec>,
         node: NodeId,
         limit: Duration,
-    ) -> Result<(Answer, CallSummary)> {
+    ) -> Result<(ServerResponse, CallSummary)> {
         let end = self.operation.client.host.now().monotonic.saturating_add(limit);
         self.operation.send_to(spec, Some(node), end.min(self.operation.deadline), false).await
     }

@@ -8,7 +8,7 @@ use super::{Operation, ReadOptions};
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
 use crate::call::kv2::{Address, VersionState};
-use crate::call::metadata::{self, CustomMetadata, Metadata, MetadataAnswer, MetadataChange};
+use crate::call::metadata::{self, CustomMetadata, Metadata, MetadataChange, MetadataResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::request_loop::CallSummary;
@@ -90,7 +90,7 @@ impl<H: Host> Operation<'_, H> {
         let mut in_doubt = false;
         loop {
             let (changed, run) = self.send_guarded(&call, &mut in_doubt).await?;
-            if matches!(changed, MetadataAnswer::Done) {
+            if matches!(changed, MetadataResponse::Done) {
                 return Ok(());
             }
             // Without `cas`, this can only be a patch of a missing secret.
@@ -168,7 +168,7 @@ impl<H: Host> Operation<'_, H> {
         match self.run(config::write(mount, wanted)?).await {
             Err(error) if error.code() == Code::Indeterminate => {
                 let read: Call<Kv2Config> = config::read(mount);
-                match self.read_at_leader(&read.spec).await.and_then(|(answer, _)| read.parse(answer)) {
+                match self.read_at_leader(&read.spec).await.and_then(|(response, _)| read.parse(response)) {
                     Ok(found) if found == *wanted => Ok(()),
                     _ => Err(error),
                 }

@@ -7,7 +7,7 @@ use std::fmt::Display;
 
 use super::Operation;
 use super::leader::{LeaderRead, stale};
-use crate::call::kv2::{self, Address, ReadAnswer, VersionState};
+use crate::call::kv2::{self, Address, ReadResponse, VersionState};
 use crate::call::metadata::{self, Metadata};
 use crate::call::{Call, Observation, RequestSpec};
 use crate::error::{Code, Error, Result};
@@ -93,7 +93,7 @@ impl<H: Host> Operation<'_, H> {
         options: ReadOptions,
     ) -> Result<(Option<Box<Metadata>>, CallSummary)> {
         let (shown, run) = self.read_consistent(at, None, metadata::read(at), options).await?;
-        Ok((if let ReadAnswer::Metadata(metadata) = shown { metadata } else { None }, run))
+        Ok((if let ReadResponse::Metadata(metadata) = shown { metadata } else { None }, run))
     }
 
     /// Reads the metadata of a secret, and fails if the secret doesn't exist.
@@ -110,9 +110,9 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: Address<'_>,
         pin: Option<u64>,
-        call: Call<ReadAnswer>,
+        call: Call<ReadResponse>,
         options: ReadOptions,
-    ) -> Result<(ReadAnswer, CallSummary)> {
+    ) -> Result<(ReadResponse, CallSummary)> {
         self.enter().await?;
         let (key, may_be_another_mounts) = (&at.key(), at.is_ambiguous());
         if may_be_another_mounts {
@@ -144,14 +144,20 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
-    fn update_cache(&self, at: Address<'_>, pin: Option<u64>, spec: &RequestSpec, result: Result<&ReadAnswer, &Error>) {
+    fn update_cache(
+        &self,
+        at: Address<'_>,
+        pin: Option<u64>,
+        spec: &RequestSpec,
+        result: Result<&ReadResponse, &Error>,
+    ) {
         // Fast path: most reads return data, which evicts nothing.
-        if matches!(result, Ok(ReadAnswer::Version(VersionState::Data(_)))) {
+        if matches!(result, Ok(ReadResponse::Version(VersionState::Data(_)))) {
             return;
         }
         let key = at.key();
         self.session(|session| match result {
-            Ok(ReadAnswer::Version(_)) => session.cache.gone(&key, pin, &self.shared_read),
+            Ok(ReadResponse::Version(_)) => session.cache.gone(&key, pin, &self.shared_read),
             Ok(shown) => session.cache.shown(&key, shown.versions(), &self.shared_read),
             // Only the data path matters: metadata and subkeys have their own permissions.
             Err(error) if error.code() == Code::PermissionDenied && spec.path() == at.data_path() => {
@@ -169,16 +175,16 @@ impl<H: Host> Operation<'_, H> {
         &self,
         at: Address<'_>,
         pin: Option<u64>,
-        call: &Call<ReadAnswer>,
+        call: &Call<ReadResponse>,
         options: ReadOptions,
         doubted: Option<(NodeId, Observation)>,
-    ) -> Result<(ReadAnswer, CallSummary)> {
+    ) -> Result<(ReadResponse, CallSummary)> {
         let key = &at.key();
         let mut leader_read = LeaderRead::new(self, &call.spec);
-        let (seen_revision, answer, run) = loop {
+        let (seen_revision, response, run) = loop {
             let seen_revision = self.session(|session| session.seen.revision());
-            if let Some((answer, run)) = leader_read.attempt().await? {
-                break (seen_revision, answer, run);
+            if let Some((response, run)) = leader_read.attempt().await? {
+                break (seen_revision, response, run);
             }
             if (!options.strong || options.or_caught_up)
                 && let Some(read) = self.read_at_standby(key, pin, call, options).await?
@@ -186,7 +192,7 @@ impl<H: Host> Operation<'_, H> {
                 return Ok(read);
             }
         };
-        let (value, run) = match self.name_node_on_error(call.parse(answer), run) {
+        let (value, run) = match self.name_node_on_error(call.parse(response), run) {
             Ok(read) => read,
             Err(error) => return Err(self.with_mount(at, error).await),
         };
@@ -211,9 +217,9 @@ impl<H: Host> Operation<'_, H> {
         &self,
         key: &str,
         pin: Option<u64>,
-        call: &Call<ReadAnswer>,
+        call: &Call<ReadResponse>,
         options: ReadOptions,
-    ) -> Result<Option<(ReadAnswer, CallSummary)>> {
+    ) -> Result<Option<(ReadResponse, CallSummary)>> {
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
         let (value, run) = match self.send(call).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),

@@ -7,7 +7,7 @@ use super::list::{WalkProgress, unless_unavailable};
 use super::manage::OWNER;
 use super::{Client, Operation};
 use crate::call::kv2::list::{Folder, Items, Part};
-use crate::call::kv2::{Address, ReadAnswer};
+use crate::call::kv2::{Address, ReadResponse};
 use crate::call::metadata;
 use crate::error::{Code, Result};
 use crate::host::Host;
@@ -126,7 +126,7 @@ impl<H: Host> Operation<'_, H> {
             reads += 1;
             // Don't record these versions: a large search would evict those of the secrets in use.
             match self.run(metadata::read(Address::new(&mount, &path))).await {
-                Ok(ReadAnswer::Metadata(Some(metadata))) => {
+                Ok(ReadResponse::Metadata(Some(metadata))) => {
                     if metadata.custom_metadata().get(OWNER).is_some_and(|owner| has_text(owner)) {
                         found.add(provider, folder, &name);
                     }

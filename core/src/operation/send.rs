@@ -2,7 +2,7 @@
 
 use super::Client;
 use super::sys::{Sys, verify_download};
-use crate::call::{Answer, Bearer, Call, RequestSpec};
+use crate::call::{Bearer, Call, RequestSpec, ServerResponse};
 use crate::error::{RawResponse, Result};
 use crate::host::Host;
 use crate::http::{ApiRequest, Method, Response};
@@ -71,7 +71,7 @@ impl<H: Host> Client<H> {
         if let Some(body) = body {
             request = request.json(body);
         }
-        self.dispatch(request.call(Answer::value)?).await
+        self.dispatch(request.call(ServerResponse::value)?).await
     }
 
     /// Sends a request to OpenBao's API and returns status, headers and body, with the same failover, retries,
@@ -85,7 +85,11 @@ impl<H: Host> Client<H> {
     /// sent.
     pub async fn send(&self, request: &ApiRequest) -> Result<Response> {
         let is_checked = !request.is_as_received();
-        let read = if is_checked { Answer::checked } else { |_: &RequestSpec, answer: Answer| Ok(answer.response) };
+        let read = if is_checked {
+            ServerResponse::checked
+        } else {
+            |_: &RequestSpec, answer: ServerResponse| Ok(answer.response)
+        };
         let call = request.call(read)?;
         let path = call.spec.path().to_owned();
         let is_snapshot =

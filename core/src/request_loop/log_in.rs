@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::retry::{Progress, RetriedRequest};
 use super::{Input, Step};
-use crate::call::auth::{LeasedProof, LogInAnswer};
+use crate::call::auth::{LeasedProof, LoginResponse};
 use crate::call::{Bearer, Call};
 use crate::config::Source;
 use crate::error::{Code, Error, Result};
 use crate::session::Session;
-use crate::session::log_in_step::LogInStep;
+use crate::session::log_in_step::LoginStep;
 use crate::session::token::Purpose;
 use crate::shared_request::Requester;
 
@@ -20,10 +20,10 @@ use crate::shared_request::Requester;
 const LOAD_LIMIT: Duration = Duration::from_secs(5);
 
 /// The host's next step, or the token and the time at which it was requested.
-pub(super) type LogInProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
+pub(super) type LoginProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
 
 #[derive(Debug)]
-pub(super) struct LogIn {
+pub(super) struct Login {
     pub requester: Requester,
     pub purpose: Purpose,
     pub began: Duration,
@@ -38,10 +38,10 @@ enum Stage {
     /// Loading a credential.
     Loading,
     /// Waiting for a request to complete.
-    Requesting(Call<LogInAnswer>, Box<RetriedRequest>),
+    Requesting(Call<LoginResponse>, Box<RetriedRequest>),
 }
 
-impl LogIn {
+impl Login {
     pub fn new(requester: Requester, purpose: Purpose, began: Duration, until: Duration) -> Self {
         Self { requester, purpose, began, until, sent: Duration::ZERO, stage: Stage::Loading }
     }
@@ -52,27 +52,27 @@ impl LogIn {
         session: &mut Session,
         now: Duration,
         parent: &mut RetriedRequest,
-        next: Result<LogInStep>,
-    ) -> LogInProgress {
+        next: Result<LoginStep>,
+    ) -> LoginProgress {
         match next {
-            Ok(LogInStep::Done(grant)) => {
+            Ok(LoginStep::Done(grant)) => {
                 let sent = if matches!(self.stage, Stage::Loading) { now } else { self.sent };
                 ControlFlow::Break(Ok((grant, sent)))
             }
-            Ok(LogInStep::Load(source)) => {
+            Ok(LoginStep::Load(source)) => {
                 self.stage = Stage::Loading;
                 let left = self.until.saturating_sub(now);
                 let limit = if matches!(source, Source::File(..)) { LOAD_LIMIT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(source, limit))
             }
-            Ok(LogInStep::Send(call)) => {
+            Ok(LoginStep::Send(call)) => {
                 let call = session.tokens.in_login_namespace(call);
                 if session.tokens.unwraps(&call.spec) {
                     session.tokens.unanswered_unwraps += 1;
                 }
                 let mut request = parent.sibling(call.spec.clone(), self.until);
                 if let Bearer::Token(token) = &call.spec.bearer {
-                    request.carry(token.clone());
+                    request.set_proof(token.clone());
                 }
                 self.stage = Stage::Requesting(call, Box::new(request));
                 self.step(session, now, parent, Input::Start)
@@ -88,17 +88,17 @@ impl LogIn {
         now: Duration,
         parent: &mut RetriedRequest,
         input: Input,
-    ) -> LogInProgress {
+    ) -> LoginProgress {
         let next = match (&mut self.stage, input) {
             (Stage::Loading, Input::Loaded(loaded)) => session.tokens.loaded(loaded),
-            (Stage::Loading, _) => {
-                Err(Error::new(Code::Internal).because("a login received an unexpected input"))
-            }
+            (Stage::Loading, _) => Err(Error::new(Code::Internal).because("a login received an unexpected input")),
             (Stage::Requesting(call, request), input) => {
                 let result = match request.step(session, now, input) {
                     Progress::Next(step) => return ControlFlow::Continue(step),
                     Progress::TokenDead(error) | Progress::Done(Err(error)) => Err(error),
-                    Progress::Done(Ok(answer)) => call.parse(answer).map_err(|error| request.with_node(session, error)),
+                    Progress::Done(Ok(response)) => {
+                        call.parse(response).map_err(|error| request.with_node(session, error))
+                    }
                 };
                 self.sent = request.sent;
                 match result {
@@ -125,10 +125,10 @@ impl LogIn {
     pub fn keep_secret_id(&mut self, session: &mut Session, now: Duration, input: Input) {
         if let (Stage::Requesting(call, request), Input::Response(_)) = (&mut self.stage, &input)
             && session.tokens.unwraps(&call.spec)
-            && let Progress::Done(answer) = request.step(session, now, input)
+            && let Progress::Done(response) = request.step(session, now, input)
         {
             session.tokens.unanswered_unwraps -= u32::from(!request.in_doubt);
-            if let Ok(result) = answer.and_then(|answer| call.parse(answer)) {
+            if let Ok(result) = response.and_then(|response| call.parse(response)) {
                 let _ = session.tokens.on_login_response(result);
             }
         }
@@ -136,7 +136,7 @@ impl LogIn {
 }
 
 /// Returns the step that follows the request to unwrap the secret ID.
-fn unwrapped(session: &mut Session, result: Result<LogInAnswer>, in_doubt: bool) -> Result<LogInStep> {
+fn unwrapped(session: &mut Session, result: Result<LoginResponse>, in_doubt: bool) -> Result<LoginStep> {
     if !in_doubt {
         session.tokens.unanswered_unwraps -= 1;
     }

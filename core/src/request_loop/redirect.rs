@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use secrecy::ExposeSecret;
 
-use super::retry::{Progress, RetriedRequest, ATTEMPT_TIMEOUT};
-use super::verdict::{Executed, Scope, AttemptError};
+use super::retry::{ATTEMPT_TIMEOUT, Progress, RetriedRequest};
+use super::verdict::{AttemptError, Executed, Scope};
 use super::{Input, Step};
 use crate::call::Replay;
 use crate::call::auth::Proof;
@@ -117,7 +117,9 @@ impl RetriedRequest {
     /// Returns `true` if the redirect address might echo a secret from the request. Any part of a body could be secret.
     fn may_echo_secret(&self, address: &str) -> bool {
         match &self.proof {
-            Some(Proof::Token(token)) => self.spec.body.is_some() || contains_secret(address, token.expose_secret().as_bytes()),
+            Some(Proof::Token(token)) => {
+                self.spec.body.is_some() || contains_secret(address, token.expose_secret().as_bytes())
+            }
             Some(Proof::Inline(..)) => true,
             None => self.spec.body.is_some(),
         }

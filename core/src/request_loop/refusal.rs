@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use super::retry::{Progress, RetriedRequest};
-use crate::call::Answer;
-use crate::call::answer::ErrorAnswer;
+use crate::call::ServerResponse;
+use crate::call::answer::ErrorResponse;
 use crate::error::Error;
 use crate::http::Response;
 use crate::session::Session;
@@ -15,7 +15,7 @@ use crate::session::Session;
 /// An unconfirmed rejection, which is returned if no other node is available.
 #[derive(Debug)]
 pub(super) enum Refusal {
-    Final(Response, Option<ErrorAnswer>),
+    Final(Response, Option<ErrorResponse>),
     TokenDead(Error),
 }
 
@@ -33,8 +33,8 @@ impl RetriedRequest {
     pub(super) fn refuse(&self, session: &Session, refusal: Refusal) -> Progress {
         match refusal {
             Refusal::TokenDead(error) => Progress::TokenDead(self.with_node(session, error)),
-            Refusal::Final(response, error_answer) => {
-                Progress::Done(Ok(Answer { response, error_answer, in_doubt: self.in_doubt }))
+            Refusal::Final(response, error_response) => {
+                Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
             }
         }
     }

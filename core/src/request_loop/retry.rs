@@ -18,11 +18,11 @@ use std::time::Duration;
 
 use super::backoff::Backoff;
 use super::refusal::Refusal;
-use super::verdict::{self, Executed, Scope, AttemptError, Verdict};
+use super::verdict::{self, AttemptError, Executed, Scope, Verdict};
 use super::{Input, Step};
-use crate::call::answer::ErrorAnswer;
+use crate::call::answer::ErrorResponse;
 use crate::call::auth::{INLINE_NAMESPACE, Proof};
-use crate::call::{Answer, Needs, Replay, RequestSpec};
+use crate::call::{Needs, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method, Request, Response};
 use crate::rules::Rule;
@@ -48,7 +48,7 @@ pub(super) enum Progress {
     Next(Step),
     /// The server rejected the token. [`RetriedRequest::step`] can be restarted with a new one.
     TokenDead(Error),
-    Done(Result<Answer>),
+    Done(Result<ServerResponse>),
 }
 
 /// A request and its retry state.
@@ -132,7 +132,7 @@ impl RetriedRequest {
     }
 
     /// Authenticates later attempts with `proof`.
-    pub fn carry(&mut self, proof: impl Into<Proof>) {
+    pub fn set_proof(&mut self, proof: impl Into<Proof>) {
         self.proof = Some(proof.into());
     }
 
@@ -168,9 +168,9 @@ impl RetriedRequest {
                 let failed = verdict::of_failure(&self.spec, failure);
                 self.on_attempt_error(session, now, failed)
             }
-            Input::Loaded(_) => Progress::Done(Err(
-                Error::new(Code::Internal).because("a request received an unexpected input")
-            )),
+            Input::Loaded(_) => {
+                Progress::Done(Err(Error::new(Code::Internal).because("a request received an unexpected input")))
+            }
         }
     }
 
@@ -361,14 +361,14 @@ impl RetriedRequest {
         session.nodes.never_responded = false;
         match verdict::of_response(&self.spec, &response) {
             // Treat a rejected inline login like a rejected token.
-            Verdict::Refused(error_answer)
-                if matches!(self.proof, Some(Proof::Inline(..))) && error_answer.refuses_log_in() =>
+            Verdict::Refused(error_response)
+                if matches!(self.proof, Some(Proof::Inline(..))) && error_response.refuses_log_in() =>
             {
-                let error = error_answer.into_error(&self.spec, response.status());
+                let error = error_response.into_error(&self.spec, response.status());
                 self.on_token_dead(session, now, error.answered(response))
             }
             Verdict::Success => self.on_answer(session, now, response, None),
-            Verdict::Refused(error_answer) => self.on_answer(session, now, response, Some(error_answer)),
+            Verdict::Refused(error_response) => self.on_answer(session, now, response, Some(error_response)),
             Verdict::TokenDead(error) => self.on_token_dead(session, now, error.answered(response)),
             Verdict::Redirect => self.on_redirect(session, now, &response),
             Verdict::AttemptError(failed) => {
@@ -390,16 +390,16 @@ impl RetriedRequest {
         Progress::TokenDead(error)
     }
 
-    /// Handles a success, or the rejection in `error_answer`.
+    /// Handles a success, or the rejection in `error_response`.
     fn on_answer(
         &mut self,
         session: &mut Session,
         now: Duration,
         response: Response,
-        error_answer: Option<ErrorAnswer>,
+        error_response: Option<ErrorResponse>,
     ) -> Progress {
         // A wrapped response comes from the leader. If its index is lower, the cluster was restored from a snapshot.
-        let is_leaders = self.spec.wrap_ttl.is_some() && error_answer.is_none();
+        let is_leaders = self.spec.wrap_ttl.is_some() && error_response.is_none();
         let asked = self.required_index.as_deref();
         let freshness =
             response.header_value("x-vault-index").map(|index| session.consistency.note(index, asked, is_leaders));
@@ -412,24 +412,24 @@ impl RetriedRequest {
             Some(Freshness::OtherCluster) => session.forget_cluster(),
             _ => {}
         }
-        if error_answer.is_none() {
+        if error_response.is_none() {
             session.retry_budget.earn();
         }
         // A standby can reject a request from its local state, so an error doesn't prove that there is a leader.
-        self.served(session, if error_answer.is_none() { self.spec.needs() } else { Needs::AnyNode });
-        if error_answer.is_some_and(ErrorAnswer::may_be_late) && self.awaits_confirmation(session) {
-            return self.confirm_refusal(session, now, Refusal::Final(response, error_answer));
+        self.served(session, if error_response.is_none() { self.spec.needs() } else { Needs::AnyNode });
+        if error_response.is_some_and(ErrorResponse::may_be_late) && self.awaits_confirmation(session) {
+            return self.confirm_refusal(session, now, Refusal::Final(response, error_response));
         }
         if let Some(node) = self.node.filter(|_| self.reflects_health()) {
             session.nodes.record_latency(now.saturating_sub(self.sent));
             // Only a check-and-set write proves a node current: a stale one accepts other writes, even to unknown data.
-            if error_answer.is_none() && self.spec.replay == Replay::Guarded {
+            if error_response.is_none() && self.spec.replay == Replay::Guarded {
                 session.nodes.acknowledged(node);
             } else {
                 session.nodes.answered(node);
             }
         }
-        Progress::Done(Ok(Answer { response, error_answer, in_doubt: self.in_doubt }))
+        Progress::Done(Ok(ServerResponse { response, error_response, in_doubt: self.in_doubt }))
     }
 
     fn served(&self, session: &mut Session, needs: Needs) {
@@ -505,8 +505,10 @@ impl RetriedRequest {
             self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
         let nobody_wraps = wraps_nothing && session.nodes.choose(&self.asked).is_none();
         // A proxy gave up on an expensive request, which the server is probably still executing.
-        let is_still_running =
-            self.spec.is_expensive && self.spec.is_read() && self.in_doubt && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
+        let is_still_running = self.spec.is_expensive
+            && self.spec.is_read()
+            && self.in_doubt
+            && now.saturating_sub(self.sent) >= ATTEMPT_TIMEOUT;
         if scope == Scope::AllNodes || all_handshakes_failed || is_sent_once || is_still_running || nobody_wraps {
             return self.give_up(session);
         }

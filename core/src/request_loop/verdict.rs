@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::call::answer::ErrorAnswer;
+use crate::call::answer::ErrorResponse;
 use crate::call::secrets_api;
 use crate::call::{Bearer, RequestSpec};
 use crate::error::{Code, Error};
@@ -29,7 +29,7 @@ pub(super) enum Verdict {
     /// The request was served.
     Success,
     /// OpenBao rejected the request with this error, which the call interprets.
-    Refused(ErrorAnswer),
+    Refused(ErrorResponse),
     /// The token is invalid, and the request wasn't executed.
     TokenDead(Error),
     /// A redirect, which [`super::redirect`] handles.
@@ -96,32 +96,32 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         return verdict;
     }
     // A response to HEAD has no body to parse.
-    let error_answer = match spec.method {
-        Method::Head if spec.is_node_status => ErrorAnswer::Document,
-        Method::Head => ErrorAnswer::Unknown,
-        _ => ErrorAnswer::parse(response),
+    let error_response = match spec.method {
+        Method::Head if spec.is_node_status => ErrorResponse::Document,
+        Method::Head => ErrorResponse::Unknown,
+        _ => ErrorResponse::parse(response),
     };
-    let error_answer = if inline_auth_failed { error_answer.for_inline_login() } else { error_answer };
-    if spec.is_node_status && error_answer == ErrorAnswer::Document {
+    let error_response = if inline_auth_failed { error_response.for_inline_login() } else { error_response };
+    if spec.is_node_status && error_response == ErrorResponse::Document {
         // The status code is part of the result.
-        return Verdict::Refused(error_answer);
+        return Verdict::Refused(error_response);
     }
     if status == 400 && PLAIN_TO_TLS.iter().any(|phrase| response.says(phrase)) {
         let reason = "the port expects TLS: use https://";
         let error = Error::new(Code::TlsFailed).about(spec.path().to_owned()).because(reason);
         return Verdict::AttemptError(AttemptError::at_node(Executed::No, error));
     }
-    if error_answer == ErrorAnswer::TokenDead && status == 403 && matches!(spec.bearer, Bearer::Client) {
-        return Verdict::TokenDead(error_answer.into_error(spec, status));
+    if error_response == ErrorResponse::TokenDead && status == 403 && matches!(spec.bearer, Bearer::Client) {
+        return Verdict::TokenDead(error_response.into_error(spec, status));
     }
-    let executed = if error_answer.proves_not_executed(status) { Executed::No } else { Executed::Maybe };
-    let error = error_answer.into_error(spec, status);
+    let executed = if error_response.proves_not_executed(status) { Executed::No } else { Executed::Maybe };
+    let error = error_response.into_error(spec, status);
     // OpenBao rounds `Retry-After` down.
     let retry_after = response.retry_after().map(|time| time.saturating_add(Duration::from_secs(1)));
     Verdict::AttemptError(match (status, error.code()) {
         (_, Code::ValueTooLarge) => AttemptError::at_all_nodes(Executed::No, error),
         (_, Code::ServerNotInitialized) => AttemptError::at_all_nodes(executed, error),
-        (500 | 503, _) if error_answer.is_final_refusal() => return Verdict::Refused(error_answer),
+        (500 | 503, _) if error_response.is_final_refusal() => return Verdict::Refused(error_response),
         // Vault's DR secondaries and performance standbys return these codes.
         (472 | 473, _) => {
             let reason = format!("status {status}");
@@ -134,7 +134,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
         (502..=504, _) => AttemptError { executed, scope: Scope::Node, error },
         (412 | 500, _) => AttemptError::at_node(executed, error),
         (400..=499, _) if executed == Executed::No => AttemptError::at_node(executed, error),
-        (200..=299 | 400..=499 | 501, _) => return Verdict::Refused(error_answer),
+        (200..=299 | 400..=499 | 501, _) => return Verdict::Refused(error_response),
         _ => {
             let error = Error::new(Code::MalformedAnswer).about(spec.path().to_owned());
             AttemptError::at_all_nodes(executed, error.because(format!("status {status}")))

@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn freshness_is_unknown_unless_indexes_are_comparable() {
         let (five, opaque) = (index("a", "5"), "opaque");
-        for (known, answer, noted) in [
+        for (known, response, noted) in [
             (five.as_str(), five.as_str(), Freshness::Fresh),
             (&five, &index("a", "6"), Freshness::Fresh),
             (&five, opaque, Freshness::Unknown),
@@ -209,7 +209,7 @@ mod tests {
             let mut seen = Consistency::default();
             assert_eq!(seen.note(known, None, false), Freshness::Unknown, "no index was required");
             let asked = seen.furthest();
-            assert_eq!(seen.note(answer, asked.as_deref(), false), noted, "{known} {answer}");
+            assert_eq!(seen.note(response, asked.as_deref(), false), noted, "{known} {response}");
         }
         // The cluster has changed since the request was sent.
         let mut seen = Consistency::default();

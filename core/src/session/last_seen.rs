@@ -84,7 +84,8 @@ impl LastSeen {
     /// Returns `true` if the observation contains nothing new.
     fn knows(&self, observed: &Observation) -> bool {
         let same_state = observed.gone.is_none_or(|gone| gone == self.state(observed.version).unwrap_or_default());
-        self.version > observed.version || (self.version == observed.version && self.created == observed.created && same_state)
+        self.version > observed.version
+            || (self.version == observed.version && self.created == observed.created && same_state)
     }
 }
 
@@ -164,7 +165,8 @@ impl SeenVersions {
         let is_another = version > 0 && version == last.version && last.created.is_some() && created != last.created;
         let is_recreated = is_less || is_another;
         let before = last.version;
-        let mut new = if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
+        let mut new =
+            if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
         new.add(observed);
         if let Some(gone) = gone.filter(|_| is_recreated) {
             // Otherwise a deleted version of the old secret with the same number would be mistaken for this one.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::call::Call;
-use crate::call::auth::{LeasedProof, LogIn, LogInAnswer, Proof};
+use crate::call::auth::{LeasedProof, Login, LoginResponse, Proof};
 use crate::call::wrapping::{lookup_creation_path, unwrap_secret_id};
 use crate::config::{Credential, JwtSource, Source, check_secret, check_token};
 use crate::error::{Code, Error, Result};
@@ -14,37 +14,37 @@ use crate::uri::path::{ApiPath, Mount};
 
 /// The next step towards a token.
 #[derive(Debug)]
-pub(crate) enum LogInStep {
+pub(crate) enum LoginStep {
     /// Load the credential from this source.
     Load(Source),
     /// Send this request.
-    Send(Call<LogInAnswer>),
+    Send(Call<LoginResponse>),
     /// The token is ready.
     Done(LeasedProof),
 }
 
 /// Returns the first step for `credential`, or the next one if it has been `loaded`.
-pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretString>) -> Result<LogInStep> {
+pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretString>) -> Result<LoginStep> {
     let Some(credential) = credential else { return Err(auth_error("the client has given up its credential")) };
     let reason = match (credential, credential.source(), loaded) {
-        (_, Some(source), None) => return Ok(LogInStep::Load(source)),
+        (_, Some(source), None) => return Ok(LoginStep::Load(source)),
         (Credential::TokenFile(..) | Credential::TokenFrom(_) | Credential::HostToken, Some(source), Some(token)) => {
             check_token(source.name(), token)?;
-            return Ok(LogInStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
+            return Ok(LoginStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
         }
         (Credential::WrappedAppRole { wrapping_token, role: Some(_), .. }, ..) => {
-            return lookup_creation_path(wrapping_token).map(LogInStep::Send);
+            return lookup_creation_path(wrapping_token).map(LoginStep::Send);
         }
         (Credential::WrappedAppRole { wrapping_token, .. }, ..) => {
-            return unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Send);
+            return unwrap_secret_id(wrapping_token.clone()).map(LoginStep::Send);
         }
         (Credential::Inline(inner, _), ..) => match log_in(inner, loaded)? {
-            Some(log_in) => return Ok(LogInStep::Done(LeasedProof::lasting(log_in.headers()?))),
+            Some(log_in) => return Ok(LoginStep::Done(LeasedProof::lasting(log_in.headers()?))),
             None => "this credential can't be sent with every request",
         },
         (Credential::None, ..) => "the client has no credential",
         _ => match log_in(credential, loaded)? {
-            Some(log_in) => return log_in.call().map(LogInStep::Send),
+            Some(log_in) => return log_in.call().map(LoginStep::Send),
             None => "the token is no longer valid, and the client has no credential to log in again",
         },
     };
@@ -56,12 +56,12 @@ fn auth_error(reason: &'static str) -> Error {
 }
 
 /// Builds the login request. Returns `None` if the credential can't log in or its file hasn't been read yet.
-fn log_in<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> Result<Option<LogIn<'a>>> {
+fn log_in<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> Result<Option<Login<'a>>> {
     Ok(Some(match credential {
-        Credential::AppRole { mount, role_id, secret_id } => LogIn::app_role(mount, role_id, secret_id),
-        Credential::AppRoleId { mount, role_id } => LogIn::app_role_id(mount, role_id),
-        Credential::UserPass { mount, name, password, .. } => LogIn::user_pass(mount, name, password),
-        Credential::Certificate { mount, name, .. } => LogIn::cert(mount, name.as_deref()),
+        Credential::AppRole { mount, role_id, secret_id } => Login::app_role(mount, role_id, secret_id),
+        Credential::AppRoleId { mount, role_id } => Login::app_role_id(mount, role_id),
+        Credential::UserPass { mount, name, password, .. } => Login::user_pass(mount, name, password),
+        Credential::Certificate { mount, name, .. } => Login::cert(mount, name.as_deref()),
         Credential::Jwt { mount, role, jwt, .. } => {
             let jwt = match (jwt, loaded) {
                 (JwtSource::Text(jwt), _) => jwt,
@@ -71,7 +71,7 @@ fn log_in<'a>(credential: &'a Credential, loaded: Option<&'a SecretString>) -> R
                 }
                 (JwtSource::File(_), None) => return Ok(None),
             };
-            LogIn::jwt(mount, role.as_deref(), jwt)
+            Login::jwt(mount, role.as_deref(), jwt)
         }
         _ => return Ok(None),
     }))

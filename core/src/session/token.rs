@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
-use super::log_in_step::{LogInStep, check_creation_path, first, trim_file};
-use crate::call::auth::{LeasedProof, LogInAnswer, Proof, Renewal, look_up_lease, renew_proof};
+use super::log_in_step::{LoginStep, check_creation_path, first, trim_file};
+use crate::call::auth::{LeasedProof, LoginResponse, Proof, Renewal, look_up_lease, renew_proof};
 use crate::call::wrapping::unwrap_secret_id;
 use crate::call::{Call, Replay, RequestSpec};
 use crate::config::{Credential, Source};
@@ -58,7 +58,7 @@ pub(crate) enum Need {
     /// Use this token.
     Use(Proof, Generation),
     /// Obtain a token for all callers, starting with this step. The old token, if any, remains usable afterwards.
-    Get(Requester, LogInStep, Purpose, Option<(Proof, Generation)>),
+    Get(Requester, LoginStep, Purpose, Option<(Proof, Generation)>),
     /// Wait for another call to obtain a token, at most for the given duration.
     Wait(Waiter, Duration),
 }
@@ -67,7 +67,7 @@ pub(crate) enum Need {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// There is no usable token.
-    LogIn,
+    Login,
     /// The token expires soon, or its lease is still unknown. The token itself doesn't change.
     Renewal,
     /// The token expires soon and can't be renewed.
@@ -158,9 +158,9 @@ impl Tokens {
                 return Ok(Need::Use(proof, generation));
             }
             let (step, purpose) = match (proof.token(), lease) {
-                (Some(token), None) => (LogInStep::Send(look_up_lease(token.clone())), Purpose::Renewal),
+                (Some(token), None) => (LoginStep::Send(look_up_lease(token.clone())), Purpose::Renewal),
                 (Some(token), Some(lease)) if lease.renewable && may_renew => {
-                    (LogInStep::Send(renew_proof(token.clone())), Purpose::Renewal)
+                    (LoginStep::Send(renew_proof(token.clone())), Purpose::Renewal)
                 }
                 (_, Some(_)) if self.logs_in() => (self.step(None)?, Purpose::Replacement),
                 _ => return Ok(Need::Use(proof, generation)),
@@ -173,7 +173,7 @@ impl Tokens {
             return Ok(Need::Wait(waiter, left));
         }
         let step = self.step(None)?;
-        Ok(Need::Get(self.log_in.begin(now, LEASE), step, Purpose::LogIn, None))
+        Ok(Need::Get(self.log_in.begin(now, LEASE), step, Purpose::Login, None))
     }
 
     /// Returns the current token and reserves one of its uses. `None` if there is no token or no use left.
@@ -209,12 +209,12 @@ impl Tokens {
         }
     }
 
-    fn step(&self, loaded: Option<&SecretString>) -> Result<LogInStep> {
+    fn step(&self, loaded: Option<&SecretString>) -> Result<LoginStep> {
         first(self.credential.as_ref(), loaded)
     }
 
     /// Returns the next step after loading the credential.
-    pub fn loaded(&mut self, loaded: std::result::Result<SecretString, Failure>) -> Result<LogInStep> {
+    pub fn loaded(&mut self, loaded: std::result::Result<SecretString, Failure>) -> Result<LoginStep> {
         let source = self.credential.as_ref().and_then(Credential::source);
         let error = |code| Error::new(code).about(source.as_ref().map_or("", Source::name).to_owned());
         let text = loaded.map_err(|failure| {
@@ -227,7 +227,7 @@ impl Tokens {
         })?;
         let step = self.step(Some(&trim_file(&text)))?;
         match (&step, self.dead.take()) {
-            (LogInStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {
+            (LoginStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {
                 Err(error(Code::AuthenticationFailed).because("it still holds a token that the server rejects"))
             }
             _ => Ok(step),
@@ -235,16 +235,19 @@ impl Tokens {
     }
 
     /// Returns the next step after a server response.
-    pub fn on_login_response(&mut self, response: LogInAnswer) -> Result<LogInStep> {
+    pub fn on_login_response(&mut self, response: LoginResponse) -> Result<LoginStep> {
         match (response, &mut self.credential) {
-            (LogInAnswer::Proof(grant), _) => Ok(LogInStep::Done(grant)),
-            (LogInAnswer::CreationPath(path), Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. })) => {
+            (LoginResponse::Proof(grant), _) => Ok(LoginStep::Done(grant)),
+            (
+                LoginResponse::CreationPath(path),
+                Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. }),
+            ) => {
                 check_creation_path(mount, role.as_ref(), &path)?;
                 // The check has passed and needn't be repeated.
                 *role = None;
-                unwrap_secret_id(wrapping_token.clone()).map(LogInStep::Send)
+                unwrap_secret_id(wrapping_token.clone()).map(LoginStep::Send)
             }
-            (LogInAnswer::SecretId(secret_id), Some(Credential::WrappedAppRole { mount, role_id, .. })) => {
+            (LoginResponse::SecretId(secret_id), Some(Credential::WrappedAppRole { mount, role_id, .. })) => {
                 let (mount, role_id) = (mount.clone(), role_id.clone());
                 self.credential = Some(Credential::AppRole { mount, role_id, secret_id });
                 self.step(None)
@@ -254,7 +257,7 @@ impl Tokens {
     }
 
     /// Returns the next step if another call has unwrapped the secret ID in the meantime.
-    pub fn unwrapped(&self) -> Option<LogInStep> {
+    pub fn unwrapped(&self) -> Option<LoginStep> {
         let is_wrapped = matches!(self.credential, Some(Credential::WrappedAppRole { .. }) | None);
         self.step(None).ok().filter(|_| !is_wrapped)
     }

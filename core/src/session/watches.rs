@@ -155,19 +155,33 @@ mod tests {
 
     fn next_action(watches: &mut Watches, key: &str, watcher: (Option<u64>, u64), seconds: u32) -> WatchAction {
         let (awaits, seen) = watcher;
-        watches.next_action(&key.into(), Watcher { awaits, seen, interval: 10 * SECOND, limit: 5 * SECOND }, SECOND * seconds)
+        watches.next_action(
+            &key.into(),
+            Watcher { awaits, seen, interval: 10 * SECOND, limit: 5 * SECOND },
+            SECOND * seconds,
+        )
     }
 
     #[test]
     fn watcher_waits_for_in_flight_poll_and_takes_over_abandoned_one() {
         let mut watches = Watches::default();
-        let WatchAction::Poll(1, requester) = next_action(&mut watches, "s", (None, 0), 0) else { panic!("expected a poll") };
+        let WatchAction::Poll(1, requester) = next_action(&mut watches, "s", (None, 0), 0) else {
+            panic!("expected a poll")
+        };
         watches.finish_poll("s", &requester, Some(Ok(None)), SECOND, 11 * SECOND);
         // The client has since seen a newer version.
-        let WatchAction::Poll(2, requester) = next_action(&mut watches, "s", (Some(2), 1), 11) else { panic!("expected a poll") };
-        assert!(matches!(next_action(&mut watches, "s", (None, 1), 11), WatchAction::Wait(Some(2), ..)), "a new watcher waits");
+        let WatchAction::Poll(2, requester) = next_action(&mut watches, "s", (Some(2), 1), 11) else {
+            panic!("expected a poll")
+        };
+        assert!(
+            matches!(next_action(&mut watches, "s", (None, 1), 11), WatchAction::Wait(Some(2), ..)),
+            "a new watcher waits"
+        );
         drop(requester);
-        assert!(matches!(next_action(&mut watches, "s", (Some(2), 1), 2), WatchAction::Poll(..)), "a woken watcher polls");
+        assert!(
+            matches!(next_action(&mut watches, "s", (Some(2), 1), 2), WatchAction::Poll(..)),
+            "a woken watcher polls"
+        );
     }
 
     #[test]

@@ -127,7 +127,9 @@ fn append_char<'a>(text: &'a str, context: Context, out: &mut String) -> Result<
         match character {
             ' ' if in_uri => return Err(NameError::illegal("white space; a space inside a name is written %20")),
             '\\' if in_uri => return Err(NameError::illegal("a backslash; inside a name it is written %5C")),
-            '*' if in_uri => return Err(NameError(Code::InvalidWildcard, "an unexpected *; inside a name it is written %2A")),
+            '*' if in_uri => {
+                return Err(NameError(Code::InvalidWildcard, "an unexpected *; inside a name it is written %2A"));
+            }
             '?' if context == Context::Api => {
                 return Err(NameError::illegal("a query, which `send` takes separately; inside a name a ? is %3F"));
             }

@@ -58,7 +58,7 @@ pub struct Seen {
 
 impl Seen {
     /// The node's number, starting at 1.
-    pub fn place(&self) -> usize {
+    pub fn node_index(&self) -> usize {
         self.node.rsplit(':').next().unwrap().parse().unwrap()
     }
 
@@ -158,7 +158,7 @@ pub fn nothing() -> Reply {
 }
 
 /// The 403 response for a token that lacks a capability.
-pub fn no_right() -> Reply {
+pub fn permission_denied() -> Reply {
     errors(403, "1 error occurred:\n\t* permission denied\n\n")
 }
 
@@ -396,7 +396,7 @@ impl World {
     }
 
     /// The node number of each request, in order.
-    pub fn places(&self) -> Vec<usize> {
+    pub fn node_indexes(&self) -> Vec<usize> {
         self.seen().iter().map(Seen::place).collect()
     }
 

@@ -7,8 +7,8 @@ use serde::Serialize;
 use serde_json::{Value, json, to_value};
 
 /// Serializes a result without `operation_id`, which differs between runs.
-fn fields(answer: &impl Serialize) -> Value {
-    let mut fields = to_value(answer).unwrap();
+fn fields(response: &impl Serialize) -> Value {
+    let mut fields = to_value(response).unwrap();
     fields.as_object_mut().unwrap().remove("operation_id");
     fields
 }

@@ -376,7 +376,7 @@ impl StrongRead for Client<World> {
 fn rejected_inline_auth_fails_without_retry() {
     // The header identifies the failure, whatever the status and body.
     let by_header = |reply| match reply {
-        Reply::Answer(answer) => Reply::Answer(answer.header("X-Vault-Inline-Auth-Failed", b"true")),
+        Reply::Answer(response) => Reply::Answer(response.header("X-Vault-Inline-Auth-Failed", b"true")),
         reply => reply,
     };
     let refusals: [Box<dyn Fn() -> Reply>; 10] = [

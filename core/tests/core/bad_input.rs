@@ -11,7 +11,7 @@ use std::time::Duration;
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::sys::Role;
 use baokit_core::{Code, Error, Kv2Config, MetadataChange, ReadOptions, SecretValue};
-use scenario::{CANARY_VALUE, EPOCH, Reply, errors, json, no_right, nothing, secret, written};
+use scenario::{CANARY_VALUE, EPOCH, Reply, errors, json, nothing, permission_denied, secret, written};
 use serde_json::json as value;
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -40,13 +40,13 @@ fn oversized_value_reports_limits_and_is_not_retried() {
     assert_error(world.run(client.kv2_write("secret", "app", &large, Some(0))), Code::ValueTooLarge, &names);
     assert!(world.seen().is_empty(), "no server accepts more than 32 MiB");
 
-    let answers: [fn() -> Reply; 3] = [
+    let responses: [fn() -> Reply; 3] = [
         || errors(500, "1 error occurred:\n\t* put failed due to value being too large; got 2097177, max: 1048576\n\n"),
         || errors(400, "refused JSON input due to high complexity: exceeded maximum number of strings"),
         || errors(413, "http: request body too large"),
     ];
-    for answer in answers {
-        let (world, client) = served(2, move |_| answer());
+    for response in responses {
+        let (world, client) = served(2, move |_| response());
         let names = ["secret/data/app", "1 MiB", "1000"];
         assert_error(world.run(client.kv2_write("secret", "app", &data(), Some(0))), Code::ValueTooLarge, &names);
         assert_eq!(world.writes(), 1);
@@ -75,7 +75,7 @@ fn rotation_writes_nothing_if_permission_is_lost_while_recording() {
     for (is_lost, code) in [(true, Code::Indeterminate), (false, Code::PermissionDenied)] {
         let mut tries = 0;
         let (world, client) = served(1, move |seen| match (seen.target.as_str(), seen.method) {
-            ("/v1/secret/metadata/app", Method::Get) if tries > 0 => no_right(),
+            ("/v1/secret/metadata/app", Method::Get) if tries > 0 => permission_denied(),
             ("/v1/secret/metadata/app", Method::Get) => json(
                 200,
                 r#"{"data":{"current_version":1,"current_metadata_version":0,"custom_metadata":null,"versions":{"1":{"created_time":"2026-01-01T00:00:00Z","deletion_time":"","destroyed":false}}}}"#,
@@ -177,7 +177,11 @@ fn subsecond_ttl_is_not_treated_as_zero() {
     let role = Role::new(["default"]).secret_id_ttl(Duration::from_millis(500));
     world.run(roles.put_role("app", &role)).unwrap();
     // With a TTL of zero, the response would not be wrapped.
-    assert_error(world.run(roles.wrapped_secret_id("app", Duration::ZERO)), Code::RequestRejected, &["ttl", "a second"]);
+    assert_error(
+        world.run(roles.wrapped_secret_id("app", Duration::ZERO)),
+        Code::RequestRejected,
+        &["ttl", "a second"],
+    );
     assert_eq!(world.seen().len(), 1);
 }
 
@@ -201,7 +205,11 @@ fn oversized_metadata_is_rejected_locally_with_position_and_limit() {
         let names: Vec<_> = names.iter().copied().chain(["secret/metadata/app"]).collect();
         let written = client.kv2_write_metadata("secret", "app", &change, None);
         assert_error(world.run(written), Code::RequestRejected, &names);
-        assert_error(world.run(client.kv2_patch_metadata("secret", "app", &change, None)), Code::RequestRejected, &names);
+        assert_error(
+            world.run(client.kv2_patch_metadata("secret", "app", &change, None)),
+            Code::RequestRejected,
+            &names,
+        );
     }
     let removed = new().remove_custom("canary");
     let written = client.kv2_write_metadata("secret", "app", &removed, None);
@@ -243,7 +251,7 @@ fn out_of_range_durations_are_rejected_locally() {
 
 #[test]
 fn patch_rejects_non_object_and_names_missing_permission() {
-    let (world, client) = served(1, |seen| if seen.method == Method::Get { secret(3) } else { no_right() });
+    let (world, client) = served(1, |seen| if seen.method == Method::Get { secret(3) } else { permission_denied() });
     let scalar = SecretValue::from(CANARY_VALUE);
     let names = ["secret/app", "an object"];
     assert_error(world.run(client.kv2_patch("secret", "app", &scalar, None)), Code::InvalidValue, &names);

@@ -11,9 +11,10 @@ use std::time::Duration;
 use baokit_core::config::CacheConfig;
 use baokit_core::{CacheMetrics, Code, Host, ReadOptions, SecretUri};
 use kept::{
-    MS, ReadFuture, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, scripted, unreachable, version,
+    MS, ReadFuture, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, scripted, unreachable,
+    version,
 };
-use scenario::{EPOCH, Reply, SECOND, World, json, no_right, secret};
+use scenario::{EPOCH, Reply, SECOND, World, json, permission_denied, secret};
 
 #[test]
 fn cache_is_disabled_by_default() {
@@ -94,7 +95,7 @@ fn unpolled_reader_is_replaced_when_its_lease_expires() {
 
 #[test]
 fn denial_is_shared_with_waiting_readers() {
-    let world = World::new(|_| no_right());
+    let world = World::new(|_| permission_denied());
     let client = client(&world);
     let results = world.run_all((0..100).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| code(result) == Code::PermissionDenied));
@@ -207,7 +208,7 @@ fn denial_evicts_entries_in_all_partitions() {
     for who in ["a", "b"] {
         read_for(&world, &client, who).unwrap();
     }
-    response.set(no_right);
+    response.set(permission_denied);
     pass(&world, TTL * 96 / 100);
     assert_eq!(code(&read_for(&world, &client, "a")), Code::PermissionDenied);
     assert_eq!(client.cache_metrics().entries, 0);

@@ -10,10 +10,10 @@ use std::time::Duration;
 use baokit_core::config::CacheConfig;
 use baokit_core::{Code, Host, Partition, ReadOptions, Result, SecretValue};
 use kept::{
-    Responder, LATER, MS, PINNED, ReadFuture, STALE, TTL, URI, WHOLE, cached, client, code, is_read, pass, read, read_for,
-    reads, scripted, unreachable, version,
+    LATER, MS, PINNED, ReadFuture, Responder, STALE, TTL, URI, WHOLE, cached, client, code, is_read, pass, read,
+    read_for, reads, scripted, unreachable, version,
 };
-use scenario::{EPOCH, Reply, SECOND, World, errors, gone, holding, json, no_right, nothing, secret, written};
+use scenario::{EPOCH, Reply, SECOND, World, errors, gone, holding, json, nothing, permission_denied, secret, written};
 
 #[test]
 fn partitions_do_not_share_entries() {
@@ -167,7 +167,7 @@ fn denial_applies_to_all_partitions_since_they_share_one_token() {
     for who in ["a", "b"] {
         read_for(&world, &client, who).unwrap();
     }
-    response.set(no_right);
+    response.set(permission_denied);
     pass(&world, 2 * SECOND);
     let options = ReadOptions::new().partition(Partition::new("tenant", "a", "purpose", None)).max_age(SECOND);
     assert_eq!(code(&world.run(client.read_with(URI, options))), Code::PermissionDenied);
@@ -426,7 +426,7 @@ fn out_of_range_cache_setting_is_named_in_error() {
 #[cfg(feature = "broken-rules")]
 mod broken {
     use super::*;
-    use crate::scenario::no_right;
+    use crate::scenario::permission_denied;
     use baokit_core::Rule;
 
     #[test]
@@ -434,7 +434,7 @@ mod broken {
         let (world, response) = scripted(|| secret(1));
         let client = client(&world).without(Rule::CacheIsPartitioned);
         read_for(&world, &client, "a").unwrap();
-        response.set(no_right);
+        response.set(permission_denied);
         assert_eq!(version(&read_for(&world, &client, "b")), 1);
     }
 }

@@ -10,10 +10,12 @@ use baokit_core::config::CacheConfig;
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Error, ReadOptions, SecretValue};
 use kept::{
-    Responder, PINNED, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, scripted, unreachable,
-    version,
+    PINNED, Responder, STALE, TTL, URI, WHOLE, cached, client, code, pass, read, read_for, reads, scripted,
+    unreachable, version,
 };
-use scenario::{CANARY_VALUE, Reply, SECOND, Seen, World, ending, errors, holding, json, no_right, nothing, secret};
+use scenario::{
+    CANARY_VALUE, Reply, SECOND, Seen, World, ending, errors, holding, json, nothing, permission_denied, secret,
+};
 
 /// Evicts `secret/app` from the table of last seen versions (1024 rows of 8, indexed by FNV-1a), by filling its row
 /// with uncached reads of other secrets.
@@ -121,13 +123,13 @@ fn version_is_not_served_past_its_deletion_time() {
 
 #[test]
 fn version_with_past_or_invalid_deletion_time_is_not_cached() {
-    let answers: [Responder; 4] = [
+    let responses: [Responder; 4] = [
         || ending(1, "2025-12-31T23:59:59Z"),
         || ending(1, "2026-13-01T00:00:00Z"),
         || ending(1, "2026-02-01T00:00:00+01:00"),
         || ending(1, "-"),
     ];
-    for answer in answers {
+    for answer in responses {
         let (world, _) = scripted(answer);
         let client = client(&world);
         for _ in 0..2 {
@@ -178,7 +180,7 @@ fn not_found_from_metadata_or_subkeys_invalidates_path() {
 
 #[test]
 fn metadata_denial_keeps_cached_data() {
-    let world = with_metadata(no_right);
+    let world = with_metadata(permission_denied);
     let client = client(&world);
     read(&world, &client, URI).unwrap();
     pass(&world, SECOND);

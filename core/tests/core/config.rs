@@ -187,7 +187,10 @@ fn invalid_setting_is_reported_under_name_caller_used() {
         (Options { ca_pem: text("canary"), ..minimal_options() }, "ca_pem"),
         (Options { client_certificate_pem: text(PEM), ..minimal_options() }, "client_key_pem"),
         (Options { client_key_pem: text(PEM), ..minimal_options() }, "client_certificate_pem"),
-        (Options { client_certificate_pem: text(PEM), client_key_pem: text("canary"), ..minimal_options() }, "client_key_pem"),
+        (
+            Options { client_certificate_pem: text(PEM), client_key_pem: text("canary"), ..minimal_options() },
+            "client_key_pem",
+        ),
         (Options { timeout: Some(0.0), ..minimal_options() }, "timeout"),
         (Options { timeout: Some(-1.0), ..minimal_options() }, "timeout"),
         (Options { timeout: Some(f64::NAN), ..minimal_options() }, "timeout"),
@@ -502,7 +505,8 @@ fn mount_mismatch_names_setting_caller_used() {
         assert_eq!(error.code(), Code::TenantMountMismatch);
         error.to_string()
     };
-    let in_code = subject(given(Options { allowed_mounts: Some(vec!["secret".into()]), ..minimal_options() }).build().unwrap());
+    let in_code =
+        subject(given(Options { allowed_mounts: Some(vec!["secret".into()]), ..minimal_options() }).build().unwrap());
     assert!(in_code.contains("allowed_mounts") && !in_code.contains("TENANT_ALLOWED_MOUNTS"), "{in_code}");
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => text(URL),

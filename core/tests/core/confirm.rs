@@ -8,7 +8,8 @@ use crate::scenario;
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Error, ReadOptions, SecretValue};
 use scenario::{
-    EPOCH, MISMATCH, Reply, SECOND, Seen, World, errors, gone, holding, json, no_right, nothing, secret, written,
+    EPOCH, MISMATCH, Reply, SECOND, Seen, World, errors, gone, holding, json, nothing, permission_denied, secret,
+    written,
 };
 
 const URI: &str = "openbao+kv2://secret/app#token";
@@ -140,7 +141,7 @@ fn write_errors_report_attempt_count_and_missing_capability() {
     assert_eq!((error.code(), error.tries(), world.writes()), (Code::CasConflict, 8, 8));
     assert!(error.to_string().contains("8 times"), "{error}");
 
-    let world = World::new(|seen| if is_write(seen) { written(1) } else { no_right() });
+    let world = World::new(|seen| if is_write(seen) { written(1) } else { permission_denied() });
     let error = world.run(world.client(World::settings(1)).write(URI, "new")).unwrap_err();
     assert_eq!((error.code(), world.writes()), (Code::PermissionDenied, 0));
     assert!(error.to_string().contains("the capability read"), "{error}");
@@ -172,7 +173,7 @@ fn cas_mismatch_is_conflict_only_if_leader_has_other_version() {
         assert!(text.contains(&format!("the newest version is {newest}, not 3")), "{text}");
     }
     // A token without read permission can't verify the mismatch, so the client trusts it.
-    assert_eq!(write_at(2, no_right).0.code(), Code::CasConflict);
+    assert_eq!(write_at(2, permission_denied).0.code(), Code::CasConflict);
     // Either lagging nodes share one address, or there is no leader.
     let unexplained: [(usize, fn() -> Reply); 2] = [(1, || secret(3)), (2, || errors(500, "boom"))];
     for (nodes, held) in unexplained {
@@ -221,7 +222,13 @@ fn lost_write_response_is_resolved_from_leader_versions() {
         (|_| holding(4, "new", EPOCH), Ok(4), Ok(4)),
         // Other clients have written since.
         (
-            |seen| holding(if reads_version(seen, 4) { 4 } else { 6 }, if reads_version(seen, 4) { "new" } else { "x" }, EPOCH),
+            |seen| {
+                holding(
+                    if reads_version(seen, 4) { 4 } else { 6 },
+                    if reads_version(seen, 4) { "new" } else { "x" },
+                    EPOCH,
+                )
+            },
             Ok(4),
             Ok(4),
         ),
@@ -236,7 +243,7 @@ fn lost_write_response_is_resolved_from_leader_versions() {
         (|_| holding(1, "new", LATER), RECREATED, RECREATED),
         (|_| nothing(), RECREATED, RECREATED),
         (|seen| holding(if reads_version(seen, 3) { 3 } else { 4 }, "theirs", LATER), RECREATED, RECREATED),
-        (|_| no_right(), UNREAD, UNREAD),
+        (|_| permission_denied(), UNREAD, UNREAD),
         (|_| errors(500, "boom"), UNREAD, UNREAD),
         (|_| Reply::Fail(FailureKind::AfterSend), UNREAD, UNREAD),
     ];
@@ -344,7 +351,7 @@ fn lost_response_without_cas_is_resolved_by_reading_not_rewriting() {
     assert_eq!(lost(6, || holding(7, "new", EPOCH)), Ok(7));
     assert_eq!(lost(6, || holding(7, "old", EPOCH)), Err(Code::Indeterminate));
     assert_eq!(lost(6, || gone(7)), Err(Code::Indeterminate));
-    assert_eq!(lost(6, no_right), Err(Code::Indeterminate));
+    assert_eq!(lost(6, permission_denied), Err(Code::Indeterminate));
     // The value may have been stored before this write.
     assert_eq!(lost(7, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
     assert_eq!(lost(0, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
@@ -445,7 +452,7 @@ mod broken {
             write(&world, &client, 3).map_err(|error| error.code())
         };
         let deposed = || {
-            World::wrapping(|seen| match (is_write(seen), seen.place()) {
+            World::wrapping(|seen| match (is_write(seen), seen.node_index()) {
                 (true, 1) => errors(400, MISMATCH),
                 (true, _) => written(4),
                 _ => secret(3),

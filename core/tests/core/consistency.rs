@@ -48,7 +48,7 @@ fn trace(world: &World, from: usize) -> String {
             _ if seen.method == Method::Get => 'r',
             _ => 'x',
         };
-        format!("{kind}{}", seen.place())
+        format!("{kind}{}", seen.node_index())
     };
     world.seen()[from..].iter().map(tell).collect::<Vec<_>>().join(" ")
 }
@@ -57,7 +57,7 @@ fn trace(world: &World, from: usize) -> String {
 fn response_with_old_index_fails_over_and_deprioritizes_node() {
     // Node 1 missed an election. The client has never read the other secret, so only the index reveals the lag.
     let mut deposed = false;
-    let world = World::new(move |seen| match (seen.place(), is_write(seen)) {
+    let world = World::new(move |seen| match (seen.node_index(), is_write(seen)) {
         (1, true) if !std::mem::replace(&mut deposed, true) => at_index(written(1), "c", 9),
         (_, true) => at_index(written(2), "c", 9),
         (1, false) => at_index(secret(1), "c", 5),
@@ -98,7 +98,7 @@ fn leader_read_may_regress_version_and_warns_once() {
 #[test]
 fn missing_secret_is_confirmed_by_leader() {
     // Node 2 is a standby, so it fails the probe, which needs a write.
-    let world = World::wrapping(|seen| match (seen.target.as_str(), seen.place()) {
+    let world = World::wrapping(|seen| match (seen.target.as_str(), seen.node_index()) {
         (PROBE, 2) => errors(500, "standby"),
         (PROBE, _) => json(200, "{}"),
         _ if is_write(seen) => written(5),
@@ -115,7 +115,7 @@ fn missing_secret_is_confirmed_by_leader() {
 
 #[test]
 fn not_found_from_deposed_leader_is_ignored() {
-    let world = World::wrapping(|seen| match (seen.target.as_str(), seen.place()) {
+    let world = World::wrapping(|seen| match (seen.target.as_str(), seen.node_index()) {
         (PROBE, 1 | 2) => errors(500, "no leader any more"),
         (PROBE, _) => json(200, "{}"),
         _ if is_write(seen) => written(1),
@@ -132,7 +132,7 @@ fn not_found_from_deposed_leader_is_ignored() {
 fn node_is_not_suspect_if_leader_confirms_its_older_version() {
     // Node 2 goes down after serving the leader read.
     let mut dead = false;
-    let world = World::wrapping(move |seen| match (is_write(seen), seen.place()) {
+    let world = World::wrapping(move |seen| match (is_write(seen), seen.node_index()) {
         (true, _) => written(5),
         (_, 2) if dead => Reply::Fail(FailureKind::Connect),
         (_, place) => {
@@ -229,7 +229,7 @@ fn rejected_or_lost_unwrap_retries_with_new_wrapping_token() {
     let wrong: [fn() -> Reply; 6] = [
         || errors(400, "wrapping token is not valid or does not exist"),
         || errors(403, "permission denied"),
-        || scenario::no_right(),
+        || scenario::permission_denied(),
         nothing,
         || errors(500, "boom"),
         || Reply::Fail(FailureKind::AfterSend),
@@ -302,7 +302,7 @@ fn unwrapped_response_to_leader_read_is_rejected() {
 #[test]
 fn denied_leader_probe_fails_immediately() {
     let world = World::wrapping(|seen| match seen.target.as_str() {
-        PROBE => scenario::no_right(),
+        PROBE => scenario::permission_denied(),
         _ if is_write(seen) => written(1),
         _ => nothing(),
     });
@@ -455,7 +455,7 @@ mod broken {
 
         let world = World::new(|seen| match is_write(seen) {
             true => at_index(written(1), "c", 9),
-            false if seen.place() == 1 => at_index(secret(1), "c", 5),
+            false if seen.node_index() == 1 => at_index(secret(1), "c", 5),
             false => at_index(secret(2), "c", 9),
         });
         let client = world.client(World::settings(2)).without(Rule::IndexIsJudged);

@@ -82,14 +82,14 @@ fn ambiguous_credential_request_failures_are_indeterminate() {
 
 #[test]
 fn credential_request_fails_over_if_it_was_not_executed() {
-    let world = World::new(|seen| match seen.place() {
+    let world = World::new(|seen| match seen.node_index() {
         1 => Reply::Fail(FailureKind::Connect),
         2 => errors(503, "Vault is sealed"),
         _ => user(),
     });
     let (world, client) = world.and_client(3);
     assert_eq!(world.run(client.request("GET", CREDS, None)).unwrap().expose()["data"]["username"], "v-app");
-    assert_eq!(world.places(), [1, 2, 3]);
+    assert_eq!(world.node_indexes(), [1, 2, 3]);
 }
 
 #[test]

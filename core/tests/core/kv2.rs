@@ -8,8 +8,8 @@ use crate::scenario;
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Error, MetadataChange, ReadOptions, SecretValue};
 use scenario::{
-    EPOCH, MISMATCH, Reply, SECOND, Seen, World, at_index, errors, gone, holding, json, no_right, nothing, secret,
-    written,
+    EPOCH, MISMATCH, Reply, SECOND, Seen, World, at_index, errors, gone, holding, json, nothing, permission_denied,
+    secret, written,
 };
 use serde_json::json as value;
 
@@ -100,7 +100,7 @@ fn lost_response_resends_destroy_but_only_verifies_undelete() {
     };
     assert_eq!(undelete(true, || secret(2)), Ok(()));
     assert_eq!(undelete(true, || gone(2)), Err(Code::Indeterminate));
-    assert_eq!(undelete(true, no_right), Err(Code::Indeterminate));
+    assert_eq!(undelete(true, permission_denied), Err(Code::Indeterminate));
     // The version may never have been deleted, and our request may still be in flight.
     assert_eq!(undelete(false, || secret(2)), Err(Code::Indeterminate));
 }
@@ -246,7 +246,7 @@ fn patch_uses_cas_and_retries_with_same_version() {
 #[test]
 fn unavailable_patch_falls_back_to_local_merge_with_cas() {
     let refusals: [fn() -> Reply; 5] = [
-        no_right,
+        permission_denied,
         || errors(405, "1 error occurred:\n\t* unsupported operation\n\n"),
         || errors(415, "PATCH requires Content-Type of application/merge-patch+json, provided application/json"),
         || errors(400, "no such method"),
@@ -267,7 +267,7 @@ fn unavailable_patch_falls_back_to_local_merge_with_cas() {
     // After an indeterminate attempt, a denial doesn't trigger the fallback.
     let world = losing(
         |seen| seen.method == Method::Patch,
-        |seen| if seen.method == Method::Patch { no_right() } else { secret(3) },
+        |seen| if seen.method == Method::Patch { permission_denied() } else { secret(3) },
     );
     let client = world.client(World::settings(1));
     assert_eq!(code(world.run(client.kv2_patch("secret", "app", &changes(), None))).unwrap_err(), Code::Indeterminate);
@@ -276,11 +276,11 @@ fn unavailable_patch_falls_back_to_local_merge_with_cas() {
 
 #[test]
 fn patch_without_read_permission_is_sent_once_without_cas() {
-    let (world, client) = served(1, |seen| if seen.method == Method::Patch { written(8) } else { no_right() });
+    let (world, client) = served(1, |seen| if seen.method == Method::Patch { written(8) } else { permission_denied() });
     let change = world.run(client.kv2_patch("secret", "app", &changes(), None)).unwrap();
     assert_eq!((change.new_version, sent(&world)), (8, vec![r#"PATCH data/app {"data":{"token":"new"}}"#.to_owned()]));
 
-    let (world, client) = losing(|seen| seen.method == Method::Patch, |_| no_right()).and_client(1);
+    let (world, client) = losing(|seen| seen.method == Method::Patch, |_| permission_denied()).and_client(1);
     assert_eq!(code(world.run(client.kv2_patch("secret", "app", &changes(), None))).unwrap_err(), Code::Indeterminate);
     assert_eq!(sent(&world).len(), 1);
 }
@@ -288,7 +288,7 @@ fn patch_without_read_permission_is_sent_once_without_cas() {
 #[test]
 fn not_found_on_patch_is_confirmed_by_leader_read() {
     let run = |strong: fn() -> Reply| {
-        let world = World::wrapping(move |seen| match (seen.method, seen.place(), seen.is_wrapped()) {
+        let world = World::wrapping(move |seen| match (seen.method, seen.node_index(), seen.is_wrapped()) {
             (Method::Patch, 1, _) => json(404, ""),
             (Method::Patch, ..) => written(4),
             (_, _, true) => strong(),
@@ -375,7 +375,7 @@ fn metadata_change_restarts_after_concurrent_write() {
 fn denied_metadata_patch_falls_back_to_local_merge_with_cas() {
     let world = World::wrapping(|seen| match seen.method {
         Method::Get => metadata(5, "theirs"),
-        Method::Patch => no_right(),
+        Method::Patch => permission_denied(),
         _ => json(204, ""),
     });
     assert_eq!(change(&world, None, true), Ok(()));
@@ -386,14 +386,16 @@ fn denied_metadata_patch_falls_back_to_local_merge_with_cas() {
 
 #[test]
 fn metadata_change_without_read_permission_is_sent_once() {
-    let world = World::wrapping(|seen| if seen.method == Method::Get { no_right() } else { json(204, "") });
+    let world = World::wrapping(|seen| if seen.method == Method::Get { permission_denied() } else { json(204, "") });
     assert_eq!(change(&world, None, false), Ok(()));
     assert_eq!(sent(&world), [r#"POST metadata/app {"custom_metadata":{"owner":"canary"}}"#]);
-    let world = losing(|seen| seen.method == Method::Post, |_| no_right());
+    let world = losing(|seen| seen.method == Method::Post, |_| permission_denied());
     assert_eq!(change(&world, None, false), Err(Code::Indeterminate));
     assert_eq!(sent(&world).len(), 1);
     let world =
-        World::wrapping(|seen| if seen.method == Method::Get { no_right() } else { errors(400, METADATA_MISMATCH) });
+        World::wrapping(
+            |seen| if seen.method == Method::Get { permission_denied() } else { errors(400, METADATA_MISMATCH) },
+        );
     assert_eq!(change(&world, Some(2), false), Err(Code::CasConflict));
 }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use baokit_core::Code;
 use baokit_devserver::model::Model;
-use scenario::{CANARY_TOKEN, Reply, SECOND, Seen, World, errors, json, modelled, no_right, nothing};
+use scenario::{CANARY_TOKEN, Reply, SECOND, Seen, World, errors, json, modelled, nothing, permission_denied};
 use serde_json::json as value;
 
 /// Lists with a page size of two. Returns the pages and the request targets.
@@ -57,7 +57,7 @@ fn policy(most: usize, is_seen: fn(usize) -> bool) -> impl FnMut(&Seen) -> Reply
         let query: HashMap<_, _> = seen.target.split(['?', '&']).filter_map(|pair| pair.split_once('=')).collect();
         let limit = match query.get("limit").map_or(0, |limit| limit.parse().unwrap()) {
             0 => most,
-            limit if limit > most => return no_right(),
+            limit if limit > most => return permission_denied(),
             limit => limit,
         };
         let after = query.get("after").copied().unwrap_or_default();
@@ -95,7 +95,7 @@ fn list_is_complete_or_reported_as_incomplete() {
     const ANY: usize = usize::MAX;
     let few: fn(usize) -> bool = |i| i == 3 || i == 1042;
     let without_scan = |mut server: Box<dyn FnMut(&Seen) -> Reply>| {
-        move |seen: &Seen| if seen.target.contains("scan=") { no_right() } else { server(seen) }
+        move |seen: &Seen| if seen.target.contains("scan=") { permission_denied() } else { server(seen) }
     };
     let found = |most, is_seen, limit| found(without_scan(Box::new(policy(most, is_seen))), limit);
     // Without a limit, one request is enough.
@@ -123,7 +123,7 @@ fn list_is_complete_or_reported_as_incomplete() {
 fn failed_page_can_be_retried() {
     let fails = Rc::new(Cell::new(true));
     let failing = fails.clone();
-    let (world, client) = served(1, move |_| if failing.get() { no_right() } else { keys(&["a"]) });
+    let (world, client) = served(1, move |_| if failing.get() { permission_denied() } else { keys(&["a"]) });
     let mut pages = client.kv2_list("secret", "").unwrap();
     assert_eq!(world.run(pages.next(&client)).unwrap_err().code(), Code::PermissionDenied);
     fails.set(false);
@@ -134,7 +134,7 @@ fn failed_page_can_be_retried() {
 #[test]
 fn scan_falls_back_to_bounded_breadth_first_listing() {
     let scans: [fn() -> Reply; 4] = [
-        no_right,
+        permission_denied,
         nothing,
         || errors(405, "1 error occurred:\n\t* unsupported operation\n\n"),
         // An older server ignores the parameter and returns the metadata of a key with that name.
@@ -158,11 +158,12 @@ fn scan_falls_back_to_bounded_breadth_first_listing() {
 
     // Infinitely nested folders.
     let (world, client) =
-        served(1, |seen| if seen.target.contains("scan") { no_right() } else { keys(&["k", "sub/"]) });
+        served(1, |seen| if seen.target.contains("scan") { permission_denied() } else { keys(&["k", "sub/"]) });
     let scan = world.run(client.kv2_scan("secret", "app/")).unwrap();
     assert!(!scan.is_complete && (60..70).contains(&scan.keys.len()), "{}", scan.keys.len());
     // A folder that can't be addressed in a request.
-    let (world, client) = served(1, |seen| if seen.target.contains("scan") { no_right() } else { keys(&["../", "k"]) });
+    let (world, client) =
+        served(1, |seen| if seen.target.contains("scan") { permission_denied() } else { keys(&["../", "k"]) });
     let scan = world.run(client.kv2_scan("secret", "app/")).unwrap();
     assert_eq!((scan.keys, scan.is_complete), (vec!["k".to_owned()], false));
     assert!(world.targets().iter().all(|target| !target.contains("..")));
@@ -171,14 +172,14 @@ fn scan_falls_back_to_bounded_breadth_first_listing() {
 /// Searches for `text` on a server without scan support that has `keys_below` secrets, all owned by `owner`.
 fn search(keys_below: usize, owner: &'static str, text: &str) -> (usize, bool, usize) {
     let (world, client) = served(1, move |seen| match seen.target.split_once('?') {
-        Some((path, query)) if query == "scan=true" || path.contains("detailed") => no_right(),
+        Some((path, query)) if query == "scan=true" || path.contains("detailed") => permission_denied(),
         Some(_) => {
             let names: Vec<_> = (0..keys_below).map(|i| format!("k{i:04}")).collect();
             let after = seen.target.split_once("after=").map_or("", |(_, after)| after);
             let page: Vec<_> = names.iter().filter(|name| name.as_str() > after).map(String::as_str).collect();
             if page.is_empty() { nothing() } else { keys(&page) }
         }
-        None if owner.is_empty() => no_right(),
+        None if owner.is_empty() => permission_denied(),
         None => json(
             200,
             value!({"data": {"current_version": 0, "versions": {}, "custom_metadata": {"owner": owner}}}).to_string(),
@@ -204,7 +205,7 @@ fn search_scans_if_detailed_lists_are_denied() {
     let info = value!({"b/x": about("canary"), "a": about("Ops"), "a b": about("x"), "../c": about("ops")});
     let body = value!({"data": {"keys": ["b/x", "a", "a b", "../c"], "key_info": info}}).to_string();
     let (world, client) =
-        served(1, move |seen| if seen.target.contains("scan") { json(200, body.clone()) } else { no_right() });
+        served(1, move |seen| if seen.target.contains("scan") { json(200, body.clone()) } else { permission_denied() });
     let found = world.run(client.search("openbao+kv2://secret/", "ops")).unwrap();
     assert_eq!((found.uris.len(), found.uris[0].as_str(), found.is_complete), (1, "openbao+kv2://secret/a", false));
     assert!(!format!("{found:?}").contains("canary"));
@@ -263,7 +264,7 @@ fn scan_that_times_out_is_not_sent_again() {
 
 #[test]
 fn scan_fails_over_after_quick_failure() {
-    let world = World::new(|seen| if seen.place() == 1 { errors(502, "bad gateway") } else { keys(&["a"]) });
+    let world = World::new(|seen| if seen.node_index() == 1 { errors(502, "bad gateway") } else { keys(&["a"]) });
     let (world, client) = world.and_client(3);
     assert_eq!(world.run(client.kv2_scan("secret", "")).unwrap().keys, ["a"]);
 }

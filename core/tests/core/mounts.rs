@@ -59,15 +59,27 @@ fn changes_to_kv1_mount_fail_without_side_effects() {
         assert_unsupported("destroy", client.destroy(URI, &[1]).await);
         assert_unsupported("set_owner", client.set_owner(URI, "canary").await);
         assert_unsupported("kv2_write", client.kv2_write("secret", "app", &data(), None).await);
-        assert_unsupported("kv2_write of a new one", client.kv2_write("secret", "kv2_write, cas 0", &data(), Some(0)).await);
-        assert_unsupported("kv2_write of a version", client.kv2_write("secret", "kv2_write, cas 3", &data(), Some(3)).await);
+        assert_unsupported(
+            "kv2_write of a new one",
+            client.kv2_write("secret", "kv2_write, cas 0", &data(), Some(0)).await,
+        );
+        assert_unsupported(
+            "kv2_write of a version",
+            client.kv2_write("secret", "kv2_write, cas 3", &data(), Some(3)).await,
+        );
         assert_unsupported("kv2_write_metadata", client.kv2_write_metadata("secret", "app", &change, None).await);
-        assert_unsupported("kv2_write_metadata of none", client.kv2_write_metadata("secret", "kv2_write_metadata, cas 0", &change, Some(0)).await);
+        assert_unsupported(
+            "kv2_write_metadata of none",
+            client.kv2_write_metadata("secret", "kv2_write_metadata, cas 0", &change, Some(0)).await,
+        );
         assert_unsupported("kv2_patch_metadata", client.kv2_patch_metadata("secret", "app", &change, None).await);
         assert_unsupported("kv2_delete", client.kv2_delete_versions("secret", "app", &[1]).await);
         assert_unsupported("kv2_delete_newest", client.kv2_delete_newest("secret", "app").await);
         assert_unsupported("kv2_delete_key", client.kv2_delete_key("secret", "app").await);
-        assert_unsupported("kv2_write_config", client.kv2_write_config("secret", &baokit_core::Kv2Config::default()).await);
+        assert_unsupported(
+            "kv2_write_config",
+            client.kv2_write_config("secret", &baokit_core::Kv2Config::default()).await,
+        );
         assert_eq!(names(&client, "secret").await, json!([]));
         // A patch reads first, and fails because the secret is missing.
         assert!(client.patch(URI, data()).await.is_err());

@@ -25,7 +25,7 @@ use baokit_core::http::{Request, Response};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, Code};
 use event_listener::Event;
-use orders::{RacingHost, SCHEDULES, TASKS, code, explore, cancel_after_polls, json, pause};
+use orders::{RacingHost, SCHEDULES, TASKS, cancel_after_polls, code, explore, json, pause};
 use shuttle::rand::Rng;
 
 const URI: &str = "openbao+kv2://secret/app/api#token";

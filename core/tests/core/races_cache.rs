@@ -13,7 +13,7 @@ use baokit_core::config::{CacheConfig, Credential, Settings};
 use baokit_core::http::{Method, Request, Response};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, SecretValue};
-use orders::{RacingHost, SCHEDULES, TASKS, code, explore, cancel_after_polls, json, pause};
+use orders::{RacingHost, SCHEDULES, TASKS, cancel_after_polls, code, explore, json, pause};
 use shuttle::rand::Rng;
 
 const URI: &str = "openbao+kv2://secret/app#token";
@@ -158,7 +158,10 @@ fn cold_key_takes_one_request_plus_one_if_leader_is_cancelled() {
     let outcomes = outcomes(false, |client| client);
     for outcome in &outcomes {
         let Outcome { reads, flights, is_dropped, .. } = *outcome;
-        assert!(reads.max_in_flight == 1 && reads.sent <= flights && flights <= 1 + u64::from(is_dropped), "{outcome:?}");
+        assert!(
+            reads.max_in_flight == 1 && reads.sent <= flights && flights <= 1 + u64::from(is_dropped),
+            "{outcome:?}"
+        );
     }
     let passed_on = count(&outcomes, |outcome| outcome.flights == 2);
     assert!(passed_on > SCHEDULES / 50, "the leader was dropped in {passed_on} of {SCHEDULES} races");
@@ -171,7 +174,10 @@ fn read_started_after_write_never_gets_old_version() {
         let Outcome { reads, flights, is_dropped, old } = *outcome;
         assert_eq!(old, 0, "{outcome:?}");
         // One flight before the write, one after it, and one to replace a cancelled reader.
-        assert!(reads.max_in_flight <= 2 && reads.sent <= flights && flights <= 2 + u64::from(is_dropped), "{outcome:?}");
+        assert!(
+            reads.max_in_flight <= 2 && reads.sent <= flights && flights <= 2 + u64::from(is_dropped),
+            "{outcome:?}"
+        );
     }
     let ended = count(&outcomes, |outcome| outcome.reads.max_in_flight == 2);
     assert!(ended > SCHEDULES / 50, "the write invalidated a flight in only {ended} of {SCHEDULES} races");

@@ -11,7 +11,9 @@ use std::time::Duration;
 
 use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Host, Result, SecretValue};
-use scenario::{Reply, SECOND, Seen, World, errors, json, logged_in, no_right, raw, redirect, secret, written};
+use scenario::{
+    Reply, SECOND, Seen, World, errors, json, logged_in, permission_denied, raw, redirect, secret, written,
+};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 const NO_LEADER: &str = "local node not active but active cluster node not found";
@@ -209,7 +211,7 @@ fn suspect_node_is_used_if_it_recovers_first() {
     // Node 1 is a deposed leader. Then the other nodes go down, and node 1 recovers.
     let dead = Rc::new(Cell::new(false));
     let others = dead.clone();
-    let (world, client) = World::new(move |seen| match (seen.place(), others.get()) {
+    let (world, client) = World::new(move |seen| match (seen.node_index(), others.get()) {
         (1, false) => redirect(&format!("{}{}", seen.node, seen.target)),
         (1, true) if seen.at >= 3 * SECOND => serve(seen),
         (_, true) => connect(),
@@ -284,7 +286,7 @@ fn retry_budget_allows_100_retries_then_20_per_second() {
 
 #[test]
 fn redirects_to_leader_do_not_use_retry_budget() {
-    let world = World::new(|seen| match seen.place() {
+    let world = World::new(|seen| match seen.node_index() {
         1 => redirect(&format!("http://127.0.0.1:2{}", seen.target)),
         _ => serve(seen),
     });
@@ -297,7 +299,7 @@ fn redirects_to_leader_do_not_use_retry_budget() {
 #[test]
 fn denial_is_confirmed_by_exactly_one_other_node() {
     let refusals: [(fn() -> Reply, Code); 3] = [
-        (no_right, Code::PermissionDenied),
+        (permission_denied, Code::PermissionDenied),
         (|| errors(404, "no handler for route \"secret/data/app\". route entry not found."), Code::MountNotFound),
         // A static token, which the client can't replace.
         (|| errors(403, "permission denied"), Code::AuthenticationFailed),
@@ -305,39 +307,41 @@ fn denial_is_confirmed_by_exactly_one_other_node() {
     for (refusal, code) in refusals {
         let (world, client) = World::new(move |_| refusal()).and_client(3);
         let error = world.run(read(&client)).unwrap_err();
-        assert_eq!((error.code(), error.tries(), world.places()), (code, 2, vec![1, 2]));
+        assert_eq!((error.code(), error.tries(), world.node_indexes()), (code, 2, vec![1, 2]));
         assert!(error.node().is_some());
 
         let (world, client) =
-            World::new(move |seen| if seen.place() == 1 { refusal() } else { serve(seen) }).and_client(3);
+            World::new(move |seen| if seen.node_index() == 1 { refusal() } else { serve(seen) }).and_client(3);
         world.run(read(&client)).unwrap();
-        assert_eq!(world.places(), [1, 2], "the first node was lagging");
+        assert_eq!(world.node_indexes(), [1, 2], "the first node was lagging");
 
         // If the second node is unreachable, the third confirms. The first is never tried again.
         let (world, client) =
-            World::new(move |seen| if seen.place() == 2 { connect() } else { refusal() }).and_client(3);
+            World::new(move |seen| if seen.node_index() == 2 { connect() } else { refusal() }).and_client(3);
         assert_eq!(world.run(read(&client)).unwrap_err().code(), code);
-        assert_eq!(world.places(), [1, 2, 3]);
+        assert_eq!(world.node_indexes(), [1, 2, 3]);
     }
 }
 
 #[test]
 fn unconfirmed_denial_is_returned_at_deadline() {
-    let world = World::new(|_| no_right());
+    let world = World::new(|_| permission_denied());
     let client = world.client(World::settings(2).max_concurrent(1000).deadline(2 * SECOND));
     let results = world.run_all((0..1000).map(|_| read(&client)));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().unwrap_err().code()).collect();
     assert!(codes.iter().all(|code| *code == Code::PermissionDenied), "{:?}", codes.last());
     let asked_twice = world.seen().len() - 1000;
     assert!((100..=140).contains(&asked_twice), "{asked_twice}");
-    assert!(world.places()[1000..].iter().all(|place| *place == 2), "a node never confirms its own denial");
+    assert!(world.node_indexes()[1000..].iter().all(|place| *place == 2), "a node never confirms its own denial");
 }
 
 #[test]
 fn denied_write_with_lost_confirmation_is_indeterminate() {
     let (world, client) =
-        World::new(|seen| if seen.place() == 1 { no_right() } else { Reply::Fail(FailureKind::AfterSend) })
-            .and_client(2);
+        World::new(
+            |seen| if seen.node_index() == 1 { permission_denied() } else { Reply::Fail(FailureKind::AfterSend) },
+        )
+        .and_client(2);
     assert_eq!(world.run(write(&client)).unwrap_err().code(), Code::Indeterminate);
 }
 
@@ -351,7 +355,7 @@ fn new_token_unknown_to_lagging_node_is_tried_on_another() {
             return logged_in(logins, 3600);
         }
         let is_new = seen.token.as_deref() == Some("hvs.canary-token-2");
-        if is_new && seen.place() == 2 { secret(1) } else { errors(403, "permission denied") }
+        if is_new && seen.node_index() == 2 { secret(1) } else { errors(403, "permission denied") }
     });
     let client = world.client(World::app_role(2));
     world.run(read(&client)).unwrap();

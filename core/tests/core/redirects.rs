@@ -70,7 +70,7 @@ fn redirect_to_dead_leader_is_retried_until_new_leader_is_elected() {
 
 #[test]
 fn no_leader_error_takes_precedence_over_unreachable_node() {
-    let world = World::new(|seen| match seen.place() {
+    let world = World::new(|seen| match seen.node_index() {
         2 => redirect(&format!("http://127.0.0.1:3{}", seen.target)),
         _ => Reply::Fail(FailureKind::Connect),
     });

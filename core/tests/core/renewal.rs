@@ -9,7 +9,7 @@ use std::time::Duration;
 use baokit_core::config::{Credential, SettingsBuilder};
 use baokit_core::http::FailureKind;
 use baokit_core::{Client, Code, Host, Result};
-use scenario::{CANARY_TOKEN, Reply, SECOND, Seen, World, errors, json, logged_in, no_right, secret};
+use scenario::{CANARY_TOKEN, Reply, SECOND, Seen, World, errors, json, logged_in, permission_denied, secret};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 const LOGIN: &str = "/v1/auth/approle/login";
@@ -109,7 +109,7 @@ fn lease_shorter_than_threshold_is_not_renewed_on_every_call() {
 
 #[test]
 fn rejected_renewal_triggers_login_while_old_token_stays_in_use() {
-    for refusal in [no_right as fn() -> Reply, || errors(400, "lease is not renewable")] {
+    for refusal in [permission_denied as fn() -> Reply, || errors(400, "lease is not renewable")] {
         let world = server(move |_| refusal());
         let client = client(&world);
         read_at(&world, &client, 0).unwrap();
@@ -289,7 +289,7 @@ fn non_renewable_static_token_is_looked_up_once_and_kept() {
         ("a non-renewable token", |ttl| looked_up(ttl, 1_000_000, false, 0), 1),
         ("a token with limited uses", |ttl| looked_up(ttl, 1_000_000, true, 500), 1),
         ("a token on its last use", |ttl| looked_up(ttl, 1_000_000, true, -1), 1),
-        ("a token without the default policy", |_| no_right(), 1),
+        ("a token without the default policy", |_| permission_denied(), 1),
         // The lookup is retried after 1 h, 3 h, 7 h and so on.
         ("a malformed response", |_| secret(1), 6),
     ];

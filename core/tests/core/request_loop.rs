@@ -32,12 +32,12 @@ fn unresponsive_server_fails_call_at_deadline() {
 
 #[test]
 fn read_or_cas_write_leaves_hanging_node_after_one_second() {
-    let hangs = |seen: &Seen, answer: fn() -> Reply| if seen.place() == 1 { Reply::Never } else { answer() };
+    let hangs = |seen: &Seen, response: fn() -> Reply| if seen.node_index() == 1 { Reply::Never } else { response() };
     let (world, client) = World::new(move |seen| hangs(seen, || secret(1))).and_client(2);
     world.run(client.read(URI)).unwrap();
     assert_eq!(world.elapsed(), SECOND + Duration::from_millis(1));
     world.run(client.read(URI)).unwrap();
-    assert_eq!(world.places(), [1, 2, 2], "the node that responded is tried first");
+    assert_eq!(world.node_indexes(), [1, 2, 2], "the node that responded is tried first");
 
     let world = World::new(move |seen| hangs(seen, || written(2)));
     world.run(world.client(World::settings(2)).kv2_write("secret", "app", &data(), Some(1))).unwrap();
@@ -173,7 +173,11 @@ fn proxy_html_page_is_not_treated_as_successful_delete() {
     assert_eq!(error.code(), Code::Indeterminate);
     let world = World::wrapping(|seen| if seen.method == Method::Get { errors(404, "") } else { json(204, "") });
     let gone = world.run(world.client(World::settings(1)).delete("openbao+kv2://secret/app"));
-    assert_eq!(gone.map_err(|error| error.code()), Err(Code::Indeterminate), "the verifying read got an invalid response");
+    assert_eq!(
+        gone.map_err(|error| error.code()),
+        Err(Code::Indeterminate),
+        "the verifying read got an invalid response"
+    );
 }
 
 #[test]
@@ -351,8 +355,8 @@ fn invalid_responses_are_reported_as_malformed() {
         ("application/octet-stream", vec![0xff; 10 << 20]),
     ];
     for (kind, body) in bodies {
-        let answer = body.clone();
-        let world = World::new(move |_| raw(200, kind, answer.clone()));
+        let response = body.clone();
+        let world = World::new(move |_| raw(200, kind, response.clone()));
         let error = world.run(world.client(World::settings(1)).read(URI)).unwrap_err();
         assert_eq!((error.code(), error.subject()), (Code::MalformedAnswer, Some("secret/data/app/api")), "{error}");
         assert!(

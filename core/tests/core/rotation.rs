@@ -6,7 +6,8 @@ pub mod bao;
 use crate::scenario;
 
 use bao::{
-    Action, Bao, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_intent, is_stage, is_write, rotate, with_value,
+    Action, Bao, LEASE, PASSWORD, SECRET, after_each_step, code, is_end, is_intent, is_stage, is_write, rotate,
+    with_value,
 };
 use baokit_core::Code;
 use scenario::{SECOND, World};
@@ -121,9 +122,9 @@ fn false_data_or_metadata_mismatch_is_retried() {
 #[test]
 fn persistent_false_mismatch_fails_over_to_other_node() {
     let bao = Bao::new();
-    bao.intercept(
-        |seen| if is_intent(seen) && seen.node.ends_with(":1") { Action::RejectAsMismatch } else { Action::Respond },
-    );
+    bao.intercept(|seen| {
+        if is_intent(seen) && seen.node.ends_with(":1") { Action::RejectAsMismatch } else { Action::Respond }
+    });
     let client = bao.world.client(World::settings(2));
     bao.run(client.rotate_with(PASSWORD, &client.rotation())).unwrap();
     assert_eq!(bao.version(), 2);

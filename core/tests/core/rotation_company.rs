@@ -223,7 +223,9 @@ fn overtaken(hangs: fn(&bao::Seen) -> bool) -> (Code, u64) {
     let (slow, quick) = (bao.client(), bao.client());
     let rotation = slow.rotation();
     let mut is_first = true;
-    bao.intercept(move |seen| if hangs(seen) && std::mem::take(&mut is_first) { Action::Hang } else { Action::Respond });
+    bao.intercept(
+        move |seen| if hangs(seen) && std::mem::take(&mut is_first) { Action::Hang } else { Action::Respond },
+    );
     let results = bao.world.run_all([true, false].map(|is_slow| {
         let (bao, slow, quick, rotation) = (&bao, &slow, &quick, &rotation);
         async move {

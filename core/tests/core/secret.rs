@@ -96,7 +96,10 @@ fn type_error_names_field_but_never_value() {
         " at '/mode/tls/name' does not fit: a string is expected"
     );
     assert_eq!(with("limit", json!(CANARY)), " at '/limit' does not fit: the target type rejects it");
-    assert_eq!(with("addresses", json!({"a/b": CANARY})), " at '/addresses/a~1b' does not fit: the target type rejects it");
+    assert_eq!(
+        with("addresses", json!({"a/b": CANARY})),
+        " at '/addresses/a~1b' does not fit: the target type rejects it"
+    );
     assert_eq!(with("shape", json!([1, 2, 4242])), " does not fit: the target type rejects it");
     assert_eq!(with("pasword", json!(CANARY)), " does not fit: the target type has no field 'pasword'");
     assert_eq!(type_error::<Config>(json!({"password": CANARY})), " does not fit: the field 'user' is missing");

@@ -10,7 +10,7 @@ use baokit_core::config::SettingsBuilder;
 use baokit_core::http::{ApiRequest, FailureKind, Method};
 use baokit_core::{Client, Code};
 use scenario::{
-    CANARY_TOKEN, CANARY_VALUE, Reply, SECOND, SNAPSHOT, World, errors, gone, json, no_right, nothing, raw,
+    CANARY_TOKEN, CANARY_VALUE, Reply, SECOND, SNAPSHOT, World, errors, gone, json, nothing, permission_denied, raw,
 };
 use serde_json::json as value;
 
@@ -83,8 +83,8 @@ fn custom_headers_override_defaults_but_framing_headers_are_rejected() {
 fn wrapped_response_is_returned_unchanged() {
     let (world, client) = answering(|| json(200, scenario::wrap_info("hvs.wrap")));
     let request = ApiRequest::new("GET", "secret/data/app").header("X-Vault-Wrap-TTL", "5m");
-    let answer = world.run(client.send(&request)).unwrap();
-    assert_eq!(answer.value().unwrap().expose()["wrap_info"]["token"], "hvs.wrap");
+    let response = world.run(client.send(&request)).unwrap();
+    assert_eq!(response.value().unwrap().expose()["wrap_info"]["token"], "hvs.wrap");
     assert_eq!(world.seen()[0].header("x-vault-wrap-ttl"), Some("5m"));
 }
 
@@ -116,7 +116,7 @@ fn as_received_returns_any_status_after_usual_retries() {
     type Refusal = fn() -> Reply;
     let refusals: [(Refusal, u16, usize); 5] = [
         (nothing, 404, 1),
-        (no_right, 403, 1),
+        (permission_denied, 403, 1),
         (|| errors(400, CANARY_VALUE), 400, 1),
         // Retried until the deadline, like any other request.
         (|| errors(503, "Vault is sealed"), 503, 3),
@@ -219,7 +219,7 @@ fn truncated_snapshot_is_rejected() {
 
 /// Three nodes, of which the last is the leader. The client has already failed over from the first to the second.
 fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<World>) {
-    let world = World::slow(|seen| match (seen.target.as_str(), seen.place()) {
+    let world = World::slow(|seen| match (seen.target.as_str(), seen.node_index()) {
         ("/v1/sys/mounts", 1) => (Duration::ZERO, errors(503, "Vault is sealed")),
         ("/v1/sys/leader", place) => {
             let leader = value!({"ha_enabled": true, "is_self": place == 3, "leader_address": ""});
@@ -232,7 +232,7 @@ fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<Worl
     });
     let client = world.client(settings(3).deadline(20 * SECOND));
     world.run(client.send(&ApiRequest::new("GET", "sys/mounts").without_token())).unwrap();
-    assert_eq!(world.places(), [1, 2]);
+    assert_eq!(world.node_indexes(), [1, 2]);
     world.forget();
     (world, client)
 }
@@ -248,7 +248,7 @@ fn node_specific_requests_go_to_first_node() {
         world.run(client.send(&ApiRequest::new(method, format!("/v1/{path}")))).unwrap();
         // Other requests stay with the node that works, even if their path begins the same way.
         world.run(client.request("GET", "sys/sealwrap/rewrap", None)).unwrap();
-        assert_eq!(world.places(), [1, 1, 2], "{method} {path}");
+        assert_eq!(world.node_indexes(), [1, 1, 2], "{method} {path}");
     }
 }
 
@@ -256,10 +256,10 @@ fn node_specific_requests_go_to_first_node() {
 fn node_specific_requests_do_not_fail_over() {
     for (method, path) in [("GET", "sys/seal-status"), ("PUT", "sys/unseal")] {
         let world =
-            World::new(|seen| if seen.place() == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, "{}") });
+            World::new(|seen| if seen.node_index() == 1 { Reply::Fail(FailureKind::Connect) } else { json(200, "{}") });
         let client = world.client(World::settings(3).deadline(2 * SECOND));
         assert_eq!(world.run(client.request(method, path, None)).unwrap_err().code(), Code::ServerUnreachable);
-        assert!(world.places().iter().all(|place| *place == 1), "{path}");
+        assert!(world.node_indexes().iter().all(|place| *place == 1), "{path}");
     }
 }
 
@@ -278,7 +278,7 @@ fn snapshots_and_restores_go_to_leader() {
         let (world, client) = after_failover(World::settings);
         world.run(client.send(&ApiRequest::new(method, format!("sys/storage/raft/{path}")))).unwrap();
         let sent = world.seen().into_iter().filter(|seen| seen.target.ends_with(path));
-        assert_eq!(sent.map(|seen| seen.place()).collect::<Vec<_>>(), [3], "{method} {path}");
+        assert_eq!(sent.map(|seen| seen.node_index()).collect::<Vec<_>>(), [3], "{method} {path}");
     }
 }
 

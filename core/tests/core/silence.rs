@@ -65,8 +65,8 @@ fn slow_cluster_is_not_flooded_with_retries() {
         (1200, 10, false, true),
     ] {
         let world = World::slow(move |seen| {
-            let answer = if seen.method == Method::Get { secret(1) } else { written(2) };
-            (Duration::from_millis(milliseconds), answer)
+            let response = if seen.method == Method::Get { secret(1) } else { written(2) };
+            (Duration::from_millis(milliseconds), response)
         });
         let client = world.client(World::settings(3).max_concurrent(10_000).deadline(deadline * SECOND));
         let results = world.run_all((0..1000).map(|i| {
@@ -105,7 +105,7 @@ fn latency_recovers_as_soon_as_cluster_stall_ends() {
 
 #[test]
 fn hanging_node_costs_one_second_even_if_others_failed_long_ago() {
-    let (world, client) = World::new(|seen| match (seen.place(), seen.at.as_secs()) {
+    let (world, client) = World::new(|seen| match (seen.node_index(), seen.at.as_secs()) {
         (1, 0..50) | (2, 100..150) => Reply::Fail(FailureKind::Connect),
         (3, 1000..) => Reply::Never,
         _ => secret(1),
@@ -117,7 +117,7 @@ fn hanging_node_costs_one_second_even_if_others_failed_long_ago() {
             world.sleep(110 * SECOND).await;
         }
         let begun = world.elapsed();
-        assert_eq!(world.places().last(), Some(&1), "the client has failed over by now");
+        assert_eq!(world.node_indexes().last(), Some(&1), "the client has failed over by now");
         client.read(URI).await.unwrap();
         assert!(world.elapsed() - begun <= SECOND);
     });
@@ -162,7 +162,7 @@ fn read_behind_load_balancer_drops_connection_to_leaderless_node() {
 #[test]
 fn redirects_to_dead_leader_are_limited_to_three_requests_per_second() {
     for reply in [|| Reply::Never, || Reply::Fail(FailureKind::Connect)] as [fn() -> Reply; 2] {
-        let world = World::new(move |seen| match seen.place() {
+        let world = World::new(move |seen| match seen.node_index() {
             _ if seen.at >= OUTAGE => written(2),
             1 => reply(),
             _ => redirect(&format!("http://127.0.0.1:1{}", seen.target)),

@@ -160,8 +160,8 @@ fn change_with_lost_response_is_not_retried() {
 fn unwrap_authenticates_with_wrapping_token() {
     let world = World::new(|_| json(200, r#"{"data":{"secret_id":"canary-value"}}"#));
     let client = world.client(World::settings(1).credential(Credential::None));
-    let answer = world.run(client.sys().unwrap("s.wrapping")).unwrap();
-    assert_eq!(answer.expose()["data"]["secret_id"], "canary-value");
+    let response = world.run(client.sys().unwrap("s.wrapping")).unwrap();
+    assert_eq!(response.expose()["data"]["secret_id"], "canary-value");
     assert_eq!(world.seen()[0].token.as_deref(), Some("s.wrapping"));
     assert_eq!(world.run(client.sys().unwrap("no token\n")).unwrap_err().code(), Code::InvalidSetting);
 }
@@ -288,7 +288,7 @@ enum NodeState {
     Unreachable,
 }
 
-use NodeState::{Standby, Leader, Unreachable};
+use NodeState::{Leader, Standby, Unreachable};
 
 /// Restores a snapshot to nodes in `states`, and returns the nodes that it was sent to. With a single address, each new
 /// connection reaches the next node, as behind a load balancer.
@@ -298,7 +298,7 @@ fn restored(nodes: usize, named: Option<&str>, states: &'static [NodeState]) -> 
         // The second query closes the first one's connection, and each later query closes its own.
         let connection = queries.saturating_sub(1);
         queries += 1;
-        let state = states[if nodes == 1 { connection % states.len() } else { seen.place() - 1 }];
+        let state = states[if nodes == 1 { connection % states.len() } else { seen.node_index() - 1 }];
         match (seen.target.as_str(), state) {
             (_, Unreachable) => Reply::Fail(FailureKind::Connect),
             ("/v1/sys/leader", Leader { index }) => json(

@@ -21,11 +21,11 @@ const NAME: &str = "the function that returns the token";
 /// The callback's results, one per call. The last one repeats.
 type Results = &'static [Result<&'static str, &'static str>];
 
-/// Returns a call counter and a credential whose callback returns `answers`.
-fn function(answers: Results) -> (Arc<AtomicUsize>, Credential) {
+/// Returns a call counter and a credential whose callback returns `responses`.
+fn function(responses: Results) -> (Arc<AtomicUsize>, Credential) {
     let calls = Arc::new(AtomicUsize::new(0));
     let count = calls.clone();
-    let next = move || std::future::ready(answers[count.fetch_add(1, Ordering::Relaxed).min(answers.len() - 1)]);
+    let next = move || std::future::ready(responses[count.fetch_add(1, Ordering::Relaxed).min(responses.len() - 1)]);
     (calls, Credential::token_from(next))
 }
 
@@ -71,9 +71,9 @@ fn callback_failure_is_named_redacted_and_not_cached() {
         (&[Ok("canary"), Ok("canary"), Ok("first")], Code::AuthenticationFailed, "still holds"),
         (&[Ok("canary"), Err("gone"), Ok("first")], Code::LocalIo, "gone"),
     ];
-    for (answers, code, reason) in cases {
+    for (responses, code, reason) in cases {
         let (_, world) = server();
-        let client = client(&world, function(answers).1);
+        let client = client(&world, function(responses).1);
         let error = world.run(client.read(URI)).unwrap_err();
         assert_eq!((error.code(), error.subject()), (code, Some(NAME)));
         assert!(error.to_string().contains(reason) && !format!("{error} {error:?}").contains("canary"), "{error}");

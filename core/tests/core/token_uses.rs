@@ -10,7 +10,7 @@ use baokit_core::http::FailureKind;
 use baokit_core::{Code, SecretValue};
 use serde_json::json as value;
 
-use crate::scenario::{Reply, SECOND, Seen, World, errors, json, logged_in, no_right, secret};
+use crate::scenario::{Reply, SECOND, Seen, World, errors, json, logged_in, permission_denied, secret};
 
 const URI: &str = "openbao+kv2://secret/app#token";
 
@@ -62,7 +62,10 @@ fn token_with_limited_uses_fails_over_immediately() {
     let is_down = Rc::new(Cell::new(0));
     let down = is_down.clone();
     let world =
-        server(100, move |seen| if seen.place() == down.get() { Reply::Fail(FailureKind::Connect) } else { secret(1) });
+        server(
+            100,
+            move |seen| if seen.node_index() == down.get() { Reply::Fail(FailureKind::Connect) } else { secret(1) },
+        );
     let client = world.client(World::app_role(2));
     world.run(client.read(URI)).unwrap();
     for node in [1, 2, 1] {
@@ -74,7 +77,7 @@ fn token_with_limited_uses_fails_over_immediately() {
 
 #[test]
 fn denial_is_confirmed_once_with_single_use_tokens() {
-    let world = server(1, |_| no_right());
+    let world = server(1, |_| permission_denied());
     let client = world.client(World::app_role(3));
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::PermissionDenied);
     assert_eq!(logins(&world), 2);
@@ -108,7 +111,7 @@ fn log_out_accepts_batch_token_and_revoke_self_rejects_it() {
 
 #[test]
 fn error_hints_at_wrapping_token_until_token_is_accepted() {
-    let denials: [fn() -> Reply; 2] = [no_right, || errors(403, "permission denied")];
+    let denials: [fn() -> Reply; 2] = [permission_denied, || errors(403, "permission denied")];
     for denial in denials {
         let world = World::new(move |seen| if seen.target.contains("public") { secret(1) } else { denial() });
         let (world, client) = world.and_client(1);

@@ -10,8 +10,8 @@ use baokit_core::http::{FailureKind, Method};
 use baokit_core::{Client, Code, Copied, CopyOptions, Error};
 use baokit_devserver::model::Model;
 use scenario::{
-    CANARY_TOKEN, EPOCH, MISMATCH, Reply, SECOND, Seen, World, errors, gone, holding, json, modelled, no_right,
-    nothing, secret, written,
+    CANARY_TOKEN, EPOCH, MISMATCH, Reply, SECOND, Seen, World, errors, gone, holding, json, modelled, nothing,
+    permission_denied, secret, written,
 };
 use serde_json::json as value;
 
@@ -77,7 +77,7 @@ fn move_keeps_source_if_copy_fails() {
     type Server = fn(&Seen) -> Reply;
     let cases: [(u64, Server, Code); 3] = [
         (7, |_| errors(400, MISMATCH), Code::CasConflict),
-        (0, |_| no_right(), Code::PermissionDenied),
+        (0, |_| permission_denied(), Code::PermissionDenied),
         (0, |_| errors(413, "http: request body too large"), Code::ValueTooLarge),
     ];
     for (newest, server, wanted) in cases {
@@ -93,7 +93,7 @@ fn move_keeps_source_if_copy_fails() {
 
 #[test]
 fn move_that_cannot_delete_source_reports_completed_copy() {
-    let world = world(0, |seen| if seen.target.ends_with("to") { written(1) } else { no_right() });
+    let world = world(0, |seen| if seen.target.ends_with("to") { written(1) } else { permission_denied() });
     let error = world.run(client(&world).move_to(FROM, TO, false)).unwrap_err();
     assert_eq!(error.code(), Code::PermissionDenied);
     let text = error.to_string();
@@ -192,7 +192,7 @@ fn five_versions(fails: impl Fn(usize) -> bool + 'static) -> (World, Client<Worl
         if seen.method == Method::Post && seen.target.ends_with("/data/to") {
             changes += 1;
             if fails(changes) {
-                return no_right();
+                return permission_denied();
             }
         }
         modelled(&mut model, seen)

@@ -12,7 +12,7 @@ use std::time::Duration;
 use baokit_core::http::FailureKind;
 use baokit_core::{Client, Code, Host, ReadOptions, Result};
 use scenario::{
-    EPOCH, Reply, SECOND, Seen, World, at_index, holding, json, no_right, nothing, secret, wrap_info, written,
+    EPOCH, Reply, SECOND, Seen, World, at_index, holding, json, nothing, permission_denied, secret, wrap_info, written,
 };
 
 const URI: &str = "openbao+kv2://secret/app";
@@ -183,7 +183,7 @@ fn watch_survives_outage_and_continues_after_reporting_denial() {
         at if at < 100 * SECOND || seen.target != METADATA => Reply::Fail(FailureKind::Connect),
         _ => {
             count += 1;
-            if count == 1 { no_right() } else { newest(4, EPOCH) }
+            if count == 1 { permission_denied() } else { newest(4, EPOCH) }
         }
     })
     .and_client(1);
@@ -335,7 +335,7 @@ fn watcher_started_after_denial_polls_again() {
     let mut polls = 0;
     let (world, client) = World::new(move |_| {
         polls += 1;
-        if polls == 2 { no_right() } else { newest(polls, EPOCH) }
+        if polls == 2 { permission_denied() } else { newest(polls, EPOCH) }
     })
     .and_client(1);
     let mut watch = client.watch(URI).unwrap();
@@ -348,7 +348,8 @@ fn watcher_started_after_denial_polls_again() {
 
 #[test]
 fn denial_is_reported_once_to_each_watcher() {
-    let (world, client) = World::new(|seen| if seen.at < SECOND { no_right() } else { newest(4, EPOCH) }).and_client(1);
+    let (world, client) =
+        World::new(|seen| if seen.at < SECOND { permission_denied() } else { newest(4, EPOCH) }).and_client(1);
     let events = world.run_all((0..4).map(|_| {
         let (world, client) = (&world, &client);
         async move {

@@ -71,11 +71,7 @@ async fn run() -> Result<()> {
     let pinned = client.read(format!("{TOKEN}?version={}", rotated.old_version)).await?;
     step(
         "pin",
-        &format!(
-            "version {} still has the first value: {}",
-            pinned.version(),
-            pinned.expose_str()? == "first-value"
-        ),
+        &format!("version {} still has the first value: {}", pinned.version(), pinned.expose_str()? == "first-value"),
     );
 
     let refused = client.read("openbao+kv2://another-team/app/api#token").await;

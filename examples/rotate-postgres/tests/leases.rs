@@ -1,11 +1,6 @@
 //! Tests leases with real PostgreSQL users that OpenBao creates, renews and revokes, on both OpenBao versions.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "test helpers fail by panicking"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "test helpers fail by panicking")]
 
 use std::time::Duration;
 

@@ -1,12 +1,7 @@
 //! Tests the example on a real PostgreSQL server: end to end, with failing steps, and interrupted after each step.
 //! Needs PostgreSQL.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    reason = "test helpers fail by panicking"
-)]
+#![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing, reason = "test helpers fail by panicking")]
 
 use std::future::poll_fn;
 use std::path::{Path, PathBuf};

@@ -30,8 +30,8 @@ async fn postgresql_storage_uses_wal_position_as_index() {
         let read = client.read("openbao+kv2://secret/app").await.unwrap();
         assert_eq!((written.new_version, read.version(), &read.expose()["n"]), (version, version, &json!(version)));
     }
-    let answer = client.send("GET", "secret/data/app").await.unwrap();
-    let index = Base64::decode_vec(answer.header_value("x-vault-index").unwrap()).unwrap();
+    let response = client.send("GET", "secret/data/app").await.unwrap();
+    let index = Base64::decode_vec(response.header_value("x-vault-index").unwrap()).unwrap();
     let index: Value = serde_json::from_slice(&index).unwrap();
     assert!(index["value"].as_str().unwrap().contains('/'), "{index}");
 }

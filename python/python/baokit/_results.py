@@ -31,88 +31,88 @@ class Copied(NamedTuple):
 
 
 class Kv2Config(NamedTuple):
-    """The settings of a KVv2 mount. Read them, change what is to change, and write them back."""
+    """The settings of a KVv2 mount. To update them, read them, modify them and write them back."""
 
     max_versions: int
-    """How many versions of a key are kept where the key does not say; 0 means 10."""
+    """How many versions to keep, unless a secret sets its own limit; 0 means 10."""
 
     cas_required: bool
-    """Whether data is written with a check-and-set parameter only."""
+    """Whether data writes require a check-and-set parameter."""
 
     metadata_cas_required: bool
-    """Whether metadata is written with a check-and-set parameter only."""
+    """Whether metadata writes require a check-and-set parameter."""
 
     delete_version_after: int
-    """After how many seconds a version is deleted by itself; 0 leaves it to the keys, and below 0 none is,
-    whatever its key says."""
+    """Seconds until a version is deleted automatically. With 0, each secret's own setting applies. A negative value
+    disables automatic deletion for all secrets."""
 
 
 class Renewal(NamedTuple):
     """A token's lease after a renewal."""
 
     lease_duration: int
-    """Seconds that the token lives from now, 0 for a token without an end."""
+    """The new TTL in seconds, or 0 if the token never expires."""
 
     renewable: bool
-    """Whether it can be renewed once more."""
+    """Whether the token can be renewed again."""
 
 
 class Rotated(NamedTuple):
     """The result of a recorded rotation."""
 
     operation_id: str
-    """The operation id of the rotation that was asked for."""
+    """The operation ID of the requested rotation."""
 
     old_version: int
-    """The version that was the newest before, 0 where there was none."""
+    """The newest version before the rotation, or 0 if there was none."""
 
     new_version: int
-    """The version that was made."""
+    """The new version."""
 
     is_recorded: bool
-    """Whether the rotation was recorded, so that it could be resumed. It isn't if the token may not change the
-    metadata, or if the server has no versions of metadata (Vault, and OpenBao before 2.4)."""
+    """Whether the rotation was recorded, which makes it resumable. False if the token may not change the metadata,
+    or if the server doesn't version metadata (Vault, and OpenBao before 2.4)."""
 
     created: Literal["key", "secret"] | None
     """What was created because there was nothing to replace."""
 
 
 class TokenInfo(NamedTuple):
-    """What OpenBao knows about the client's own token.
+    """Information about the client's own token.
 
-    On a standby the times can lag behind; the answer to a log-in or a renewal is the better source."""
+    A standby may report an outdated TTL. The result of a login or renewal is more reliable."""
 
     accessor: str
-    """The accessor: it names the token without being one."""
+    """The accessor, which identifies the token but can't be used to authenticate."""
 
     policies: list[str]
     """The names of the token's policies."""
 
     ttl: int
-    """The seconds that are left, or 0 if the token never expires."""
+    """The remaining TTL in seconds, or 0 if the token never expires."""
 
     renewable: bool
     """Whether the token can be renewed."""
 
     num_uses: int
-    """The uses that are left, or 0 if they are unlimited."""
+    """The number of remaining uses, or 0 if unlimited."""
 
 
 class Watched(NamedTuple):
     """A change of a watched secret."""
 
     version: int
-    """The newest version. If the secret was removed with its metadata, it is the last one that was reported."""
+    """The newest version. If the secret was removed with its metadata, the last version reported."""
 
     is_deleted: bool
-    """Whether it is deleted or destroyed."""
+    """Whether that version is deleted or destroyed."""
 
 
 class Written(NamedTuple):
-    """The version that a write made."""
+    """The version created by a write."""
 
     version: int
-    """The version, counted from 1."""
+    """The version number, starting at 1."""
 
     created_time: str
     """When it was written: RFC 3339 in UTC, by the server's clock."""
@@ -122,29 +122,29 @@ class Version(NamedTuple):
     """One version of a secret, without its data."""
 
     version: int
-    """The version, counted from 1."""
+    """The version number, starting at 1."""
 
     created_time: str
     """When it was written: RFC 3339 in UTC, by the server's clock."""
 
     deletion_time: str | None
-    """When it was deleted, or will be where that lies ahead; RFC 3339."""
+    """When it was or will be deleted, in RFC 3339 format."""
 
     destroyed: bool
-    """Whether its data is gone for good."""
+    """Whether its data is permanently destroyed."""
 
 
 class Versions(NamedTuple):
-    """The versions of a secret that OpenBao still knows, oldest first."""
+    """The versions of a secret that OpenBao has retained, oldest first."""
 
     current_version: int
-    """The newest version, or 0 if only metadata was ever written."""
+    """The latest version, or 0 if only metadata has been written."""
 
     versions: list[Version]
     """The versions, oldest first. Those beyond max_versions have been pruned."""
 
     custom_metadata: dict[str, str]
-    """The key's custom_metadata."""
+    """The secret's custom_metadata."""
 
     def __repr__(self) -> str:
         """Leaves custom_metadata out, which may be confidential."""
@@ -155,34 +155,34 @@ class Metadata(NamedTuple):
     """A secret's metadata: its versions, its settings and its custom_metadata."""
 
     current_version: int
-    """The newest version, or 0 if only metadata was ever written."""
+    """The latest version, or 0 if only metadata has been written."""
 
     versions: list[Version]
     """The versions, oldest first. Those beyond max_versions have been pruned."""
 
     custom_metadata: dict[str, str]
-    """The key's custom_metadata."""
+    """The secret's custom_metadata."""
 
     created_time: str
-    """When the key was made: RFC 3339 in UTC, by the server's clock."""
+    """When the secret was created: RFC 3339 in UTC, by the server's clock."""
 
     updated_time: str
     """When the last version was written: RFC 3339 in UTC, by the server's clock."""
 
     oldest_version: int
-    """The oldest version that was not pruned; 0 until one is."""
+    """The oldest retained version, or 0 if none has been pruned."""
 
     max_versions: int
-    """How many versions are kept; 0 where the mount decides."""
+    """How many versions are kept, or 0 if the mount's setting applies."""
 
     cas_required: bool
-    """Whether data is written with a check-and-set parameter only."""
+    """Whether data writes require a check-and-set parameter."""
 
     metadata_cas_required: bool
-    """Whether metadata is written with a check-and-set parameter only."""
+    """Whether metadata writes require a check-and-set parameter."""
 
     delete_version_after: int
-    """After how long a version is deleted by itself; zero where the mount decides. In seconds."""
+    """The time until a version is deleted automatically, or zero if the mount's setting applies. In seconds."""
 
     def __repr__(self) -> str:
         """Leaves custom_metadata out, which may be confidential."""
@@ -190,13 +190,13 @@ class Metadata(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """What lies in a folder: a key, with its metadata where a detailed list was asked for, or a folder."""
+    """An entry of a folder: a subfolder, or a secret with its metadata if a detailed list was requested."""
 
     name: str
-    """The name, as paths take it. That of a folder ends in a slash."""
+    """The name, ready to use in a path. A folder's name ends in a slash."""
 
     metadata: Metadata | None
-    """The key's metadata; none of a folder."""
+    """The secret's metadata. Folders have none."""
 
 
 Copied.__module__ = "baokit"

@@ -9,162 +9,162 @@ class Health(NamedTuple):
     """The state of a node, as it reports it."""
 
     initialized: bool
-    """Whether the cluster was initialised."""
+    """Whether the cluster is initialised."""
 
     sealed: bool
     """Whether the node is sealed."""
 
     standby: bool
-    """Whether the node is a standby. A leader that was deposed reports false until it notices."""
+    """Whether the node is a standby. A deposed leader reports false until it notices."""
 
     version: str
     """The version of the server."""
 
     cluster_name: str | None
-    """The name of the cluster; none while the node is sealed."""
+    """The name of the cluster. Absent while the node is sealed."""
 
     cluster_id: str | None
-    """The id of the cluster; none while the node is sealed."""
+    """The ID of the cluster. Absent while the node is sealed."""
 
     server_time_utc: int
     """The node's clock, in seconds since the Unix epoch."""
 
 
 class SealStatus(NamedTuple):
-    """How far a node is from being unsealed."""
+    """A node's seal status and unseal progress."""
 
     kind: str
-    """The kind of seal: shamir, or where the key is kept."""
+    """The seal type: shamir, or the name of the auto-unseal provider."""
 
     initialized: bool
-    """Whether the cluster was initialised."""
+    """Whether the cluster is initialised."""
 
     sealed: bool
     """Whether the node is sealed."""
 
     threshold: int
-    """How many shares unseal it, or are its recovery key."""
+    """The number of shares needed to reconstruct the unseal key or the recovery key."""
 
     shares: int
-    """How many shares there are."""
+    """The total number of shares."""
 
     recovery_seal: bool
-    """Whether the node unseals itself with a key that is kept elsewhere (auto-unseal). The shares are those of the
-    recovery key then, which unseals nothing."""
+    """Whether the node unseals itself with an external key (auto-unseal). If so, the shares belong to the recovery
+    key, which can't unseal a node."""
 
     progress: int
-    """How many shares it was given since it was sealed."""
+    """The number of shares submitted since the node was sealed."""
 
     version: str
     """The version of the server."""
 
     storage_type: str
-    """The storage, such as raft."""
+    """The storage backend, such as raft."""
 
     cluster_name: str | None
-    """The name of the cluster; none while the node is sealed."""
+    """The name of the cluster. Absent while the node is sealed."""
 
     cluster_id: str | None
-    """The id of the cluster; none while the node is sealed."""
+    """The ID of the cluster. Absent while the node is sealed."""
 
     recovery_seal_type: str | None
-    """The kind of seal that protects the recovery key; none without auto-unseal."""
+    """The type of seal that protects the recovery key. Absent without auto-unseal."""
 
     migration: bool
-    """Whether the node waits for the shares that move the cluster to another kind of seal."""
+    """Whether the node is waiting for shares to migrate the cluster to another seal type."""
 
 
 class Leader(NamedTuple):
-    """Who leads, as a node believes."""
+    """The leader, as one node sees it."""
 
     ha_enabled: bool
-    """Whether there are several nodes."""
+    """Whether high availability is enabled."""
 
     is_self: bool
-    """Whether the node that answered is the leader."""
+    """Whether the responding node is the leader."""
 
     leader_address: str
-    """The leader's address for clients; empty while there is none."""
+    """The leader's API address. Empty if there is no leader."""
 
     leader_cluster_address: str
-    """The leader's address for the other nodes; empty while there is none."""
+    """The leader's cluster address, used by the other nodes. Empty if there is no leader."""
 
     active_time: str | None
-    """Since when the node that answered has been leading: RFC 3339."""
+    """When the responding node became the leader (RFC 3339)."""
 
     raft_committed_index: int
-    """The newest entry of the Raft log that the node knows to be committed."""
+    """The index of the last Raft log entry that the node knows to be committed."""
 
     raft_applied_index: int
-    """The newest entry that it has applied."""
+    """The index of the last Raft log entry that the node has applied."""
 
 
 class HaNode(NamedTuple):
     """One unsealed node, as the leader sees it."""
 
     hostname: str
-    """The name of its machine."""
+    """The node's host name."""
 
     api_address: str
-    """Its address for clients."""
+    """The node's API address."""
 
     cluster_address: str
-    """Its address for the other nodes."""
+    """The node's cluster address, used by the other nodes."""
 
     active_node: bool
-    """Whether it is the leader."""
+    """Whether the node is the leader."""
 
     last_echo: str | None
-    """When it was last heard of: RFC 3339; none for the leader."""
+    """The time of the node's last heartbeat (RFC 3339). Absent for the leader."""
 
     version: str
-    """The version of its server."""
+    """The version of the server."""
 
 
 class InstalledVersion(NamedTuple):
-    """A version that the cluster ran."""
+    """An OpenBao version that the cluster has run."""
 
     version: str
     """The version."""
 
     installed: str
-    """When it was first run: RFC 3339."""
+    """When this version first ran (RFC 3339)."""
 
     previous: str | None
-    """The version before it; none for the first."""
+    """The previous version. Absent for the first one."""
 
 
 class Initialization(NamedTuple):
-    """The keys of a new cluster. They are told once; without them the cluster is lost."""
+    """The keys of a new cluster. They are returned only once, and the cluster can't be recovered without them."""
 
     shares: list[SecretValue]
-    """The shares of the unseal key, in base64, each for another person; none if the node unseals itself."""
+    """The shares of the unseal key, in base64. Give each to a different person. Empty with auto-unseal."""
 
     recovery_shares: list[SecretValue]
-    """The shares of the recovery key, if the node unseals itself."""
+    """The shares of the recovery key, with auto-unseal."""
 
     root_token: SecretValue
-    """A token that may do everything."""
+    """The initial root token, which has unlimited permissions."""
 
 
 class EncryptionKey(NamedTuple):
-    """The key that encrypts what the server stores."""
+    """The status of the storage encryption key."""
 
     term: int
-    """Its number; each rotation adds one."""
+    """The key's sequence number, which each rotation increments."""
 
     install_time: str
-    """Since when it is used: RFC 3339."""
+    """When the key was installed (RFC 3339)."""
 
     encryptions: int
-    """How often it was used."""
+    """The number of encryptions performed with the key."""
 
 
 class Rekey(NamedTuple):
-    """How far a rekeying is."""
+    """The progress of a rekey."""
 
     started: bool
-    """Whether one is under way. False once the new key counts."""
+    """Whether a rekey is in progress. False once the new key has taken effect."""
 
     nonce: str
     """The nonce for the next share."""
@@ -176,90 +176,90 @@ class Rekey(NamedTuple):
     """How many of them will unseal a node."""
 
     progress: int
-    """How many shares were given: of today's key, or of the new one once that has been made."""
+    """The number of shares submitted: of the current key, or of the new key once it has been generated."""
 
     required: int
-    """How many are needed."""
+    """The number of shares required."""
 
     new_shares: list[SecretValue]
-    """The shares of the new key, in base64. They are told once, in the answer to the last share of today's key."""
+    """The shares of the new key, in base64. Returned only once, for the last share of the current key."""
 
 
 class Lease(NamedTuple):
-    """The lease of a dynamic secret, as the answer that made or renewed it says."""
+    """The lease of a dynamic secret, as returned when it was issued or renewed."""
 
     lease_id: str
-    """Its id, by which it is renewed and revoked. It is no secret, and tells what it was made for."""
+    """The ID used to renew or revoke the lease. It isn't secret, and shows what the lease was issued for."""
 
     lease_duration: int
     """Seconds until it expires. It is revoked earlier if the token that created it expires."""
 
     renewable: bool
-    """Whether a renewal can lengthen it."""
+    """Whether the lease can be renewed."""
 
 
 class LeaseInfo(NamedTuple):
-    """What the server knows about a lease."""
+    """The properties of a lease."""
 
     id: str
-    """The id."""
+    """The lease ID."""
 
     issue_time: str
-    """When it was made: RFC 3339."""
+    """When the lease was issued (RFC 3339)."""
 
     expire_time: str | None
-    """When it ends: RFC 3339; none where it does not."""
+    """When the lease expires (RFC 3339). Absent if it never expires."""
 
     last_renewal: str | None
-    """When it was last renewed: RFC 3339; none where it never was."""
+    """When the lease was last renewed (RFC 3339). Absent if it never was."""
 
     renewable: bool
-    """Whether a renewal can lengthen it."""
+    """Whether the lease can be renewed."""
 
     ttl: int
-    """Seconds that are left, 0 or less where it is over and about to be revoked."""
+    """The remaining TTL in seconds. 0 or less if the lease has expired and is about to be revoked."""
 
 
 class Mount(NamedTuple):
-    """A secrets engine or auth method that is mounted."""
+    """A mounted secrets engine or auth method."""
 
     kind: str
-    """What is mounted: kv, approle, …"""
+    """The type, such as kv or approle."""
 
     accessor: str
     """The accessor. It stays the same when the mount moves to another path."""
 
     description: str
-    """A description for people."""
+    """A human-readable description."""
 
     options: dict[str, str]
-    """Its options; KVv2 is kv with version at 2."""
+    """The mount's options. KVv2 has the type kv and the option version set to 2."""
 
 
 class AuditDevice(NamedTuple):
-    """An audit device: where OpenBao logs its requests and answers."""
+    """An audit device, which logs requests and responses."""
 
     kind: str
-    """The kind of device: file, syslog, socket or http."""
+    """The device type: file, syslog, socket or http."""
 
     description: str
-    """A description for people."""
+    """A human-readable description."""
 
     options: dict[str, str]
-    """Its options, such as file_path."""
+    """The device's options, such as file_path."""
 
 
 class Token(NamedTuple):
-    """What the server knows about a token."""
+    """The properties of a token."""
 
     accessor: str
-    """The accessor. It names the token, and nobody can log in with it."""
+    """The accessor, which identifies the token but can't be used to authenticate."""
 
     display_name: str
-    """Who has it, as the log-in named them: root, approle, userpass-ada, …"""
+    """The display name that the login assigned, such as root, approle or userpass-ada."""
 
     path: str
-    """The end point that created it, such as auth/approle/login."""
+    """The endpoint that created it, such as auth/approle/login."""
 
     policies: list[str]
     """The names of its policies."""
@@ -268,209 +268,209 @@ class Token(NamedTuple):
     """When it was created, in seconds since the Unix epoch."""
 
     expire_time: str | None
-    """When it expires, if nobody renews it: RFC 3339; none if it never does."""
+    """When it expires unless it is renewed (RFC 3339). Absent if it never expires."""
 
     ttl: int
-    """The seconds that are left; 0 if it never expires."""
+    """The remaining TTL in seconds, or 0 if it never expires."""
 
     period: int
-    """The seconds from one renewal to the next, by which it can live for ever; 0 if it has a last day."""
+    """The renewal period in seconds of a periodic token, which can be renewed forever; otherwise 0."""
 
     explicit_max_ttl: int
-    """The seconds after which it ends even if it is renewed; 0 for the limit of the server."""
+    """The maximum lifetime in seconds, including renewals, or 0 for the server's limit."""
 
     num_uses: int
-    """How many requests are left; 0 for any number."""
+    """The number of uses left, or 0 for unlimited."""
 
     orphan: bool
     """Whether it stays valid when the token that created it is revoked."""
 
 
 class Wrapped(NamedTuple):
-    """A token that stands for an answer. Whoever unwraps it first has the answer, and nobody else."""
+    """A single-use token for a wrapped response. Only the first caller to unwrap it gets the response."""
 
     token: SecretValue
     """The wrapping token."""
 
     accessor: str
-    """Its accessor."""
+    """The token's accessor."""
 
     ttl: int
-    """Seconds that it lives."""
+    """The token's TTL in seconds."""
 
     creation_time: str
-    """When it was made: RFC 3339."""
+    """When the token was created (RFC 3339)."""
 
     creation_path: str
-    """The path whose answer is wrapped. Check it before unwrapping: another one means that somebody
-    put a token of his own in its place."""
+    """The path whose response is wrapped. Check it before unwrapping: an unexpected path means that the token was
+    substituted."""
 
 
 class WrappingInfo(NamedTuple):
-    """What a wrapping token says of itself without being used up."""
+    """The properties of a wrapping token."""
 
     creation_path: str
-    """The path whose answer is wrapped."""
+    """The path whose response is wrapped."""
 
     creation_time: str
-    """When it was made: RFC 3339."""
+    """When the token was created (RFC 3339)."""
 
     creation_ttl: int
-    """Seconds that it lives from then on."""
+    """The token's TTL in seconds, from its creation."""
 
 
 class RaftServer(NamedTuple):
     """One member of the cluster."""
 
     node_id: str
-    """Its id."""
+    """The node ID."""
 
     address: str
-    """Its address for the other nodes."""
+    """The cluster address, used by the other nodes."""
 
     leader: bool
-    """Whether it leads."""
+    """Whether the member is the leader."""
 
     voter: bool
-    """Whether it has a vote."""
+    """Whether the member is a voter."""
 
 
 class RaftConfiguration(NamedTuple):
     """The members of the cluster."""
 
     servers: list[RaftServer]
-    """The members, in no certain order."""
+    """The members, in no particular order."""
 
     index: int  # type: ignore[assignment]
-    """The entry of the Raft log that this stands in; 0 where the server does not say."""
+    """The Raft log index of this configuration, or 0 if the server doesn't report it."""
 
 
 class AutopilotServer(NamedTuple):
-    """How autopilot sees one member."""
+    """A member's state according to autopilot."""
 
     id: str
-    """Its id."""
+    """The node ID."""
 
     address: str
-    """Its address for the other nodes."""
+    """The cluster address, used by the other nodes."""
 
     node_status: str
-    """Whether it is heard of: alive, or left."""
+    """The member's liveness: alive or left."""
 
     status: str
-    """Its role: leader, voter or non-voter."""
+    """The member's role: leader, voter or non-voter."""
 
     healthy: bool
-    """Whether it is well."""
+    """Whether the member is healthy."""
 
     last_contact: str
-    """When it was last heard of before now, in Go's notation, as 1.01s."""
+    """The time since the last contact, as a Go duration such as 1.01s."""
 
     last_index: int
-    """The newest entry of its Raft log."""
+    """The index of the member's last Raft log entry."""
 
     version: str
-    """The version of its server."""
+    """The version of the server."""
 
 
 class AutopilotState(NamedTuple):
-    """How autopilot sees the cluster."""
+    """The cluster's state according to autopilot."""
 
     healthy: bool
-    """Whether every member is well."""
+    """Whether every member is healthy."""
 
     failure_tolerance: int
     """How many voters may fail before the quorum is lost."""
 
     leader: str
-    """The id of the leader."""
+    """The ID of the leader."""
 
     voters: list[str]
-    """The ids of those that have a vote."""
+    """The IDs of the voters."""
 
     servers: dict[str, AutopilotServer]
-    """The members by their ids."""
+    """The members, keyed by ID."""
 
 
 class AutopilotConfiguration(NamedTuple):
-    """The settings of autopilot. To change them, read them, change fields, and set them.
+    """The autopilot configuration. To update it, read it, change its fields, and set it.
 
-    Durations are in Go's notation, such as 10s or 24h0m0s."""
+    Durations use Go's format, such as 10s or 24h0m0s."""
 
     cleanup_dead_servers: bool
     """Whether dead members are removed."""
 
     dead_server_last_contact_threshold: str
-    """After what silence a member counts as dead; at least a minute."""
+    """The time without contact after which a member is considered dead. At least one minute."""
 
     last_contact_threshold: str
-    """After what silence a member counts as unwell."""
+    """The time without contact after which a member is considered unhealthy."""
 
     max_trailing_logs: int
-    """How many entries behind the leader's a member counts as unwell."""
+    """How many log entries a member may lag behind the leader before it is considered unhealthy."""
 
     min_quorum: int
-    """How many voters are kept when dead ones are removed; at least 3 then."""
+    """The minimum number of voters to keep when removing dead members. At least 3 if removal is enabled."""
 
     server_stabilization_time: str
-    """How long a member must have been well before it is given a vote."""
+    """How long a member must be healthy before it becomes a voter."""
 
 
 class Role(NamedTuple):
-    """The settings of a role: the policies of its tokens, and how long tokens and secret ids live.
+    """The settings of a role: its token policies, and the lifetimes of its tokens and secret IDs.
 
-    To change a role, read it, change it, and put it. Times are seconds; 0 stands for the mount's
-    own setting, or for no limit."""
+    To update a role, read it, change its fields, and put it back. Durations are in seconds; 0 means the mount's
+    default, or no limit."""
 
     token_policies: list[str]
-    """The names of the policies that its tokens get."""
+    """The policies attached to the role's tokens."""
 
     token_ttl: int = 0
-    """How long a token lives at first, in seconds."""
+    """The initial TTL of a token, in seconds."""
 
     token_max_ttl: int = 0
-    """How long it lives at most, with its renewals, in seconds."""
+    """The maximum lifetime of a token, including renewals, in seconds."""
 
     token_num_uses: int = 0
-    """How many requests a token is good for; 0 for any number."""
+    """The number of uses per token, or 0 for unlimited."""
 
     secret_id_ttl: int = 0
-    """How long a secret id lives, in seconds; 0 for ever."""
+    """The TTL of a secret ID in seconds, or 0 for no expiry."""
 
     secret_id_num_uses: int = 0
-    """How many log-ins a secret id is good for; 0 for any number."""
+    """The number of logins per secret ID, or 0 for unlimited."""
 
 
 class SecretId(NamedTuple):
-    """A secret id, told once."""
+    """A new secret ID, which is returned only once."""
 
     secret_id: SecretValue
-    """The secret id."""
+    """The secret ID."""
 
     accessor: str
-    """Its accessor, which names it without being one."""
+    """The accessor, which identifies the secret ID but can't be used to log in."""
 
     ttl: int
-    """Seconds that it lives; 0 for ever."""
+    """The TTL in seconds, or 0 for no expiry."""
 
     num_uses: int
-    """How many log-ins it is good for; 0 for any number."""
+    """The number of logins allowed, or 0 for unlimited."""
 
 
 class SecretIdInfo(NamedTuple):
-    """How long a secret id is valid."""
+    """The properties of a secret ID."""
 
     accessor: str
-    """Its accessor."""
+    """The accessor."""
 
     creation_time: str
-    """When it was created: RFC 3339."""
+    """When the secret ID was created (RFC 3339)."""
 
     expiration_time: str | None
-    """When it expires: RFC 3339; none if it never does."""
+    """When the secret ID expires (RFC 3339). Absent if it never expires."""
 
     ttl: int
-    """For how many seconds it was valid at first; 0 for ever."""
+    """The initial TTL in seconds, or 0 for no expiry."""
 
     num_uses: int
-    """How many log-ins are left; 0 for any number."""
+    """The number of logins left, or 0 for unlimited."""

@@ -33,11 +33,7 @@ const ENFORCED: &[Row] = &[
 ];
 
 const TOKENS: &[Row] = &[
-    (
-        "OIDC_ISSUER",
-        Words("none"),
-        "The issuers of access tokens, comma-separated, exactly as in the `iss` claim",
-    ),
+    ("OIDC_ISSUER", Words("none"), "The issuers of access tokens, comma-separated, exactly as in the `iss` claim"),
     (
         "AUTH_JWKS_URL",
         Words("found by discovery"),
@@ -58,11 +54,7 @@ const TOKENS: &[Row] = &[
         Literal("crud.secrets"),
         "The accepted audiences, comma-separated. Tokens without `aud` are accepted unless their type is `at+jwt`",
     ),
-    (
-        "SECRETS_SCOPE_CLAIMS",
-        Literal("scope,scp"),
-        "The claims that contain scopes: `roles`, `realm_access.roles`",
-    ),
+    ("SECRETS_SCOPE_CLAIMS", Literal("scope,scp"), "The claims that contain scopes: `roles`, `realm_access.roles`"),
     ("SECRETS_SCOPE_MAP", Words("none"), "Scope aliases, comma-separated: `vault-reader=secrets.read`"),
     (
         "INBOUND_AUTH_MODE",
@@ -74,11 +66,7 @@ const TOKENS: &[Row] = &[
         Words("none: proofs are rejected"),
         "The service's public URLs, comma-separated; a DPoP proof must match one. Required for `INBOUND_AUTH_MODE=dpop`",
     ),
-    (
-        "SECRETS_ALLOWED_ORIGINS",
-        Words("none"),
-        "The allowed CORS origins, comma-separated: `https://app.example`",
-    ),
+    ("SECRETS_ALLOWED_ORIGINS", Words("none"), "The allowed CORS origins, comma-separated: `https://app.example`"),
     (
         "FORWARDED_CLIENT_CERT_HEADER",
         Words("none"),
@@ -94,11 +82,7 @@ const TOKENS: &[Row] = &[
         Literal("0"),
         "If above 0, an access token can be used only once in this period. Requires `SECRETS_STORE` outside development",
     ),
-    (
-        "REQUESTS_CA_BUNDLE SSL_CERT_FILE",
-        Words("the system's CAs"),
-        "The CA file for the issuer and the PDP",
-    ),
+    ("REQUESTS_CA_BUNDLE SSL_CERT_FILE", Words("the system's CAs"), "The CA file for the issuer and the PDP"),
 ];
 
 const PDP: &[Row] = &[
@@ -143,11 +127,7 @@ const AUDIT: &[Row] = &[
         Words("random per process"),
         "The key for hashing references in the audit log, at least 16 bytes",
     ),
-    (
-        "AUDIT_REQUIRED",
-        Literal("false"),
-        "Rejects requests (503 `AUDIT_FAILED`) while the audit log can't be written",
-    ),
+    ("AUDIT_REQUIRED", Literal("false"), "Rejects requests (503 `AUDIT_FAILED`) while the audit log can't be written"),
     ("AUDIT_SAMPLE_CACHE_HIT_N", Literal("1"), "Logs only every Nth request that a cached permit allows"),
     ("TENANT_ID", Literal("dev"), "The tenant ID in the audit log"),
 ];
@@ -156,11 +136,7 @@ const PROVIDERS: &[Row] = &[
     ("FILE_MOUNT_PATH", Literal("/run/secrets"), "The directory for `file:` pointers"),
     ("FILE_ALLOWED_NAMES", Words("none"), "The files that may be served, comma-separated: `name` or `store:name`"),
     ("YAML_VAULT_PATH", Words("none"), "The secrets file for `yaml://`, in development only"),
-    (
-        "VAULT_ENABLE_FALLBACK",
-        Literal("false"),
-        "Tries other providers if a read reaches no node or times out",
-    ),
+    ("VAULT_ENABLE_FALLBACK", Literal("false"), "Tries other providers if a read reaches no node or times out"),
     (
         "VAULT_FALLBACK_ORDER",
         Words("none"),

@@ -119,7 +119,10 @@ fn signed(fixture: &Fixture, data: &[u8], by_holder: bool) -> Verdict {
     // The query and fragment are ignored (RFC 9449, section 4.3).
     let htu = htu.split(['?', '#']).next().unwrap_or_default();
     // Check these first: the WHATWG URL parser tolerates them.
-    assert!(!htu.contains(|c: char| c.is_whitespace() || c.is_control() || c == '\\'), "htu contains illegal characters");
+    assert!(
+        !htu.contains(|c: char| c.is_whitespace() || c.is_control() || c == '\\'),
+        "htu contains illegal characters"
+    );
     let address = url::Url::parse(htu).expect("htu is a URL");
     assert_eq!((address.scheme(), address.host_str()), ("https", Some("secrets.example")));
     assert_eq!(address.port_or_known_default(), Some(443));

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::Verdict;
 use crate::keys::Key;
-use crate::world::{ISSUER, START, World, poll_once, json as json_response, settings};
+use crate::world::{ISSUER, START, World, json as json_response, poll_once, settings};
 
 struct Fixture {
     with_jwks_url: Settings,

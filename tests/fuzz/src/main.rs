@@ -4,7 +4,7 @@
 
 use std::sync::OnceLock;
 
-use baokit_fuzz::{Verdict, Target, target};
+use baokit_fuzz::{Target, Verdict, target};
 use libfuzzer_sys::{Corpus, fuzz_target};
 
 static TARGET: OnceLock<Target> = OnceLock::new();

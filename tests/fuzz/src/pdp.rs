@@ -10,7 +10,7 @@ use baokit_service::settings::Settings;
 use serde_json::Value;
 
 use crate::Verdict;
-use crate::world::{World, poll_once, json, settings};
+use crate::world::{World, json, poll_once, settings};
 
 thread_local!(static SETTINGS: OnceCell<Settings> = const { OnceCell::new() });
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::cluster::node::{LeaderView, ProcessState, Storm};
 use crate::foreign;
 use crate::random::Random;
-use crate::tally::{Fault, Event};
+use crate::tally::{Event, Fault};
 use crate::world::World;
 
 /// Injects faults until the cluster is healed.

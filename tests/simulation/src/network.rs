@@ -18,7 +18,7 @@ use crate::cluster::node::{ProcessState, address};
 use crate::cluster::serve::{Inbound, Reply, serve};
 use crate::history::{ClientId, Invariant, Sent};
 use crate::random::Random;
-use crate::tally::{Fault, Event};
+use crate::tally::{Event, Fault};
 use crate::world::World;
 
 /// The address of the load balancer.
@@ -333,7 +333,9 @@ fn choose(world: &World, client: ClientId, request: &Request) -> Option<usize> {
     if named != BALANCER {
         return (0..cluster.nodes.len()).find(|node_id| address(*node_id) == named);
     }
-    let up = |node_id: &usize| cluster.node(*node_id).is_some_and(|node| node.process != ProcessState::Down && !node.unreachable);
+    let up = |node_id: &usize| {
+        cluster.node(*node_id).is_some_and(|node| node.process != ProcessState::Down && !node.unreachable)
+    };
     let kept = world.state_of(client, |state| state.connection).flatten().filter(up);
     let up: Vec<_> = (0..cluster.nodes.len()).filter(up).collect();
     // Round robin.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use baokit_core::{Client, Code};
 
 use crate::cluster::simulation_time;
-use crate::history::{OpId, Outcome, Notification};
+use crate::history::{Notification, OpId, Outcome};
 use crate::network::SimulatedHost;
 use crate::operations::failed;
 use crate::tally::Event;
@@ -24,7 +24,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Errors that core treats as permanent but that are transient here: a node lacked the policy or mount, a body
 /// was truncated, or a standby behind the load balancer redirected to a node that the client doesn't know.
-const TRANSIENT: [Code; 4] = [Code::PermissionDenied, Code::MountNotFound, Code::MalformedAnswer, Code::RedirectRefused];
+const TRANSIENT: [Code; 4] =
+    [Code::PermissionDenied, Code::MountNotFound, Code::MalformedAnswer, Code::RedirectRefused];
 
 /// Records the versions that one watch delivers.
 pub(crate) struct Watcher {
@@ -86,7 +87,8 @@ impl Watcher {
         world.trace(|| format!("op {} receives version {version}, created {created_time}", self.op.0));
         // A timestamp that doesn't parse must not match any log entry.
         let created = simulation_time(created_time).unwrap_or(Duration::MAX);
-        let notified = Notification { op: self.op, version, created, asked, at: world.now(), length: world.log_length() };
+        let notified =
+            Notification { op: self.op, version, created, asked, at: world.now(), length: world.log_length() };
         world.history.borrow_mut().notified.push(notified);
     }
 }

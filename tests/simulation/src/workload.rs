@@ -21,7 +21,7 @@ use crate::profile::{ClientProfile, SPARES};
 use crate::random::Random;
 use crate::rotations::{self, Database, Recorded};
 use crate::run::Plan;
-use crate::tally::{Fault, Event};
+use crate::tally::{Event, Fault};
 use crate::watches::Watcher;
 use crate::world::{ClientState, World};
 

@@ -13,7 +13,7 @@ use crate::history::{ClientId, History, Invariant, OpId, Outcome};
 use crate::network::Delivery;
 use crate::profile::Profile;
 use crate::random::Random;
-use crate::tally::{Fault, Event, Tally};
+use crate::tally::{Event, Fault, Tally};
 
 /// A client's tasks, and whether it is still alive.
 #[derive(Debug, Default)]
@@ -198,7 +198,10 @@ pub(crate) fn describe(outcome: &Outcome) -> String {
         Outcome::Read { version, value } => format!("version {version} {value}"),
         Outcome::Written { version } => format!("wrote version {version}"),
         Outcome::Rotated { id, old, new, is_recorded } => {
-            format!("rotation {id} created version {new} from {old}{}", if *is_recorded { "" } else { ", without a record" })
+            format!(
+                "rotation {id} created version {new} from {old}{}",
+                if *is_recorded { "" } else { ", without a record" }
+            )
         }
         Outcome::Copied { source, old, new } => format!("copied version {source} as version {new} after {old}"),
         Outcome::Versions { current } => format!("current version {current}"),

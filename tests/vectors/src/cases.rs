@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
-use crate::flow::{Response, Call, Exchange, Expectation, File, Flow, Node, Step};
+use crate::flow::{Call, Exchange, Expectation, File, Flow, Node, Response, Step};
 
 /// The kinds of cases, in report order.
 pub(crate) const KINDS: [&str; 6] = ["uri", "pointer", "path", "tenant", "config", "flow"];
@@ -96,7 +96,8 @@ pub(crate) fn load() -> Result<Vec<Case>, String> {
     for (file, flows) in flows {
         for (index, raw) in flows.cases.into_iter().enumerate() {
             let (name, needs) = (raw.name.clone(), raw.needs.clone());
-            let scenario = flow(raw, &flows.defaults.env).map_err(|error| format!("flows/{file}.json: {name}: {error}"))?;
+            let scenario =
+                flow(raw, &flows.defaults.env).map_err(|error| format!("flows/{file}.json: {name}: {error}"))?;
             let (input, expected) = (object(scenario.input()), Expected::Scenario(scenario));
             cases.push(Case { id: format!("flow-{file}-{index}"), kind: "flow", name, needs, input, expected });
         }

@@ -69,7 +69,8 @@ impl Control {
         }
         // Let the client that ended the run receive its response.
         self.shared.ended.send_replace(true);
-        let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
+        let _ =
+            tokio::time::timeout(SHUTDOWN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
     }
 
     /// Returns the suite.

@@ -156,7 +156,9 @@ impl Step {
         let Value::Object(mut step) = step else { return Err("a step must be an object".to_owned()) };
         let parallel = match step.remove("parallel") {
             None => 1,
-            Some(count) => count.as_u64().and_then(|count| usize::try_from(count).ok()).ok_or("parallel: not a number")?,
+            Some(count) => {
+                count.as_u64().and_then(|count| usize::try_from(count).ok()).ok_or("parallel: not a number")?
+            }
         };
         let wants = match step.remove("want") {
             Some(Value::Array(wants)) if wants.len() == parallel => {

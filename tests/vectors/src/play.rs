@@ -9,7 +9,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::cases::Scenario;
-use crate::flow::{Response, Exchange, Fault};
+use crate::flow::{Exchange, Fault, Response};
 use crate::http::Connection;
 use crate::script::Script;
 
@@ -133,7 +133,9 @@ async fn handle_connection(stream: TcpStream, node: Option<usize>, shared: Arc<S
             Err(_) => return,
         };
         let Some(node) = node else {
-            return shared.lock().problem(format!("an unconfigured node received {} {}", request.method, request.target));
+            return shared
+                .lock()
+                .problem(format!("an unconfigured node received {} {}", request.method, request.target));
         };
         let Some(exchange) = shared.lock().arrive(node, &request) else {
             // No operation treats a 400 as success or retries it.

@@ -98,7 +98,11 @@ impl Script {
         let missing = self.expected.iter().filter(|expected| !expected.is_satisfied()).map(|expected| {
             let Exchange { method, target, .. } = &expected.exchange;
             let (least, _) = expected.exchange.times.range();
-            format!("{method} {} was received {} times, expected {least}", target.as_deref().unwrap_or("…"), expected.seen)
+            format!(
+                "{method} {} was received {} times, expected {least}",
+                target.as_deref().unwrap_or("…"),
+                expected.seen
+            )
         });
         self.problems.iter().cloned().chain(missing).collect()
     }

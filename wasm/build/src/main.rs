@@ -6,9 +6,9 @@
 //! cargo run -p baokit-wasm-build -- --release  # the same with fully optimized modules
 //! ```
 //!
-//! cargo compiles the modules, wasm-bindgen writes their glue, wasm-opt shrinks those of a release, and esbuild
-//! translates the JavaScript for `require`. The rest of the package is copied from `wasm/npm` as it is,
-//! but for the version, the result types and the type of error codes, which come from the workspace and from core.
+//! cargo compiles the modules, wasm-bindgen generates their glue code, wasm-opt shrinks release builds, and esbuild
+//! converts the JavaScript to CommonJS. The rest is copied from `wasm/npm`, except for the version, the result types
+//! and the error code type, which come from the workspace and from core.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -28,10 +28,10 @@ const HELP: &str = "usage: baokit-wasm-build [--release] [FOLDER]
   FOLDER     where to put the package; target/npm by default
   --release  optimize the modules fully, which takes several minutes more";
 const TARGET: &str = "wasm32-unknown-unknown";
-/// Each crate, and the name of its module in the package.
+/// Pairs of crate name and module name in the package.
 const MODULES: [(&str, &str); 3] =
     [("baokit-wasm", "baokit"), ("baokit-wasm-service", "service"), ("baokit-wasm-testing", "testing")];
-/// What the modules may use: what every runtime of the last years has.
+/// The WebAssembly features that the modules may use. All recent runtimes support them.
 const FEATURES: [&str; 6] = [
     "--enable-bulk-memory",
     "--enable-multivalue",
@@ -64,18 +64,20 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
     let built = env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     let folder = folder.unwrap_or_else(|| built.join("npm"));
     if folder.exists() {
-        // Only what an earlier run made is replaced.
+        // Only delete the output of an earlier run.
         if !folder.join("package.json").exists() {
-            return Err(
-                format!("{} has files that this program didn't make: name another folder", folder.display()).into()
-            );
+            return Err(format!(
+                "{} exists and is not a package from an earlier run: choose another folder",
+                folder.display()
+            )
+            .into());
         }
         fs::remove_dir_all(&folder)?;
     }
     copy(&root.join("wasm/npm"), &folder)?;
     for file in ["LICENSE-APACHE", "LICENSE-MIT", "wasm/README.md"] {
         let source = root.join(file);
-        let name = source.file_name().ok_or("a file without a name")?;
+        let name = source.file_name().ok_or("invalid file name")?;
         fs::copy(&source, folder.join(name))?;
     }
     let package = fs::read_to_string(folder.join("package.json"))?;
@@ -100,18 +102,18 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
     for (name, module) in MODULES {
         let compiled = built.join(TARGET).join(profile).join(name.replace('-', "_")).with_extension("wasm");
         let mut bindgen = Bindgen::new();
-        // Without a default path, since each entry of the package loads the module in its own way.
+        // Omit the default path, because each entry point loads the module differently.
         bindgen.input_path(compiled).out_name(module).web(true)?.omit_default_module_path(true);
-        // The types of the operations; those of the rest are written by hand.
+        // Only the operations' types are generated; the others are written by hand.
         let has_types = module == "baokit";
         bindgen.typescript(has_types).remove_name_section(true).remove_producers_section(true);
         bindgen.generate(&glue)?;
         import_codecs(&glue.join(module).with_extension("js"))?;
         if has_types {
-            // What follows is about loading the module, which the entries do, and needs types that Node has not.
+            // Drop the loader's types: the entry points load the module, and Node lacks some types they refer to.
             let file = glue.join(module).with_extension("d.ts");
             let types = fs::read_to_string(&file)?;
-            let (operations, _) = types.split_once("export type InitInput").ok_or("a module has no type InitInput")?;
+            let (operations, _) = types.split_once("export type InitInput").ok_or("the glue has no type InitInput")?;
             fs::write(file, operations)?;
         }
         let binary = glue.join(format!("{module}_bg.wasm"));
@@ -120,7 +122,7 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
         }
         fs::write(glue.join(format!("{module}_base64.js")), as_base64(&fs::read(binary)?))?;
     }
-    translate(&root, &folder)?;
+    write_commonjs(&root, &folder)?;
     Ok(folder)
 }
 
@@ -128,7 +130,7 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
 fn compile(root: &Path, profile: &str) -> Result<()> {
     // Keep the paths of the build machine out of the modules.
     let home = env::var_os("CARGO_HOME").map(PathBuf::from).or_else(|| Some(env::home_dir()?.join(".cargo")));
-    let mut flags: Vec<_> = home.iter().flat_map(|home| sources(home)).collect();
+    let mut flags: Vec<_> = home.iter().flat_map(|home| registry_remap_flags(home)).collect();
     flags.push(format!("--remap-path-prefix={}/=", root.display()));
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(root).args(["build", "--locked", "--lib", "--profile", profile, "--target", TARGET]);
@@ -136,15 +138,15 @@ fn compile(root: &Path, profile: &str) -> Result<()> {
     run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")))
 }
 
-/// Each module has an entry for each platform. Those of the client are the models of the others.
+/// Generates the other modules' entry points, one per platform, using the client's as templates.
 fn entries(folder: &Path) -> Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        let name = path.file_name().and_then(|name| name.to_str()).ok_or("a file without a name")?;
+        let name = path.file_name().and_then(|name| name.to_str()).ok_or("invalid file name")?;
         let Some(platform) = name.strip_prefix("index.") else { continue };
-        let model = fs::read_to_string(&path)?;
+        let template = fs::read_to_string(&path)?;
         for (_, module) in MODULES.iter().skip(1) {
-            let text = model.replace("/wasm/baokit", &format!("/wasm/{module}"));
+            let text = template.replace("/wasm/baokit", &format!("/wasm/{module}"));
             let text = text.replace("/client.js", &format!("/{module}.js"));
             fs::write(folder.join(format!("{module}.{platform}")), text)?;
         }
@@ -158,13 +160,13 @@ fn import_codecs(glue: &Path) -> Result<()> {
     Ok(fs::write(glue, format!("{code}\nimport {{ TextDecoder, TextEncoder }} from \"../text.js\";\n"))?)
 }
 
-/// Returns a module as JavaScript source, because bundlers lose other files. The entries decode it.
+/// Embeds a module in JavaScript source, because bundlers drop other files. The entry points decode it.
 fn as_base64(module: &[u8]) -> String {
     format!("export default \"{}\";\n", Base64::encode_string(module))
 }
 
-/// The package's JavaScript once more as CommonJS, with its types, in the folder `cjs`.
-fn translate(root: &Path, folder: &Path) -> Result<()> {
+/// Writes a CommonJS copy of the package's JavaScript and type declarations to `cjs`.
+fn write_commonjs(root: &Path, folder: &Path) -> Result<()> {
     let target = folder.join("cjs");
     let mut esbuild = Command::new("node");
     esbuild.arg(tool(root, "esbuild/bin/esbuild")?).args(["--format=cjs", "--platform=node", "--log-level=error"]);
@@ -173,7 +175,7 @@ fn translate(root: &Path, folder: &Path) -> Result<()> {
     for part in ["", "wasm"] {
         for entry in fs::read_dir(folder.join(part))? {
             let file = entry?.path();
-            let name = file.file_name().and_then(|name| name.to_str()).ok_or("a file without a name")?;
+            let name = file.file_name().and_then(|name| name.to_str()).ok_or("invalid file name")?;
             if name.ends_with(".d.ts") {
                 fs::copy(&file, target.join(part).join(name))?;
             } else if name.ends_with(".js") {
@@ -185,8 +187,8 @@ fn translate(root: &Path, folder: &Path) -> Result<()> {
     run(&mut esbuild)
 }
 
-/// Flags that cut the registry's folder off the paths of its crates.
-fn sources(home: &Path) -> Vec<String> {
+/// Returns rustc flags that strip the registry folder from source paths.
+fn registry_remap_flags(home: &Path) -> Vec<String> {
     let folders = fs::read_dir(home.join("registry/src")).into_iter().flatten().flatten();
     folders.map(|folder| format!("--remap-path-prefix={}/=", folder.path().display())).collect()
 }
@@ -197,7 +199,7 @@ fn optimize(root: &Path, module: &Path) -> Result<()> {
     run(command.arg(module).arg("-o").arg(module))
 }
 
-/// A program that npm has installed.
+/// Returns the path of a tool that npm installed.
 fn tool(root: &Path, name: &str) -> Result<PathBuf> {
     let tool = root.join("wasm/node_modules").join(name);
     if tool.exists() {
@@ -207,9 +209,9 @@ fn tool(root: &Path, name: &str) -> Result<PathBuf> {
     }
 }
 
-/// The codes as a type of TypeScript, each with its advice.
+/// Generates a TypeScript union of the error codes, each documented with its advice.
 fn codes() -> String {
-    let mut text = String::from("// Made by baokit-wasm-build from the table of codes in core/src/error.rs.\n");
+    let mut text = String::from("// Generated by baokit-wasm-build from the error codes in core/src/error.rs.\n");
     text.push_str("export type Code =\n");
     for code in Code::ALL {
         let (family, status) = (code.family().as_str(), code.http_status());

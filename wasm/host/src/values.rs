@@ -86,8 +86,9 @@ pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
 /// Parses JSON text from JavaScript. Both the text and the value are wiped.
 pub fn parse_value(json: String) -> Result<SecretValue, JsValue> {
     let json = Zeroizing::new(json);
-    from_json(json.as_bytes())
-        .map_err(|_| js_error(Error::new(Code::InvalidValue).because("it has a lone surrogate or is nested too deeply")))
+    from_json(json.as_bytes()).map_err(|_| {
+        js_error(Error::new(Code::InvalidValue).because("it has a lone surrogate or is nested too deeply"))
+    })
 }
 
 /// Converts a JSON value into a JavaScript value.

@@ -83,7 +83,8 @@ fn check_rule(name: &str, rule: &Rule, facts: &Facts) -> Option<Finding> {
         );
     }
     if rule.has(&["sudo"]) && rule.writes() {
-        let finding = about(POLICY_SUDO, "has sudo on", "remove sudo, or grant it only to human operators, on individual paths");
+        let finding =
+            about(POLICY_SUDO, "has sudo on", "remove sudo, or grant it only to human operators, on individual paths");
         return if rule.stem().is_some() { finding } else { finding.map(Finding::into_note) };
     }
     // With wildcards, a rule can apply to several mounts.
@@ -166,7 +167,8 @@ fn groups(tokens: &[&Token]) -> String {
     let mut groups: Vec<(usize, String)> = groups.into_iter().map(|(name, count)| (count, name)).collect();
     groups.sort_by_key(|(count, _)| Reverse(*count));
     let rest: usize = groups.iter().skip(MAX_GROUPS).map(|(count, _)| count).sum();
-    let mut shown: Vec<String> = groups.iter().take(MAX_GROUPS).map(|(count, name)| format!("{count} × {name}")).collect();
+    let mut shown: Vec<String> =
+        groups.iter().take(MAX_GROUPS).map(|(count, name)| format!("{count} × {name}")).collect();
     if rest > 0 {
         shown.push(format!("{rest} others"));
     }
@@ -186,7 +188,11 @@ fn check_role(role: &Role, facts: &Facts) -> Vec<Finding> {
     };
     if !role.bind_secret_id {
         if !is_bound(&role.secret_id_bound_cidrs) && !is_bound(&role.token_bound_cidrs) {
-            report(ROLE_OPEN, "it doesn't require a secret ID".to_owned(), &format!("bao write {path} bind_secret_id=true"));
+            report(
+                ROLE_OPEN,
+                "it doesn't require a secret ID".to_owned(),
+                &format!("bao write {path} bind_secret_id=true"),
+            );
         }
     } else {
         let endless =

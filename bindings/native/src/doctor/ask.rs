@@ -60,16 +60,16 @@ async fn probe(client: &Client, node: &Origin) -> Node {
     let now = || SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let (url, start) = (node.as_str().to_owned(), now());
     let sys = client.sys().at(node.as_str());
-    let answer = match &sys {
+    let response = match &sys {
         Ok(sys) => sys.health().await,
         Err(error) => Err(error.clone()),
     };
     let end = now();
-    let leader = match (&answer, sys) {
+    let leader = match (&response, sys) {
         (Ok(health), Ok(sys)) if health.initialized && !health.sealed && !health.standby => sys.leader().await.ok(),
         _ => None,
     };
-    match answer {
+    match response {
         Ok(health) => {
             // The node reports whole seconds, sampled at some point between `start` and `end`.
             let least = i128::from(health.server_time_utc) - i128::from(end.as_secs()) - 1;
@@ -111,11 +111,16 @@ impl Collector<'_> {
         self.not_checked(&format!("{what}{more}"), error.to_string());
     }
 
-    async fn fetch<T>(&mut self, what: &str, permission: (&str, &str), answer: impl Future<Output = Result<T>>) -> Option<T> {
+    async fn fetch<T>(
+        &mut self,
+        what: &str,
+        permission: (&str, &str),
+        response: impl Future<Output = Result<T>>,
+    ) -> Option<T> {
         if self.is_down {
             return None;
         }
-        answer.await.inspect_err(|error| self.failed(what, permission, error)).ok()
+        response.await.inspect_err(|error| self.failed(what, permission, error)).ok()
     }
 
     /// Calls `read` for each of `names`, concurrently.
@@ -127,22 +132,22 @@ impl Collector<'_> {
         read: impl Fn(Client, I) -> F,
     ) -> Vec<T> {
         let (all, start, client) = (names.len(), Instant::now(), self.client.clone());
-        let answers: Vec<Result<T>> = stream::iter(names)
+        let responses: Vec<Result<T>> = stream::iter(names)
             .take(if self.is_down { 0 } else { MAX_ITEMS })
             .take_while(|_| ready(start.elapsed() < COLLECTION_TIMEOUT))
             .map(|name| read(client.clone(), name))
             .buffered(CONCURRENCY)
             .collect()
             .await;
-        if answers.len() < all && !self.is_down {
-            self.facts.left_out.push(format!("{} of {all} {what}", all - answers.len()));
+        if responses.len() < all && !self.is_down {
+            self.facts.left_out.push(format!("{} of {all} {what}", all - responses.len()));
         }
         // Tokens and secret IDs may expire between the list and the lookup.
         let is_gone = |error: &Error| matches!(error.code(), Code::NotFound | Code::RequestRejected);
-        if let Some(Err(error)) = answers.iter().find(|it| it.as_ref().is_err_and(|error| !is_gone(error))) {
+        if let Some(Err(error)) = responses.iter().find(|it| it.as_ref().is_err_and(|error| !is_gone(error))) {
             self.failed(what, permission, error);
         }
-        answers.into_iter().flatten().collect()
+        responses.into_iter().flatten().collect()
     }
 
     async fn collect_cluster(&mut self) {
@@ -172,16 +177,17 @@ impl Collector<'_> {
             Err(error) if error.code() == Code::RequestRejected => {
                 self.facts.left_out.push("a node's configuration: use the leader's address".to_owned());
             }
-            answer => {
-                self.facts.configuration = self.fetch("a node's configuration", (path, "\"read\""), ready(answer)).await
+            response => {
+                self.facts.configuration =
+                    self.fetch("a node's configuration", (path, "\"read\""), ready(response)).await
             }
         }
         let permission = ("sys/audit", "\"read\", \"sudo\"");
         self.facts.audit = self.fetch("audit devices", permission, sys.audit_devices()).await;
         let count = async {
             let request = client.send("GET", "sys/leases/count").query("type", "irrevocable");
-            let answer = request.query("include_child_namespaces", "true").await?.value()?;
-            Ok(answer.expose().pointer("/data/lease_count").and_then(Value::as_u64).unwrap_or(0))
+            let response = request.query("include_child_namespaces", "true").await?.value()?;
+            Ok(response.expose().pointer("/data/lease_count").and_then(Value::as_u64).unwrap_or(0))
         };
         let stuck = self.fetch("leases that can't be revoked", ("sys/leases/count", "\"read\""), count).await;
         self.facts.stuck_leases = stuck.unwrap_or(0);
@@ -240,7 +246,8 @@ impl Collector<'_> {
         let read = async |client: Client, name: String| {
             data(&client, &format!("auth/token/roles/{}", escape(&name))).await.map(|role| (name, role))
         };
-        let roles = self.fetch_each("token roles", ("auth/token/roles/+", "\"read\""), Vec::from_iter(names), read).await;
+        let roles =
+            self.fetch_each("token roles", ("auth/token/roles/+", "\"read\""), Vec::from_iter(names), read).await;
         self.facts.token_roles = roles.into_iter().collect();
 
         let of_app_role = self.facts.auths.iter().filter(|(_, auth)| auth.kind == "approle");
@@ -287,7 +294,7 @@ impl Collector<'_> {
 
 /// Reads `path` and deserializes the response's `data` field.
 async fn data<T: DeserializeOwned>(client: &Client, path: &str) -> Result<T> {
-    let answer = client.request("GET", path, None).await?;
-    let data = answer.expose().get("data").unwrap_or(&Value::Null);
+    let response = client.request("GET", path, None).await?;
+    let data = response.expose().get("data").unwrap_or(&Value::Null);
     T::deserialize(data).map_err(|_| Error::new(Code::MalformedAnswer).because("its fields don't match OpenBao's"))
 }

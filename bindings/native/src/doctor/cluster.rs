@@ -112,10 +112,10 @@ fn leaders(facts: &Facts) -> Vec<Finding> {
     let leaders: BTreeSet<&str> = facts.nodes.iter().filter_map(|node| node.leader.as_deref()).collect();
     if leaders.len() > 1 {
         let fix = "find the node that the others don't follow, and restart it: bao operator raft list-peers";
-        return vec![
-            TWO_LEADERS
-                .found(format!("{} each claim to be the leader", leaders.into_iter().collect::<Vec<_>>().join(" and ")), fix),
-        ];
+        return vec![TWO_LEADERS.found(
+            format!("{} each claim to be the leader", leaders.into_iter().collect::<Vec<_>>().join(" and ")),
+            fix,
+        )];
     }
     if facts.has_no_leader {
         let fix = "wait a few seconds if an election is in progress. Otherwise start and unseal more nodes.\n\

@@ -137,7 +137,11 @@ pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
         report(AUTHORIZATION_OFF, "ENABLE_AUTHORIZATION is off", "ENABLE_AUTHORIZATION=true\nPDP_URL=https://PDP");
     }
     if service.salt.is_none() && is_valid("TENANT_SALT") {
-        report(SALT_MISSING, "TENANT_SALT is not set", "TENANT_SALT=…   # openssl rand -hex 32, once for all instances");
+        report(
+            SALT_MISSING,
+            "TENANT_SALT is not set",
+            "TENANT_SALT=…   # openssl rand -hex 32, once for all instances",
+        );
     }
     examined
 }
@@ -158,8 +162,10 @@ pub(super) fn unknown_mounts(allowed: &[String], mounts: &BTreeMap<String, Mount
     let of = |name: &String| mounts.get(&format!("{}/", name.trim_matches('/')));
     let unknown = allowed.iter().filter(|name| !of(name).is_some_and(Mount::is_kv2));
     let found = unknown.map(|name| {
-        let fix =
-            format!("correct TENANT_ALLOWED_MOUNTS, or create the mount: bao secrets enable -path={} -version=2 kv", shell_quote(name));
+        let fix = format!(
+            "correct TENANT_ALLOWED_MOUNTS, or create the mount: bao secrets enable -path={} -version=2 kv",
+            shell_quote(name)
+        );
         MOUNT_UNKNOWN.found(format!("TENANT_ALLOWED_MOUNTS lists {name}, which is not a KVv2 mount"), fix)
     });
     found.collect()

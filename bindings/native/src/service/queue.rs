@@ -77,7 +77,9 @@ impl AuditQueue {
         let (events, received) = sync_channel(CAPACITY);
         let progress = Arc::<Progress>::default();
         let thread_progress = progress.clone();
-        thread::Builder::new().name("baokit-audit".to_owned()).spawn(move || drain(&received, &sink, &thread_progress))?;
+        thread::Builder::new()
+            .name("baokit-audit".to_owned())
+            .spawn(move || drain(&received, &sink, &thread_progress))?;
         Ok(Self { events, progress })
     }
 
@@ -125,7 +127,10 @@ impl Sink for AuditQueue {
         let (waiting, is_reported) = (state.waiting, std::mem::replace(&mut state.is_reported, true));
         drop(state);
         if !is_reported {
-            tracing::error!(waiting, "the audit log can't be written: events are queued in memory, and some may be lost");
+            tracing::error!(
+                waiting,
+                "the audit log can't be written: events are queued in memory, and some may be lost"
+            );
         }
         Err(SinkFailed)
     }

@@ -37,8 +37,11 @@ impl ServerVerifier {
         trust_roots: Option<Reloading<TrustRoots>>,
         name: Option<&str>,
     ) -> Result<Self> {
-        let illegal =
-            |_| Error::new(Code::InvalidSetting).about("the TLS server name").because("it isn't a valid host name or IP address");
+        let illegal = |_| {
+            Error::new(Code::InvalidSetting)
+                .about("the TLS server name")
+                .because("it isn't a valid host name or IP address")
+        };
         let name = name.map(|name| ServerName::try_from(name.to_owned())).transpose().map_err(illegal)?;
         Ok(Self { algorithms, trust_roots, name })
     }

@@ -118,7 +118,8 @@ impl MockServer {
         let acceptor = tls.map(TlsAcceptor::from);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                let (behaviour, log, acceptor, on_close) = (behaviour.clone(), log.clone(), acceptor.clone(), on_close.clone());
+                let (behaviour, log, acceptor, on_close) =
+                    (behaviour.clone(), log.clone(), acceptor.clone(), on_close.clone());
                 tokio::spawn(async move {
                     match acceptor {
                         None => handle_connection(stream, behaviour, &log, &on_close).await,

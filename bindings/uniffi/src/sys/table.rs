@@ -7,7 +7,7 @@ pub(super) type Handle = baokit::sys::SysHandle<baokit::Client>;
 macro_rules! operations {
     (
         $class:ident |$handle:ident| $it:ident = $open:expr;
-        $($(#[$($doc:tt)*])* $name:ident($($argument:ident: $type:ty $(= $default:tt)?),*) -> $answer:ty = $call:expr;)*
+        $($(#[$($doc:tt)*])* $name:ident($($argument:ident: $type:ty $(= $default:tt)?),*) -> $response:ty = $call:expr;)*
     ) => {
         #[uniffi::export(async_runtime = "tokio")]
         impl $class {
@@ -17,7 +17,7 @@ macro_rules! operations {
                 &self,
                 $($argument: $type,)*
                 timeout: Option<crate::timeout::Seconds>,
-            ) -> crate::error::Result<$answer> {
+            ) -> crate::error::Result<$response> {
                 let $handle = self.0.with_client(crate::timeout::WithTimeout::with_timeout(self.0.client(), timeout));
                 let $it = $open;
                 Ok(crate::answers::IntoFfi::into_ffi($call.await?))

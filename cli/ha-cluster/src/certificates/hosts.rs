@@ -12,7 +12,7 @@ use x509_parser::prelude::FromDer;
 
 use crate::environment::quoted;
 use crate::pki::last_day;
-use crate::remote::{node_at, default_url};
+use crate::remote::{default_url, node_at};
 use crate::{Error, Result, files};
 
 /// The command that generates an EC key and a certificate.
@@ -161,7 +161,8 @@ impl HostCertificates {
         let file = &self.file;
         if !self.is_trusted() {
             return "# Before you rotate the CA, start the nodes that are down, or check which CA issued their \
-                    certificates.\n".to_owned();
+                    certificates.\n"
+                .to_owned();
         }
         if self.has_intermediate {
             return format!(

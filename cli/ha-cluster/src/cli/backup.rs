@@ -10,7 +10,7 @@ use ha_cluster::{Autopilot, Cluster, Error, Options, Restore, RestoreOptions, Re
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
-use crate::{Location, StatusFormat, print, print_step, eprint_line};
+use crate::{Location, StatusFormat, eprint_line, print, print_step};
 
 /// The delay before a failed snapshot is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -179,7 +179,9 @@ async fn repeat(every: Duration, save: impl AsyncFn() -> Result<Snapshot>, keep:
 
 /// Resolves on SIGTERM or SIGINT. PID 1 in a container ignores these signals unless it handles them.
 fn shutdown_signal() -> Result<impl Future<Output = ()>> {
-    let listen = |kind| signal(kind).map_err(|error| Error::new(format!("could not install a signal handler: {error}"), "omit --every"));
+    let listen = |kind| {
+        signal(kind).map_err(|error| Error::new(format!("could not install a signal handler: {error}"), "omit --every"))
+    };
     let (mut terminate, mut interrupt) = (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
     Ok(async move {
         tokio::select! {

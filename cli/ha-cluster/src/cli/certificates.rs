@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use ha_cluster::{Cluster, HostCertificates, Result, connect};
 
-use crate::{Location, print, print_step, eprint_line};
+use crate::{Location, eprint_line, print, print_step};
 
 #[derive(Subcommand)]
 pub enum Command {

@@ -8,7 +8,7 @@ use baokit::doctor::Facts;
 use clap::Subcommand;
 use ha_cluster::{Cluster, Error, Result};
 
-use crate::{Location, print, eprint_line};
+use crate::{Location, eprint_line, print};
 
 #[derive(Subcommand)]
 pub enum Command {

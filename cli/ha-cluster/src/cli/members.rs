@@ -6,7 +6,7 @@ use std::str::FromStr;
 use clap::{Args, CommandFactory, Subcommand, error::ErrorKind};
 use ha_cluster::{Change, Cluster, Members, NodeId, Result, connect};
 
-use crate::{Cli, Location, NodeArg, print, print_step, eprint_line};
+use crate::{Cli, Location, NodeArg, eprint_line, print, print_step};
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -89,7 +89,9 @@ impl Command {
         match self {
             Self::Add { host: Some(host), .. } if how.check => members.check(Some(Members::id_on(host)), None),
             Self::Add { host: Some(host), .. } => members.to_add(host),
-            Self::Add { host: None, .. } => usage_error(ErrorKind::MissingRequiredArgument, "specify the new node's host"),
+            Self::Add { host: None, .. } => {
+                usage_error(ErrorKind::MissingRequiredArgument, "specify the new node's host")
+            }
             Self::Replace { node, .. } if how.check => members.check(Some(node), None),
             Self::Replace { node, .. } => members.to_replace(node),
             Self::Remove { node, .. } if how.check => members.check_removed(node),
@@ -100,7 +102,9 @@ impl Command {
             Self::Remove { node, .. } => members.remove(node).await,
             Self::Upgrade { version, .. } if how.check => members.check(None, version.as_deref()),
             Self::Upgrade { version: Some(version), .. } => members.to_upgrade(version),
-            Self::Upgrade { version: None, .. } => usage_error(ErrorKind::MissingRequiredArgument, "specify the new --version"),
+            Self::Upgrade { version: None, .. } => {
+                usage_error(ErrorKind::MissingRequiredArgument, "specify the new --version")
+            }
         }
     }
 }

@@ -13,7 +13,7 @@ use baokit::{Client, Code, SecretValue};
 use super::{foreign, report};
 use crate::keys::Keys;
 use crate::remote::query_all;
-use crate::snapshot::{Snapshot, TRANSFER_TIMEOUT, CountingFile, leader, unless_stalled};
+use crate::snapshot::{CountingFile, Snapshot, TRANSFER_TIMEOUT, leader, unless_stalled};
 use crate::up::{Outcome, Step};
 use crate::wait::Poller;
 use crate::{Error, Result};
@@ -106,7 +106,9 @@ pub(super) async fn served(
             Unseal::With(keys) if seals(client).await.values().all(|status| threshold_matches(status, keys)) => {
                 wait("unseal", "unsealing the nodes with the old keys".to_owned());
             }
-            Unseal::With(_) => wait("restart", format!("restart all nodes; they are then unsealed with the old keys:{restart}")),
+            Unseal::With(_) => {
+                wait("restart", format!("restart all nodes; they are then unsealed with the old keys:{restart}"))
+            }
             _ => {
                 let unseal = list("bao operator unseal -address=URL");
                 wait("unseal", format!("restart all nodes:{restart}\nand unseal each with the old keys:{unseal}"));

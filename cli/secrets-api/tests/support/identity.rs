@@ -111,9 +111,9 @@ impl IdentityProvider {
 }
 
 fn token(arguments: &[&str]) -> String {
-    let (status, answer) = slow_curl(arguments);
-    assert_eq!(status, 200, "{answer}");
-    answer["access_token"].as_str().unwrap().to_owned()
+    let (status, response) = slow_curl(arguments);
+    assert_eq!(status, 200, "{response}");
+    response["access_token"].as_str().unwrap().to_owned()
 }
 
 /// Runs curl with a longer timeout, since Keycloak is slow while its JVM warms up.

@@ -9,7 +9,7 @@ use axum::routing::post;
 use serde_json::{Value, json};
 
 use super::issuer::axum_json;
-use super::{TIMEOUT, HttpServer, root, wait};
+use super::{HttpServer, TIMEOUT, root, wait};
 
 type Decide = Box<dyn FnMut(&Value) -> Value + Send>;
 

@@ -14,8 +14,7 @@ pub const MAX_BULK: usize = 100;
 /// hundreds of times its encoded size.
 const MAX_VALUES: usize = 10_000;
 const WRONG_FIELDS: &str = "a body field is missing, unknown or of the wrong type";
-const HAS_NULL: &str =
-    "the value contains null, possibly from an unset variable; to store it, send allowNull: true";
+const HAS_NULL: &str = "the value contains null, possibly from an unset variable; to store it, send allowNull: true";
 
 /// The body of a mutating request, or one entry of a bulk request, in which case `op` names the operation.
 #[derive(Deserialize)]

@@ -122,12 +122,8 @@ fn parameter(route: &Route, name: &str) -> Value {
         "uri" => "The secret, such as openbao+kv2://secret/app/api",
         "prefix" => "The prefix, such as openbao+kv2://secret/app/",
         "version" => "The version to read; defaults to the latest",
-        "minVersion" => {
-            "The minimum acceptable version, such as one that another process has just written"
-        }
-        "strong" => {
-            "Whether to read the latest state from OpenBao's leader; this costs a write to the cluster's log"
-        }
+        "minVersion" => "The minimum acceptable version, such as one that another process has just written",
+        "strong" => "Whether to read the latest state from OpenBao's leader; this costs a write to the cluster's log",
         "destroy" => "Whether to destroy all versions and the metadata; requires the secrets.destroy scope",
         "q" => "A string to find in the path or owner",
         "filter" => "A string to find in the event, such as SECRET_DENY",

@@ -113,7 +113,11 @@ mod tests {
     #[test]
     fn decodes_once_and_keeps_plus_in_unencoded_uri() {
         let query = Query::parse("uri=openbao+kv2://secret/a+b?version=3", KEYS).unwrap();
-        assert_eq!(query.get("uri"), Some("openbao+kv2://secret/a+b?version=3"), "an unencoded URI keeps its plus signs");
+        assert_eq!(
+            query.get("uri"),
+            Some("openbao+kv2://secret/a+b?version=3"),
+            "an unencoded URI keeps its plus signs"
+        );
         let query = Query::parse("uri=a+b", KEYS).unwrap();
         assert_eq!(query.get("uri"), Some("a b"));
         let query = Query::parse("uri=openbao%2Bkv2%3A%2F%2Fsecret%2Fa%2520b%23token", KEYS).unwrap();

@@ -145,12 +145,7 @@ pub(crate) static ROUTES: [Route; 31] = {
             "Generates credentials for a role: a database user that expires with its lease",
         ),
         post("renew_lease", "/api/secrets/lease/renew", Engine(&RENEW_LEASE), "Renews a lease"),
-        post(
-            "revoke_lease",
-            "/api/secrets/lease/revoke",
-            Engine(&REVOKE_LEASE),
-            "Revokes a lease and its credentials",
-        ),
+        post("revoke_lease", "/api/secrets/lease/revoke", Engine(&REVOKE_LEASE), "Revokes a lease and its credentials"),
         post("encrypt", "/api/secrets/encrypt", Engine(&ENCRYPT), "Encrypts with a key that never leaves OpenBao"),
         post("decrypt", "/api/secrets/decrypt", Engine(&DECRYPT), "Decrypts with a key"),
         post("sign", "/api/secrets/sign", Engine(&SIGN), "Signs with a key"),

@@ -50,12 +50,8 @@ const GRANT_HITS: Metric = counter("grant_hit_total", &[], "Operations allowed b
 const GRANT_MISSES: Metric = counter("grant_miss_total", &[], "Operations without a stored decision");
 const GRANT_NEGATIVE_HITS: Metric =
     counter("grant_negative_cache_hit_total", &[], "Operations rejected by a stored denial");
-const PDP_LATENCY: Metric = Metric {
-    name: "pdp_latency_ms",
-    help: "PDP request latency, in milliseconds",
-    labels: &[],
-    bounds: &MILLISECONDS,
-};
+const PDP_LATENCY: Metric =
+    Metric { name: "pdp_latency_ms", help: "PDP request latency, in milliseconds", labels: &[], bounds: &MILLISECONDS };
 const PDP_ERRORS: Metric = counter("pdp_error_total", &[], "PDP requests that returned no decision");
 const CIRCUITS_OPEN: Metric =
     counter("provider_circuit_open_total", &["provider"], "Operations that could not reach their provider");

@@ -82,9 +82,7 @@ fn thumbprint(der: &[u8]) -> Result<SenderKey> {
 /// or through the names in its certificate, which Envoy does not escape.
 fn hash_of_envoy(rest: &str) -> Result<SenderKey> {
     if rest.contains("Hash=") {
-        return Err(unreadable(
-            "the header has several hashes: only the edge proxy may set it (SANITIZE_SET)",
-        ));
+        return Err(unreadable("the header has several hashes: only the edge proxy may set it (SANITIZE_SET)"));
     }
     match mixed::decode_vec(rest.split([';', ',']).next().unwrap_or_default()) {
         Ok(hash) if hash.len() == 32 => Ok(SenderKey::CertificateThumbprint(encode(&hash))),
@@ -111,9 +109,10 @@ fn forwarded(header: &str) -> Result<Option<Vec<u8>>> {
     // Don't decode `+` as a space: it is part of the base64 alphabet.
     let text = percent_decode_str(header).decode_utf8().map_err(|_| unreadable("it is not UTF-8"))?;
     let body = match text.trim_ascii_start().strip_prefix(BEGIN) {
-        Some(rest) => {
-            rest.split_once(END).map(|(body, _)| body).ok_or_else(|| unreadable("the last line of the PEM is missing"))?
-        }
+        Some(rest) => rest
+            .split_once(END)
+            .map(|(body, _)| body)
+            .ok_or_else(|| unreadable("the last line of the PEM is missing"))?,
         None => text.split(',').next().unwrap_or_default(),
     };
     let body: String = body.chars().filter(|character| !character.is_ascii_whitespace()).collect();

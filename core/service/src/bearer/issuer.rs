@@ -74,10 +74,10 @@ impl Source {
 impl Location {
     async fn fetch<H: Host>(&self, host: &H) -> Result<Vec<u8>> {
         let request = Request::new(Method::Get, self.origin.clone(), self.target.as_str());
-        let answer = host.send(request.with_header("accept", "application/json")).await;
-        let answer = answer.map_err(|failure| self.failed(&failure))?;
-        match (answer.status(), answer.body().len()) {
-            (200, 0..=MAX_DOCUMENT) => Ok(answer.body().to_vec()),
+        let response = host.send(request.with_header("accept", "application/json")).await;
+        let response = response.map_err(|failure| self.failed(&failure))?;
+        match (response.status(), response.body().len()) {
+            (200, 0..=MAX_DOCUMENT) => Ok(response.body().to_vec()),
             (200, _) => Err(keys_error(format!("{} sent more than 256 KiB", self.origin))),
             (300..=399, _) => Err(keys_error(format!("{} redirects, and redirects are not followed", self.origin))),
             (status, _) => Err(keys_error(format!("{} responded with status {status}", self.origin))),

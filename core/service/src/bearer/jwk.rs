@@ -171,7 +171,9 @@ fn rsa(jwk: &Map<String, Value>) -> Result<(Kind, Material, String), &'static st
         return Err("is not an RSA key of 2048 to 4096 bits");
     }
     if has_roca_fingerprint(&modulus) {
-        return Err("is an RSA key that can be broken (ROCA, CVE-2017-15361): generate a new one with different software");
+        return Err(
+            "is an RSA key that can be broken (ROCA, CVE-2017-15361): generate a new one with different software",
+        );
     }
     let key = Material::rsa(&modulus, &exponent)?;
     let (n, e) = (encode(&modulus), encode(&exponent));

@@ -165,7 +165,8 @@ impl State {
         let failed = self.failed.clone().filter(|(at, _)| now.saturating_sub(*at) < FAILURE_BACKOFF);
         let under_way = self.request.under_way(now);
         let is_limited = after > 0 || self.request.is_abandoned();
-        let pause = if is_limited { self.began.saturating_add(MIN_INTERVAL).saturating_sub(now) } else { Duration::ZERO };
+        let pause =
+            if is_limited { self.began.saturating_add(MIN_INTERVAL).saturating_sub(now) } else { Duration::ZERO };
         let can_fetch = under_way.is_none() && failed.is_none() && pause.is_zero();
         if let Some(set) = current.filter(|set| after > 0 || age(set) < REFRESH || !can_fetch) {
             return Next::Use(set);

@@ -10,7 +10,7 @@ use crate::audit::Effect;
 use crate::caller::Caller;
 use crate::error::{Code, Error, Result};
 use crate::operation::Operation;
-use crate::policy::pdp::Judged;
+use crate::policy::pdp::Evaluation;
 use crate::policy::{Basis, Decision, Question, Store};
 use crate::purpose::Purpose;
 
@@ -63,19 +63,19 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         purpose: Purpose,
         accesses: &[Access],
         progress: &Progress,
-    ) -> Result<(Arc<Caller>, Vec<Judged>)> {
+    ) -> Result<(Arc<Caller>, Vec<Evaluation>)> {
         let caller = self.check_caller(who, purpose, progress).await?;
         let mut decisions = self.ask_all(&caller, purpose, accesses).await?;
         for (access, decision) in accesses.iter().zip(&mut decisions) {
             if self.check_rules(&caller, access).is_err() {
-                *decision = Judged::default();
+                *decision = Evaluation::default();
             }
         }
         Ok((caller, decisions))
     }
 
     /// Queries the PDP, or permits everything if no PDP is configured.
-    async fn ask_all(&self, caller: &Caller, purpose: Purpose, accesses: &[Access]) -> Result<Vec<Judged>> {
+    async fn ask_all(&self, caller: &Caller, purpose: Purpose, accesses: &[Access]) -> Result<Vec<Evaluation>> {
         let Some(pdp) = &self.pdp else {
             let permit = || (Decision { permit: true, ..Decision::default() }, None);
             return Ok(accesses.iter().map(|_| permit()).collect());

@@ -18,7 +18,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// result with the dependency's name. Any PDP decision counts as success.
     /// [`verify_rules`](Self::verify_rules) checks the rules.
     pub async fn check(&self) -> Vec<(String, Result<()>)> {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for client in self.clients.values() {
             for mount in client.settings().tenant().mounts().iter().map(Mount::wire) {
                 // Skip the mounts of host-registered providers, such as `azure:vault`.
@@ -27,20 +27,21 @@ impl<H: Host, S: Store> Enforcer<H, S> {
                 }
                 let other = mount.strip_prefix("openbao+").and_then(|other| other.split_once(':'));
                 let (engine, path) = other.unwrap_or((KV2, mount));
-                let answer = require_engine(client, path, engine).await;
-                answers.push((format!("{}, mount {mount}", client.settings().provider()), answer.map_err(Into::into)));
+                let response = require_engine(client, path, engine).await;
+                responses
+                    .push((format!("{}, mount {mount}", client.settings().provider()), response.map_err(Into::into)));
             }
         }
         let (now, key) = (self.host.now(), Key::of("check", &[]));
         let stored = self.store.insert_if_absent(&key, &key, now.wall.saturating_add(PROBE_TTL), now).await;
-        answers.push(("store of permits and proofs".to_owned(), stored.map(drop)));
-        answers.extend(self.bearer.check_issuers(&self.host).await);
+        responses.push(("store of permits and proofs".to_owned(), stored.map(drop)));
+        responses.extend(self.bearer.check_issuers(&self.host).await);
         if let Some(pdp) = &self.pdp {
             let (tenant_id, caller, resource) = (self.guard.tenant(), &Caller::anonymous(), self.tenant());
             let (purpose, attributes) = (Purpose::ReadMetadata, ResourceAttributes::default());
             let question = Question { tenant_id, caller, purpose, resource: resource.as_str(), attributes };
-            answers.push(("PDP".to_owned(), pdp.judge(&self.host, &question).await.map(drop)));
+            responses.push(("PDP".to_owned(), pdp.judge(&self.host, &question).await.map(drop)));
         }
-        answers
+        responses
     }
 }

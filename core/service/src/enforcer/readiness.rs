@@ -7,7 +7,7 @@ use baokit_core::{Client, Code as CoreCode, Error as CoreError, Host, within};
 use futures_util::future::{join_all, select_ok};
 
 use crate::error::Result;
-use crate::shared_answer::SharedAnswer;
+use crate::shared_answer::SharedResult;
 
 /// How long a result is cached.
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -16,7 +16,7 @@ const TIMEOUT: Duration = Duration::from_millis(900);
 
 /// Checks that every cluster has an initialised, unsealed node. If `any` is set, one cluster is enough.
 pub(super) async fn check<'a, H: Host + 'a>(
-    shared: &SharedAnswer<Result<()>>,
+    shared: &SharedResult<Result<()>>,
     host: &H,
     clients: impl Iterator<Item = &'a Client<H>>,
     any: bool,
@@ -24,10 +24,11 @@ pub(super) async fn check<'a, H: Host + 'a>(
     let work = async {
         let asked = host.now().monotonic;
         let checks = clients.map(|client| Box::pin(check_in_time(host, client)));
-        let answer = if any { select_ok(checks).await.map(drop) } else { join_all(checks).await.into_iter().collect() };
-        (answer, asked.saturating_add(MAX_AGE))
+        let response =
+            if any { select_ok(checks).await.map(drop) } else { join_all(checks).await.into_iter().collect() };
+        (response, asked.saturating_add(MAX_AGE))
     };
-    shared.get(host, TIMEOUT, work).await.map_or_else(|| Err(late().into()), |(answer, _)| answer)
+    shared.get(host, TIMEOUT, work).await.map_or_else(|| Err(late().into()), |(response, _)| response)
 }
 
 fn late() -> CoreError {
@@ -47,7 +48,7 @@ pub(super) async fn is_reachable<H: Host>(host: &H, client: &Client<H>) -> bool 
         .nodes()
         .iter()
         .map(|node| Box::pin(async move { client.sys().at(node.as_str())?.health().await }));
-    within(host, TIMEOUT, select_ok(checks)).await.is_some_and(|answer| answer.is_ok())
+    within(host, TIMEOUT, select_ok(checks)).await.is_some_and(|response| response.is_ok())
 }
 
 /// Checks all nodes concurrently, so that a hung node causes no delay. Returns the last error if none is ready.

@@ -16,14 +16,14 @@ use secrecy::SecretString;
 use zeroize::Zeroizing;
 
 pub use self::answer::Decision;
-pub(crate) use self::answer::Judged;
+pub(crate) use self::answer::Evaluation;
 pub(crate) use self::question::parts;
 pub use self::question::{Question, ResourceAttributes};
 
 use self::discovery::Endpoints;
 use crate::error::{Code, Error, Result};
 use crate::settings::{PdpCredential, PdpSettings};
-use crate::shared_answer::SharedAnswer;
+use crate::shared_answer::SharedResult;
 
 /// The timeout for one evaluation, including discovery, fetching a token and one retry.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,7 +62,7 @@ pub const MAX_BATCH: usize = 50;
 pub struct Pdp {
     settings: PdpSettings,
     /// The cached token from the client credentials grant, or the error from fetching it.
-    token: SharedAnswer<Result<SecretString>>,
+    token: SharedResult<Result<SecretString>>,
     endpoints: Mutex<Option<Endpoints>>,
 }
 
@@ -70,7 +70,7 @@ impl Pdp {
     /// Creates a client. No request is sent yet.
     #[must_use]
     pub fn new(settings: &PdpSettings) -> Self {
-        Self { settings: settings.clone(), token: SharedAnswer::default(), endpoints: Mutex::default() }
+        Self { settings: settings.clone(), token: SharedResult::default(), endpoints: Mutex::default() }
     }
 
     /// Evaluates one request (section 6) within [`TIMEOUT`].
@@ -86,7 +86,7 @@ impl Pdp {
     }
 
     /// Like `evaluate`, but returns a permit with an unsupported obligation as a denial, along with the reason.
-    pub(crate) async fn judge<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Judged> {
+    pub(crate) async fn judge<H: Host>(&self, host: &H, question: &Question<'_>) -> Result<Evaluation> {
         let work = async {
             let endpoints = self.endpoints(host).await?;
             let body = question::one(question, self.settings.has_opaque_ids)?;
@@ -109,11 +109,11 @@ impl Pdp {
     }
 
     /// Like `evaluate_all`, but includes the reason when an unsupported obligation causes a denial.
-    pub(crate) async fn judge_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Judged>> {
+    pub(crate) async fn judge_all<H: Host>(&self, host: &H, questions: &[Question<'_>]) -> Result<Vec<Evaluation>> {
         let mut decisions = Vec::with_capacity(questions.len());
         for batch in questions.chunks(MAX_BATCH) {
             match with_timeout(host, self.ask_all(host, batch)).await? {
-                Some(answers) => decisions.extend(answers),
+                Some(responses) => decisions.extend(responses),
                 None => {
                     for question in batch {
                         decisions.push(self.judge(host, question).await?);
@@ -125,7 +125,7 @@ impl Pdp {
     }
 
     /// Evaluates one batch. Returns `None` if its requests must be sent individually.
-    async fn ask_all<H: Host>(&self, host: &H, batch: &[Question<'_>]) -> Result<Option<Vec<Judged>>> {
+    async fn ask_all<H: Host>(&self, host: &H, batch: &[Question<'_>]) -> Result<Option<Vec<Evaluation>>> {
         let ([first, _, ..], Some(target)) = (batch, self.endpoints(host).await?.many) else { return Ok(None) };
         if question::is_ambiguous(batch) {
             return Ok(None);

@@ -134,10 +134,7 @@ fn check(settings: Settings) -> Result<Settings> {
         return Err(missing("SECRETS_API_REQUIRE_AUTH", "INBOUND_AUTH_MODE has no effect without it"));
     }
     if settings.inbound == InboundAuth::Dpop && settings.public_url.is_none() {
-        return Err(missing(
-            "SECRETS_PUBLIC_URL",
-            "INBOUND_AUTH_MODE=dpop needs it, to check the URL in DPoP proofs",
-        ));
+        return Err(missing("SECRETS_PUBLIC_URL", "INBOUND_AUTH_MODE=dpop needs it, to check the URL in DPoP proofs"));
     }
     if certificate_header.is_some() && trusted_proxies.is_empty() {
         return Err(missing("TRUSTED_PROXY_CIDRS", "FORWARDED_CLIENT_CERT_HEADER is accepted only from these proxies"));
@@ -149,10 +146,7 @@ fn check(settings: Settings) -> Result<Settings> {
         return Err(invalid("YAML_VAULT_PATH", "yaml:// works only if ENVIRONMENT is dev or test"));
     }
     if !settings.more_issuers.is_empty() && jwks_url.is_some() {
-        return Err(invalid(
-            "AUTH_JWKS_URL",
-            "with several issuers, keys are found by discovery: remove it",
-        ));
+        return Err(invalid("AUTH_JWKS_URL", "with several issuers, keys are found by discovery: remove it"));
     }
     if settings.keys_ttl < KEYS_MAX_AGE {
         return Err(invalid("AUTH_JWKS_TTL_S", "it must be at least 60 s"));
@@ -224,7 +218,11 @@ fn header_name(text: &str) -> Result<String> {
 
 fn proxies(text: &str) -> Result<Network> {
     let network = Network::parse(text)?;
-    if network.is_everything() { Err(invalid_value("a range of all addresses would trust every peer")) } else { Ok(network) }
+    if network.is_everything() {
+        Err(invalid_value("a range of all addresses would trust every peer"))
+    } else {
+        Ok(network)
+    }
 }
 
 /// Parses a CORS origin, which must be HTTPS or loopback HTTP.

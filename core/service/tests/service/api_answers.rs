@@ -10,7 +10,7 @@ use baokit_service::Result;
 use baokit_service::providers::{BoxFuture, Found, Strategy};
 use serde_json::{Value, json};
 use support::provider::{FakeProvider, providers};
-use support::{APP, TestRequest, Upstream, Service};
+use support::{APP, Service, TestRequest, Upstream};
 
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 
@@ -80,8 +80,9 @@ fn fragment_limits_read_and_write_to_one_key() {
 #[test]
 fn patch_merges_into_existing_secret() {
     let service = Service::open();
-    let patch =
-        |uri: &str, value: Value| service.send(&TestRequest::post("/api/secrets/patch", json!({"uri": uri, "value": value})));
+    let patch = |uri: &str, value: Value| {
+        service.send(&TestRequest::post("/api/secrets/patch", json!({"uri": uri, "value": value})))
+    };
     assert_eq!(patch(APP, json!({"token": 1})).error(), (404, "SECRET_NOT_FOUND"), "a patch never creates a secret");
     service.put("app", json!({"token": "one", "old": 1, "database": {"user": "app", "port": 1}}));
     let changed = patch(APP, json!({"old": null, "database": {"port": 2}})).ok();
@@ -106,7 +107,8 @@ fn read_enforces_min_version() {
     let read = |version: &str| service.send(&TestRequest::value(APP).query("minVersion", version));
     assert_eq!(read("1").ok()["version"], json!(1));
     assert_eq!(read("2").error(), (503, "STALE_READ"));
-    let strong = |version: &str| service.send(&TestRequest::value(APP).query("strong", "true").query("minVersion", version));
+    let strong =
+        |version: &str| service.send(&TestRequest::value(APP).query("strong", "true").query("minVersion", version));
     assert_eq!(strong("1").ok()["version"], json!(1));
     assert_eq!(strong("2").error(), (503, "STALE_READ"));
     let pinned = service.send(&TestRequest::value(APP).query("version", "1").query("minVersion", "2"));
@@ -172,7 +174,8 @@ fn duplicate_version_or_mount_is_rejected() {
     for version in ["0", "-1", "1.5", "one", "01", "18446744073709551616"] {
         assert_eq!(service.send(&TestRequest::value(APP).query("version", version)).error(), (400, "INVALID_VERSION"));
     }
-    let reqs = [TestRequest::value(APP), versions(APP), detail(APP), TestRequest::delete("/api/secrets").query("uri", APP)];
+    let reqs =
+        [TestRequest::value(APP), versions(APP), detail(APP), TestRequest::delete("/api/secrets").query("uri", APP)];
     let below = TestRequest::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/");
     for req in reqs.into_iter().chain([below, TestRequest::get("/api/secrets/keys").query("uri", APP)]) {
         let twice = service.send(&req.clone().query("mount", "secret"));
@@ -180,7 +183,10 @@ fn duplicate_version_or_mount_is_rejected() {
         assert_eq!(service.send(&req.query("mount", "other")).error(), (400, "AMBIGUOUS_MOUNT"));
     }
     assert_eq!(service.requests_to(Upstream::Bao).len(), 0);
-    assert_eq!(service.send(&TestRequest::value(&format!("{APP}/"))).error(), (400, "PROVIDER_TRAILING_SLASH_MISMATCH"));
+    assert_eq!(
+        service.send(&TestRequest::value(&format!("{APP}/"))).error(),
+        (400, "PROVIDER_TRAILING_SLASH_MISMATCH")
+    );
     assert_eq!(service.send(&TestRequest::value("openbao+kv2://secret/*")).error(), (400, "INVALID_WILDCARD"));
     assert_eq!(service.send(&TestRequest::get("/api/secrets/value")).error(), (400, "INVALID_REQUEST"));
 }
@@ -248,10 +254,7 @@ fn destroy_requires_its_own_scope() {
     let token = service.token(json!({"scope": "secrets.delete"}));
     let delete = TestRequest::delete("/api/secrets").query("uri", APP).bearer(&token);
     let refused = service.send(&delete.clone().query("destroy", "true"));
-    assert_eq!(
-        (refused.error(), &refused.body["error"]),
-        ((403, "SECRET_AUTHZ_FAILED"), &json!("insufficient_scope"))
-    );
+    assert_eq!((refused.error(), &refused.body["error"]), ((403, "SECRET_AUTHZ_FAILED"), &json!("insufficient_scope")));
     assert!(refused.body["message"].as_str().unwrap().contains("secrets.destroy"));
     assert_eq!(service.send(&delete).status, 200);
     assert_eq!(service.bao("GET", "secret/metadata/app", &Value::Null).0, 200, "the secret still exists");
@@ -299,7 +302,11 @@ fn creator_is_recorded_by_first_write_rotation_or_copy_only() {
 fn first_write_preserves_existing_metadata() {
     let service = Service::new(&[]);
     let firsts = |uri: &str| {
-        [TestRequest::write(uri, json!({"x": 1})), rotate(uri, json!({"x": 1})), transfer("/api/secrets/copy", APP, uri, false)]
+        [
+            TestRequest::write(uri, json!({"x": 1})),
+            rotate(uri, json!({"x": 1})),
+            transfer("/api/secrets/copy", APP, uri, false),
+        ]
     };
     service.put("app", json!({"x": 1}));
     for number in 0..3 {
@@ -324,8 +331,8 @@ fn concurrent_first_writes_set_one_owner() {
     let reqs: Vec<_> = (0..20)
         .map(|n| TestRequest::write(APP, json!({"x": n})).bearer(&service.token(json!({"sub": format!("user-{n}")}))))
         .collect();
-    let made: Vec<_> = service.send_all(&reqs).into_iter().filter(|answer| answer.status == 200).collect();
-    assert!(made.iter().any(|answer| answer.body["old_version"].is_null()));
+    let made: Vec<_> = service.send_all(&reqs).into_iter().filter(|response| response.status == 200).collect();
+    assert!(made.iter().any(|response| response.body["old_version"].is_null()));
     let stamp = custom(&service, "app");
     assert_eq!(stamp["created_by"], stamp["owner"]);
     assert!(stamp["created_by"].as_str().unwrap().starts_with("user-"));
@@ -421,7 +428,10 @@ fn unsupported_provider_operations_return_501() {
         read,
         json!({"uri": yaml, "value": {"reference": yaml, "version": null, "token": "canary-value"}, "version": null})
     );
-    assert_eq!(service.send(&TestRequest::get("/api/secrets").query("uri", APP)).error(), (501, "OPERATION_NOT_SUPPORTED"));
+    assert_eq!(
+        service.send(&TestRequest::get("/api/secrets").query("uri", APP)).error(),
+        (501, "OPERATION_NOT_SUPPORTED")
+    );
     let azure = "azure://secret/app";
     let operations = [
         TestRequest::write(azure, json!({"a": 1})),
@@ -512,10 +522,18 @@ fn custom_provider_uris_follow_common_uri_rules() {
     assert_eq!(service.send(&mount.clone().query("mount", "secret")).error(), (400, "DOUBLE_MOUNT_SOURCE"));
     assert_eq!(service.send(&mount.query("mount", "other")).error(), (400, "AMBIGUOUS_MOUNT"));
     let pinned = TestRequest::delete("/api/secrets").query("uri", "azure://secret/a?version=1");
-    assert_eq!(service.send(&pinned).error(), (400, "VERSION_NOT_ALLOWED"), "must not delete the latest version instead");
+    assert_eq!(
+        service.send(&pinned).error(),
+        (400, "VERSION_NOT_ALLOWED"),
+        "must not delete the latest version instead"
+    );
     for part in ["azure://secret/a#key", "yaml://secret/a#key"] {
         let delete = TestRequest::delete("/api/secrets").query("uri", part);
-        assert_eq!(service.send(&delete).error(), (400, "FRAGMENT_NOT_ALLOWED"), "must not delete the whole secret: {part}");
+        assert_eq!(
+            service.send(&delete).error(),
+            (400, "FRAGMENT_NOT_ALLOWED"),
+            "must not delete the whole secret: {part}"
+        );
     }
     // Versions belong to the whole secret, so the fragment is dropped before authorization.
     let (enforcer, who) = (service.api.enforcer(), baokit_service::Who::known(baokit_service::Caller::anonymous()));

@@ -117,9 +117,9 @@ impl Engines {
         let mut caller = support::caller();
         caller.scopes.insert(scope.to_owned());
         request.caller = Some(caller);
-        let answer = self.world.run(self.api.handle(request));
-        let Body::Bytes(bytes) = answer.body else { panic!("a stream") };
-        (answer.status, serde_json::from_slice(&bytes).unwrap())
+        let response = self.world.run(self.api.handle(request));
+        let Body::Bytes(bytes) = response.body else { panic!("a stream") };
+        (response.status, serde_json::from_slice(&bytes).unwrap())
     }
 
     /// Creates or renews a lease, and returns `lease_duration` and `renewable`.
@@ -197,8 +197,8 @@ fn lost_response_is_retried_except_for_certificate_issuance() {
         ("lease/renew", "secrets.lease", lease.clone()),
         ("lease/revoke", "secrets.lease", lease),
     ] {
-        let (status, answer) = engines.send(&format!("/api/secrets/{operation}"), body, scope);
-        assert_eq!(status, 200, "{operation}: {answer}");
+        let (status, response) = engines.send(&format!("/api/secrets/{operation}"), body, scope);
+        assert_eq!(status, 200, "{operation}: {response}");
     }
     let issue = json!({"uri": "openbao+pki://team/pki/web", "common_name": "a.example"});
     assert_eq!(engines.send("/api/secrets/issue", issue, "secrets.issue").1["code"], "INDETERMINATE");
@@ -237,7 +237,7 @@ fn no_user_is_created_if_token_lifetime_is_unknown() {
     let cases: [(fn() -> Reply, _); 3] = [
         (|| token("service", 7200, 9), "token_num_uses"),
         (|| token("service", 7200, -1), "token_num_uses"),
-        (support::scenario::no_right, "PERMISSION_DENIED"),
+        (support::scenario::permission_denied, "PERMISSION_DENIED"),
     ];
     for (lookup, cause) in cases {
         let engines = Engines::with_token(move |_| lookup());
@@ -290,8 +290,8 @@ fn role_aliases_that_could_bypass_policy_are_rejected() {
         ("encrypt", "openbao+transit://transit/keys/rotate", json!({"plaintext": "aGk="})),
     ] {
         body["uri"] = json!(uri);
-        let (_, answer) = engines.send(&format!("/api/secrets/{path}"), body, &format!("secrets.{path}"));
-        assert_eq!(answer["code"], "TENANT_MOUNT_MISMATCH", "{uri}");
+        let (_, response) = engines.send(&format!("/api/secrets/{path}"), body, &format!("secrets.{path}"));
+        assert_eq!(response["code"], "TENANT_MOUNT_MISMATCH", "{uri}");
     }
     assert_eq!(engines.requests.borrow().len(), 0, "no request was sent");
 }
@@ -299,8 +299,9 @@ fn role_aliases_that_could_bypass_policy_are_rejected() {
 #[test]
 fn check_verifies_engine_of_each_mount() {
     let engines = Engines::new();
-    let answers = engines.world.run(engines.api.enforcer().check());
-    let mounts = answers.iter().filter_map(|(name, answer)| Some((name.split_once(", mount ")?.1, answer.is_ok())));
+    let responses = engines.world.run(engines.api.enforcer().check());
+    let mounts =
+        responses.iter().filter_map(|(name, response)| Some((name.split_once(", mount ")?.1, response.is_ok())));
     let expected = [
         ("secret", true),
         ("openbao+database:database", true),
@@ -314,8 +315,8 @@ fn check_verifies_engine_of_each_mount() {
 #[test]
 fn openapi_secret_pattern_covers_only_kv2_mounts() {
     let engines = Engines::new();
-    let answer = engines.world.run(engines.api.handle(TestRequest::get("/openapi.json").request()));
-    let Body::Bytes(bytes) = answer.body else { panic!("a stream") };
+    let response = engines.world.run(engines.api.handle(TestRequest::get("/openapi.json").request()));
+    let Body::Bytes(bytes) = response.body else { panic!("a stream") };
     let document: Value = serde_json::from_slice(&bytes).unwrap();
     let pattern = document["components"]["schemas"]["Secret"]["pattern"].as_str().unwrap();
     assert!(pattern.starts_with(r"^(openbao\+kv2://secret)("), "{pattern}");

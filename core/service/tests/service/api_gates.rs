@@ -10,7 +10,7 @@ use baokit_service::audit::{Event, Sink, SinkFailed};
 use serde_json::{Value, json};
 use support::keys::{Key, hash};
 use support::provider::{FakeProvider, providers};
-use support::{APP, TestResponse, TestRequest, OPEN, PUBLIC, Upstream, SCOPES, Service, is_metadata_read};
+use support::{APP, OPEN, PUBLIC, SCOPES, Service, TestRequest, TestResponse, Upstream, is_metadata_read};
 
 /// Builds a URI with the scheme that the endpoint serves.
 fn uri(path: &str, method: &str, rest: &str) -> String {
@@ -117,13 +117,13 @@ impl Endpoint {
         (self.method.as_str(), self.path.as_str()) == ("GET", "/api/secrets")
     }
 
-    /// Asserts that `answer` is the given error. For a bulk request, checks the result of its only operation.
+    /// Asserts that `response` is the given error. For a bulk request, checks the result of its only operation.
     #[track_caller]
-    pub fn expect(&self, answer: &TestResponse, status: u16, code: &str, error: &str) {
-        let about = format!("{} {}: {}", self.method, self.path, answer.body);
+    pub fn expect(&self, response: &TestResponse, status: u16, code: &str, error: &str) {
+        let about = format!("{} {}: {}", self.method, self.path, response.body);
         if self.path.ends_with("/bulk") && status != 401 {
-            let result = &answer.body["results"][0];
-            assert_eq!(answer.status, 200, "{about}");
+            let result = &response.body["results"][0];
+            assert_eq!(response.status, 200, "{about}");
             assert_eq!(
                 (result["status"].as_u64(), result["code"].as_str()),
                 (Some(status.into()), Some(code)),
@@ -131,9 +131,9 @@ impl Endpoint {
             );
             return;
         }
-        assert_eq!((answer.error(), answer.body["error"].as_str()), ((status, code), Some(error)), "{about}");
+        assert_eq!((response.error(), response.body["error"].as_str()), ((status, code), Some(error)), "{about}");
         assert_eq!(
-            answer.header("www-authenticate").is_some(),
+            response.header("www-authenticate").is_some(),
             status == 401 || error == "insufficient_scope",
             "{about}"
         );
@@ -173,8 +173,8 @@ impl Fixture {
 fn every_endpoint_accepts_valid_request() {
     for endpoint in endpoints() {
         let fixture = Fixture::new(&[]);
-        let answer = fixture.service.alice(&endpoint.request());
-        assert_eq!(answer.status, 200, "{} {}: {}", endpoint.method, endpoint.path, answer.body);
+        let response = fixture.service.alice(&endpoint.request());
+        assert_eq!(response.status, 200, "{} {}: {}", endpoint.method, endpoint.path, response.body);
         let touched = fixture.service.requests_to(Upstream::Bao).len() + fixture.provider.reads();
         assert_eq!(touched > 0, endpoint.has_uri(), "{} {}", endpoint.method, endpoint.path);
     }
@@ -192,7 +192,10 @@ fn invalid_uri_and_foreign_mount_are_rejected_before_authentication() {
             endpoint.expect(&sent(endpoint.about("sys/app")), 400, "TENANT_MOUNT_MISMATCH", "policy");
         }
         fixture.assert_untouched(0, endpoint);
-        assert_eq!(fixture.service.requests_to(Upstream::Issuer).len() + fixture.service.requests_to(Upstream::Pdp).len(), 0);
+        assert_eq!(
+            fixture.service.requests_to(Upstream::Issuer).len() + fixture.service.requests_to(Upstream::Pdp).len(),
+            0
+        );
         assert_eq!(fixture.service.metric("tenant_mount_violation_total"), 4.0);
     }
 }
@@ -228,13 +231,18 @@ fn wrong_audience_or_missing_scope_is_rejected() {
         let fixture = Fixture::new(&[]);
         let service = &fixture.service;
         let elsewhere = service.token(json!({"aud": ["billing"]}));
-        endpoint.expect(&service.send(&endpoint.request().bearer(&elsewhere)), 403, "SECRET_AUTHZ_FAILED", "invalid_audience");
+        endpoint.expect(
+            &service.send(&endpoint.request().bearer(&elsewhere)),
+            403,
+            "SECRET_AUTHZ_FAILED",
+            "invalid_audience",
+        );
         for missing in &endpoint.scopes {
             let scope = SCOPES.split(' ').filter(|scope| scope != missing).collect::<Vec<_>>().join(" ");
             let token = service.token(json!({"scope": scope}));
-            let answer = service.send(&endpoint.request().bearer(&token));
-            endpoint.expect(&answer, 403, "SECRET_AUTHZ_FAILED", "insufficient_scope");
-            assert!(answer.body.to_string().contains(missing), "{}", answer.body);
+            let response = service.send(&endpoint.request().bearer(&token));
+            endpoint.expect(&response, 403, "SECRET_AUTHZ_FAILED", "insufficient_scope");
+            assert!(response.body.to_string().contains(missing), "{}", response.body);
         }
         // A move may read the metadata for the PDP before its second scope is checked.
         fixture.assert_untouched(if endpoint.scopes.len() > 1 { 1 } else { 0 }, &endpoint);
@@ -258,10 +266,21 @@ fn replayed_or_mismatched_proof_is_rejected() {
             "ath": hash(token.as_bytes()),
         });
         let old = key.sign(&json!({"typ": "dpop+jwt", "alg": key.alg(), "jwk": key.jwk()}), &claims);
-        endpoint.expect(&service.send(&req.clone().dpop(&token, &old)), 401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof");
+        endpoint.expect(
+            &service.send(&req.clone().dpop(&token, &old)),
+            401,
+            "DPOP_PROOF_REPLAYED",
+            "invalid_dpop_proof",
+        );
         fixture.assert_untouched(0, &endpoint);
         let proof = service.proof(&key, &req, &token, "p1");
-        assert_eq!(service.send(&req.clone().dpop(&token, &proof)).status, 200, "{} {}", endpoint.method, endpoint.path);
+        assert_eq!(
+            service.send(&req.clone().dpop(&token, &proof)).status,
+            200,
+            "{} {}",
+            endpoint.method,
+            endpoint.path
+        );
         let reads = fixture.provider.reads();
         service.forget();
         endpoint.expect(&service.send(&req.dpop(&token, &proof)), 401, "DPOP_PROOF_REPLAYED", "invalid_dpop_proof");
@@ -337,9 +356,9 @@ fn issuer_outage_without_cached_keys_rejects_all_requests() {
     for endpoint in endpoints() {
         let fixture = Fixture::new(&[]);
         fixture.service.down(Upstream::Issuer);
-        let answer = fixture.service.alice(&endpoint.request());
-        assert_eq!(answer.error(), (503, "KEYS_UNREACHABLE"), "{} {}", endpoint.method, endpoint.path);
-        assert!(answer.header("retry-after").is_some_and(|time| time.parse::<u64>().unwrap() > 0));
+        let response = fixture.service.alice(&endpoint.request());
+        assert_eq!(response.error(), (503, "KEYS_UNREACHABLE"), "{} {}", endpoint.method, endpoint.path);
+        assert!(response.header("retry-after").is_some_and(|time| time.parse::<u64>().unwrap() > 0));
         fixture.assert_untouched(0, &endpoint);
     }
 }
@@ -357,8 +376,8 @@ fn valid_tokens_work_through_45_minute_issuer_outage() {
         // A token that the service hasn't seen before.
         service.alice(&TestRequest::value(APP)).ok();
     }
-    let answer = service.send(&TestRequest::get("/api/secrets/events").bearer(&token));
-    assert!(answer.events.unwrap().lasts() >= Some(std::time::Duration::from_secs(30)), "streams keep working too");
+    let response = service.send(&TestRequest::get("/api/secrets/events").bearer(&token));
+    assert!(response.events.unwrap().lasts() >= Some(std::time::Duration::from_secs(30)), "streams keep working too");
 }
 
 #[test]
@@ -400,9 +419,9 @@ fn first_failing_check_determines_error() {
     };
     let faulty = json!({"exp": service.wall() - 60, "aud": "billing", "scope": "secrets.write"});
     let expect = |uri: &str, token: &str, proof: &str, rejection: (u16, &str, &str)| {
-        let answer = service.send(&TestRequest::value(uri).dpop(token, proof));
-        let text = |name: &str| answer.body[name].as_str().unwrap();
-        assert_eq!((answer.status, text("code"), text("error")), rejection);
+        let response = service.send(&TestRequest::value(uri).dpop(token, proof));
+        let text = |name: &str| response.body[name].as_str().unwrap();
+        assert_eq!((response.status, text("code"), text("error")), rejection);
     };
     let expired = token(faulty);
     let moved = service.proof(&other, &good, &expired, "p");

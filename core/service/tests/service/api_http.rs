@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use support::keys::Key;
 use support::scenario::{World, json as reply, retry_after};
 use support::schema::{check, resolve};
-use support::{APP, TestRequest, OPEN, Upstream, Service};
+use support::{APP, OPEN, Service, TestRequest, Upstream};
 
 fn bulk(operations: Value, on: bool) -> TestRequest {
     TestRequest::post("/api/secrets/bulk", json!({"operations": operations, "continueOnError": on}))
@@ -30,9 +30,9 @@ fn unknown_path_or_method_returns_404_or_405() {
         assert_eq!(service.send(&TestRequest::get(path)).error(), (404, "ROUTE_NOT_FOUND"), "{path}");
     }
     let allow = |path: &str, method| service.send(&TestRequest::get(path).method(method));
-    let answer = allow("/api/secrets", "PATCH");
+    let response = allow("/api/secrets", "PATCH");
     assert_eq!(
-        (answer.error(), answer.header("allow")),
+        (response.error(), response.header("allow")),
         ((405, "METHOD_NOT_ALLOWED"), Some("GET, HEAD, POST, DELETE"))
     );
     assert_eq!(allow("/api/secrets/rotate", "GET").header("allow"), Some("POST"));
@@ -50,13 +50,15 @@ fn cors_allows_only_configured_origins() {
         let req = req.header("access-control-request-method", "GET");
         service.world.run(service.api.handle(req.request()))
     };
-    let value = |answer: &baokit_service::api::Response, name: &str| {
-        answer.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| value.clone())
+    let value = |response: &baokit_service::api::Response, name: &str| {
+        response.headers.iter().find(|(there, _)| *there == name).map(|(_, value)| value.clone())
     };
     for origin in ["https://app.example", "http://localhost:3000"] {
-        let answer = preflight(&service, origin);
-        assert_eq!((answer.status, value(&answer, "access-control-allow-origin").as_deref()), (204, Some(origin)));
-        assert!(value(&answer, "access-control-allow-headers").unwrap().contains("authorization, content-type, dpop"));
+        let response = preflight(&service, origin);
+        assert_eq!((response.status, value(&response, "access-control-allow-origin").as_deref()), (204, Some(origin)));
+        assert!(
+            value(&response, "access-control-allow-headers").unwrap().contains("authorization, content-type, dpop")
+        );
         // Error responses carry CORS headers too.
         let refused = service.send(&TestRequest::value(APP).header("origin", origin));
         assert_eq!((refused.status, refused.header("access-control-allow-origin")), (401, Some(origin)));
@@ -67,8 +69,12 @@ fn cors_allows_only_configured_origins() {
         assert_eq!(value(&preflight(&service, other), "access-control-allow-origin"), None, "{other}");
     }
     let closed = Service::new(&[]);
-    let answer = preflight(&closed, "https://app.example");
-    assert_eq!((answer.status, value(&answer, "access-control-allow-origin")), (405, None), "no origin is allowed by default");
+    let response = preflight(&closed, "https://app.example");
+    assert_eq!(
+        (response.status, value(&response, "access-control-allow-origin")),
+        (405, None),
+        "no origin is allowed by default"
+    );
     for wrong in ["*", "app.example", "http://app.example", "https://app.example/", "https://app.example/page"] {
         let lookup = |key: &str| (key == "SECRETS_ALLOWED_ORIGINS").then(|| wrong.to_owned());
         let error = baokit_service::Settings::from_lookup(lookup).unwrap_err();
@@ -86,7 +92,11 @@ fn head_request_passes_same_checks_as_get() {
     let key = Key::ed(7);
     let token = service.token(json!({"cnf": {"jkt": key.thumbprint()}}));
     let proof = service.proof(&key, &TestRequest::value(APP), &token, "p");
-    assert_eq!(service.send(&head.clone().dpop(&token, &proof)).error(), (401, "DPOP_PROOF_INVALID"), "the proof is for GET");
+    assert_eq!(
+        service.send(&head.clone().dpop(&token, &proof)).error(),
+        (401, "DPOP_PROOF_INVALID"),
+        "the proof is for GET"
+    );
     let proof = service.proof(&key, &head, &token, "p");
     assert_eq!(service.send(&head.dpop(&token, &proof)).status, 200);
 }
@@ -124,8 +134,8 @@ fn body_type_shape_and_size_are_validated() {
         "{\"uri\":{\"canary-value\":1},\"value\":1}",
         "{\"uri\":\"a\",\"value\":\"canary-value\"}}",
     ] {
-        let answer = service.send(&TestRequest { body: body.to_owned(), ..post.clone() });
-        assert_eq!(answer.error(), (400, "INVALID_REQUEST"), "{body}");
+        let response = service.send(&TestRequest { body: body.to_owned(), ..post.clone() });
+        assert_eq!(response.error(), (400, "INVALID_REQUEST"), "{body}");
     }
     let longest = |length: usize| TestRequest { body: " ".repeat(length), ..post.clone() };
     assert_eq!(service.send(&longest(Request::MAX_BODY)).error(), (400, "INVALID_REQUEST"));
@@ -142,11 +152,14 @@ fn status_401_has_challenge_and_503_has_retry_after() {
     let dpop = "DPoP realm=\"secrets\", algs=\"ES256 ES384 EdDSA RS256 PS256\", Bearer realm=\"secrets\"";
     assert_eq!(challenge(&TestRequest::value(APP)), dpop);
     let expired = service.token(json!({"exp": service.wall() - 60}));
-    assert!(challenge(&TestRequest::value(APP).bearer(&expired)).contains("Bearer realm=\"secrets\", error=\"invalid_token\""));
+    assert!(
+        challenge(&TestRequest::value(APP).bearer(&expired))
+            .contains("Bearer realm=\"secrets\", error=\"invalid_token\"")
+    );
     let plain = Service::new(&[("SECRETS_PUBLIC_URL", "")]);
-    let answer = plain.send(&TestRequest::value(APP));
+    let response = plain.send(&TestRequest::value(APP));
     assert_eq!(
-        answer.header("www-authenticate"),
+        response.header("www-authenticate"),
         Some("Bearer realm=\"secrets\""),
         "DPoP isn't offered without a public URL"
     );
@@ -160,12 +173,14 @@ fn status_401_has_challenge_and_503_has_retry_after() {
     open.put("app", json!({"token": "canary-value"}));
     let key = Key::ed(7);
     let token = open.token(json!({"cnf": {"jkt": key.thumbprint()}}));
-    let answers: Vec<_> = ["a", "b", "c"]
-        .map(|jti| open.send(&TestRequest::value(APP).dpop(&token, &open.proof(&key, &TestRequest::value(APP), &token, jti))))
+    let responses: Vec<_> = ["a", "b", "c"]
+        .map(|jti| {
+            open.send(&TestRequest::value(APP).dpop(&token, &open.proof(&key, &TestRequest::value(APP), &token, jti)))
+        })
         .into();
-    assert_eq!(answers.iter().map(|answer| answer.status).collect::<Vec<_>>(), [200, 200, 503]);
-    let time: u64 = answers[2].header("retry-after").unwrap().parse().unwrap();
-    assert!((1..=61).contains(&time) && answers[2].error().1 == "REPLAY_STORE_FULL");
+    assert_eq!(responses.iter().map(|response| response.status).collect::<Vec<_>>(), [200, 200, 503]);
+    let time: u64 = responses[2].header("retry-after").unwrap().parse().unwrap();
+    assert!((1..=61).contains(&time) && responses[2].error().1 == "REPLAY_STORE_FULL");
 }
 
 #[test]
@@ -173,10 +188,10 @@ fn openbao_rate_limit_is_forwarded() {
     let world = World::new(|_| retry_after(reply(429, r#"{"errors":["rate limit quota exceeded"]}"#), "60"));
     let api = SecretsApi::new(Arc::new(support::enforcer(&world, support::client(), OPEN)));
     let req = TestRequest::value(APP);
-    let answer = world.run(api.handle(req.request()));
-    assert_eq!(answer.status, 429);
+    let response = world.run(api.handle(req.request()));
+    assert_eq!(response.status, 429);
     // OpenBao rounds down, so one second is added.
-    assert!(answer.headers.contains(&("retry-after", "61".to_owned())), "{:?}", answer.headers);
+    assert!(response.headers.contains(&("retry-after", "61".to_owned())), "{:?}", response.headers);
 }
 
 #[test]
@@ -256,7 +271,11 @@ fn bulk_request_authenticates_once_and_authorizes_each_operation() {
     assert_eq!(statuses(&service.send(&req).ok()), [denied, (200, None), denied, (200, None), denied]);
     let asked: Vec<_> = service.state.borrow().questions.iter().map(|q| q["action"]["name"].clone()).collect();
     assert_eq!(asked, ["write", "delete"], "each operation is evaluated separately");
-    assert_eq!(service.send(&req).error(), (401, "DPOP_PROOF_REPLAYED"), "an authentication error fails the whole request");
+    assert_eq!(
+        service.send(&req).error(),
+        (401, "DPOP_PROOF_REPLAYED"),
+        "an authentication error fails the whole request"
+    );
     let fresh = req.clone().dpop(&token, &service.proof(&key, &req, &token, "q"));
     assert_eq!(service.send(&fresh).error(), (401, "TOKEN_REPLAYED"));
     assert_eq!(service.send(&bulk(json!([{"op": "delete", "uri": APP}]), true)).error(), (401, "TOKEN_MISSING"));
@@ -266,9 +285,9 @@ fn bulk_request_authenticates_once_and_authorizes_each_operation() {
 fn events_stream_live_and_resume_from_last_event_id() {
     let service = Service::new(&[]);
     let events = || TestRequest::get("/api/secrets/events");
-    let answer = service.alice(&events());
-    assert_eq!((answer.status, answer.header("content-type")), (200, Some("text/event-stream")));
-    let mut subscription = answer.events.unwrap();
+    let response = service.alice(&events());
+    assert_eq!((response.status, response.header("content-type")), (200, Some("text/event-stream")));
+    let mut subscription = response.events.unwrap();
     assert!(subscription.try_next().is_none(), "past events are not delivered");
     service.alice(&TestRequest::write(APP, json!({"token": "canary-value"})));
     service.send(&TestRequest::value(APP));
@@ -459,8 +478,8 @@ fn response_hides_failure_details_that_host_receives() {
     let told = service.send(&req);
     let advice = baokit_core::Code::ServerUnreachable.advice();
     assert_eq!(told.body["message"], format!("SERVER_UNREACHABLE: {advice}"));
-    let answer = service.world.run(service.api.handle(req.request()));
-    assert!(answer.failure.unwrap().to_string().contains("127.0.0.1"));
+    let response = service.world.run(service.api.handle(req.request()));
+    assert!(response.failure.unwrap().to_string().contains("127.0.0.1"));
     assert_eq!((told.body["failed"].as_str(), told.header("retry-after")), (Some("backend"), Some("1")));
     let ready = service.send(&TestRequest::get("/readyz"));
     assert_eq!((ready.status, ready.header("retry-after")), (503, Some("1")));

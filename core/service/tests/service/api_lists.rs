@@ -7,7 +7,7 @@ use std::sync::Arc;
 use baokit_service::SecretsApi;
 use serde_json::{Value, json};
 use support::scenario::{World, json as reply};
-use support::{TestRequest, OPEN, Upstream, Service};
+use support::{OPEN, Service, TestRequest, Upstream};
 
 const ROOT: &str = "openbao+kv2://secret/";
 
@@ -66,9 +66,9 @@ fn list_and_search_are_paginated() {
 fn all(service: &Service, page: impl Fn(&[Value]) -> TestRequest) -> Vec<Value> {
     let mut names = Vec::new();
     for _ in 0..20 {
-        let answer = service.send(&page(&names)).ok();
-        names.extend_from_slice(answer["items"].as_array().unwrap());
-        if answer["complete"] == true {
+        let response = service.send(&page(&names)).ok();
+        names.extend_from_slice(response["items"].as_array().unwrap());
+        if response["complete"] == true {
             return names;
         }
     }
@@ -163,8 +163,8 @@ fn uri_parameter_accepts_encoded_and_unencoded_forms() {
         ("openbao%2Bkv2%3A%2F%2Fsecret%2Fa+b", "a%20b"),
         ("openbao+kv2://secret/k%C3%A4se%23token", "k%C3%A4se"),
     ] {
-        let answer = service.send(&TestRequest::get("/api/secrets/value").raw(&format!("uri={typed}"))).ok();
-        let uri = answer["uri"].as_str().unwrap().trim_end_matches("#token");
+        let response = service.send(&TestRequest::get("/api/secrets/value").raw(&format!("uri={typed}"))).ok();
+        let uri = response["uri"].as_str().unwrap().trim_end_matches("#token");
         assert_eq!(uri, format!("openbao+kv2://secret/{name}"), "{typed}");
     }
     let typo = service.send(&TestRequest::get("/api/secrets/value").raw("uri=openbao+kv2://secret/a%20"));

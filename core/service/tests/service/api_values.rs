@@ -8,7 +8,7 @@ use baokit_core::config::Credential;
 use baokit_core::http::Method;
 use baokit_service::SecretsApi;
 use serde_json::{Map, Value, json};
-use support::{APP, TestRequest, OPEN, Upstream, Service};
+use support::{APP, OPEN, Service, TestRequest, Upstream};
 
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 
@@ -24,7 +24,10 @@ fn removals(uri: &str, version: u64) -> Vec<(TestRequest, Value)> {
         (delete(uri), json!({"op": "delete", "uri": uri})),
         (delete(&pinned), json!({"op": "delete", "uri": pinned})),
         (delete(uri).query("destroy", "true"), json!({"op": "destroy-all", "uri": uri})),
-        (versions_request("/api/secrets/undelete", uri, &versions), json!({"op": "undelete", "uri": uri, "versions": versions})),
+        (
+            versions_request("/api/secrets/undelete", uri, &versions),
+            json!({"op": "undelete", "uri": uri, "versions": versions}),
+        ),
         (
             versions_request("/api/secrets/destroy-versions", uri, &versions),
             json!({"op": "destroy", "uri": uri, "versions": versions}),
@@ -41,7 +44,8 @@ fn no_op_change_is_reported_and_audited_as_unchanged() {
     let versions = || service.bao("GET", "secret/metadata/app", &Value::Null).1["data"]["versions"].clone();
     let before = versions();
     let expect_unchanged = |(req, operation): (TestRequest, Value)| {
-        for (req, is_bulk) in [(req, false), (TestRequest::post("/api/secrets/bulk", json!({"operations": [operation]})), true)]
+        for (req, is_bulk) in
+            [(req, false), (TestRequest::post("/api/secrets/bulk", json!({"operations": [operation]})), true)]
         {
             let body = service.send(&req).ok();
             let result = if is_bulk { &body["results"][0] } else { &body };
@@ -102,7 +106,11 @@ fn null_is_stored_only_with_allow_null() {
             assert!(refused.body["message"].as_str().unwrap().contains("operations[1]"), "{}", refused.body);
         }
     }
-    assert_eq!(service.send(&TestRequest::value(APP)).ok()["version"], 1, "no operation of the bulk request was executed");
+    assert_eq!(
+        service.send(&TestRequest::value(APP)).ok()["version"],
+        1,
+        "no operation of the bulk request was executed"
+    );
     for path in ["/api/secrets", "/api/secrets/rotate"] {
         let body = json!({"uri": TOKEN, "value": null, "allowNull": true});
         service.send(&TestRequest::post(path, body)).ok();
@@ -110,7 +118,11 @@ fn null_is_stored_only_with_allow_null() {
     }
     let patch = |body: Value| service.send(&TestRequest::post("/api/secrets/patch", body));
     patch(json!({"uri": APP, "value": {"token": null}})).ok();
-    assert_eq!(service.send(&TestRequest::value(APP)).ok()["value"], json!({"user": "app"}), "in a patch, null removes a key");
+    assert_eq!(
+        service.send(&TestRequest::value(APP)).ok()["value"],
+        json!({"user": "app"}),
+        "in a patch, null removes a key"
+    );
     let asked = json!({"uri": APP, "value": {"token": null}, "allowNull": true});
     assert_eq!(patch(asked).error(), (400, "INVALID_REQUEST"));
 }

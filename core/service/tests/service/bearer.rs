@@ -113,7 +113,11 @@ fn algorithm_must_match_key() {
         assert_rejected(&format!("{header}.{payload}.AAAA"), Code::TokenInvalid, "none");
     }
     // Algorithm confusion: an HMAC with the public key as its secret.
-    assert_rejected(&Key::ec(1).sign(&json!({"alg": "HS256", "kid": "rsa"}), &claims()), Code::TokenInvalid, "shared secret");
+    assert_rejected(
+        &Key::ec(1).sign(&json!({"alg": "HS256", "kid": "rsa"}), &claims()),
+        Code::TokenInvalid,
+        "shared secret",
+    );
     assert_rejected(&Key::ec(1).sign(&json!({"alg": "RS512", "kid": "rsa"}), &claims()), Code::TokenInvalid, "RS256");
     // The header names an algorithm that doesn't match the key.
     for (alg, kid) in [("RS256", "ec"), ("EdDSA", "ec"), ("ES256", "rsa"), ("ES256", "ed")] {
@@ -264,7 +268,8 @@ fn other_token_types_are_rejected() {
         ("typ", json!("Refresh")),
         ("typ", json!(1)),
     ] {
-        let (code, text) = rejection(world.bearer(&bearer, &typed(json!("JWT"), &with(claims(), json!({name: value})))));
+        let (code, text) =
+            rejection(world.bearer(&bearer, &typed(json!("JWT"), &with(claims(), json!({name: value})))));
         assert!(code == Code::TokenInvalid && text.contains(name), "{name}: {text}");
     }
     // Both access and ID tokens may have a login nonce. An ID token has its client as the audience, and no scope.
@@ -316,7 +321,10 @@ fn time_and_issuer_are_checked() {
         assert_claims_rejected(&with(json!({"iss": issuer})), "iss");
     }
     assert_claims_rejected(&without(claims(), "iss"), "the token's iss is not");
-    assert_claims_rejected(&with(json!({"iss": "https://issuer.example/"})), "iss (https://issuer.example/) is not exactly");
+    assert_claims_rejected(
+        &with(json!({"iss": "https://issuer.example/"})),
+        "iss (https://issuer.example/) is not exactly",
+    );
 
     let (world, bearer) = (issuer(), service());
     let token = Key::ec(1).token("ec", &with(json!({"nbf": START + 60, "iat": START + 60, "exp": START + 90})));

@@ -138,7 +138,11 @@ fn cached_keys_last_one_hour_during_issuer_outage() {
         assert!(world.bearer(&bearer, &token(1)).is_ok(), "after {second} s");
     }
     assert_eq!(world.elapsed(), Duration::from_secs(60 * 60 - 10), "no caller was delayed");
-    assert!(world.requested_urls().len() <= 2 + 125, "the issuer is queried every 30 s: {}", world.requested_urls().len());
+    assert!(
+        world.requested_urls().len() <= 2 + 125,
+        "the issuer is queried every 30 s: {}",
+        world.requested_urls().len()
+    );
     world.pass(9);
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.pass(1);
@@ -361,18 +365,18 @@ fn weak_and_oversized_rsa_keys_are_rejected() {
         // Only keys of an acceptable size reach signature verification.
         assert_eq!(text.contains("signature"), fits, "{bits}: {text}");
     }
-    let answer = |members: Value| {
+    let response = |members: Value| {
         let world = World::new([Key::rsa().jwk_with(with(json!({"kid": "r"}), members))]);
         world.bearer(&service(), &Key::rsa().token("r", &claims()))
     };
     for e in ["AQ", "Ag", "__________8", "", "////"] {
-        let (_, text) = rejection(answer(json!({"e": e})));
+        let (_, text) = rejection(response(json!({"e": e})));
         assert!(text.contains("the issuer's key with the token's kid"), "{e}: {text}");
     }
     // Some issuers add leading zero bytes, which are ignored.
     let n = base64ct::Base64UrlUnpadded::decode_vec(Key::rsa().jwk()["n"].as_str().unwrap()).unwrap();
-    assert!(answer(json!({"e": "AAEAAQ", "n": keys::encode(&[&[0], n.as_slice()].concat())})).is_ok());
-    let (_, text) = rejection(answer(json!({"n": ROCA_MODULUS})));
+    assert!(response(json!({"e": "AAEAAQ", "n": keys::encode(&[&[0], n.as_slice()].concat())})).is_ok());
+    let (_, text) = rejection(response(json!({"n": ROCA_MODULUS})));
     assert!(text.contains("CVE-2017-15361"), "{text}");
 }
 
@@ -436,7 +440,10 @@ fn discovery_rejects_wrong_issuer_and_unsafe_jwks_uri() {
         let world = World::new([jwk(1)]);
         world.state().document = json!({"issuer": issuer, "jwks_uri": format!("{issuer}/keys")});
         assert!(world.bearer(&bearer(), &token).is_ok());
-        assert_eq!(world.requested_urls(), [format!("{issuer}/.well-known/openid-configuration"), format!("{issuer}/keys")]);
+        assert_eq!(
+            world.requested_urls(),
+            [format!("{issuer}/.well-known/openid-configuration"), format!("{issuer}/keys")]
+        );
         // A local issuer can't point to a remote plain-HTTP key set without that setting.
         let (world, bearer) = (World::new([jwk(1)]), bearer());
         world.state().document = json!({"issuer": issuer, "jwks_uri": "http://elsewhere.example/keys"});

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use support::keys::Key;
 use support::provider::{FakeProvider, Fault, providers};
 use support::scenario::World;
-use support::{APP, TestRequest, OPEN, Upstream, Service, ThreadedHost};
+use support::{APP, OPEN, Service, TestRequest, ThreadedHost, Upstream};
 
 #[test]
 fn missing_and_denied_secrets_get_identical_responses() {
@@ -35,10 +35,7 @@ fn missing_and_denied_secrets_get_identical_responses() {
         let denied = service.alice(&operation(APP));
         let absent = service.alice(&operation("openbao+kv2://secret/no"));
         assert_eq!(denied.error(), (403, "SECRET_AUTHZ_FAILED"));
-        assert_eq!(
-            (denied.error(), &denied.body, &denied.headers),
-            (absent.error(), &absent.body, &absent.headers)
-        );
+        assert_eq!((denied.error(), &denied.body, &denied.headers), (absent.error(), &absent.body, &absent.headers));
     }
     // The metadata read for authorization is sent only to the PDP.
     service.bao("POST", "secret/metadata/app", &json!({"custom_metadata": {"owner": "canary-owner"}}));
@@ -124,15 +121,19 @@ fn file_allowlist_is_checked_before_authentication() {
     for pointer in
         ["file:primary:other", "file:certs:db-password", "file:key", "file:nowhere:key", "FILE:primary:DB-PASSWORD"]
     {
-        let answer = service.send(&TestRequest::value(pointer));
+        let response = service.send(&TestRequest::value(pointer));
         assert_eq!(
-            (answer.error(), &answer.body["error"]),
+            (response.error(), &response.body["error"]),
             ((403, "SECRET_AUTHZ_FAILED"), &json!("access_denied")),
             "{pointer}"
         );
         service.decide(|_| json!({"decision": false}));
         let denied = service.alice(&TestRequest::value("file:db-password"));
-        assert_eq!((&answer.body, &answer.headers), (&denied.body, &denied.headers), "must look like a policy denial");
+        assert_eq!(
+            (&response.body, &response.headers),
+            (&denied.body, &denied.headers),
+            "must look like a policy denial"
+        );
     }
     for pointer in
         ["file:..", "file:primary:..", "file:primary:../etc", "file:primary:.hidden", "file:a:b:c", "file:/etc/passwd"]
@@ -161,7 +162,11 @@ fn file_allowlist_is_checked_before_authentication() {
     assert_eq!(there.reads(), 2);
     assert_eq!(service.requests_to(Upstream::Bao).len(), 0);
     let none = Service::with(OPEN, |enforcer, _| enforcer.providers(providers(&["file"], &there)));
-    assert_eq!(none.send(&TestRequest::value("file:db-password")).error(), (403, "SECRET_AUTHZ_FAILED"), "none by default");
+    assert_eq!(
+        none.send(&TestRequest::value("file:db-password")).error(),
+        (403, "SECRET_AUTHZ_FAILED"),
+        "none by default"
+    );
     let bad = Settings::from_lookup(|key| (key == "FILE_ALLOWED_NAMES").then(|| "../etc".to_owned())).unwrap_err();
     assert!(bad.to_string().contains("FILE_ALLOWED_NAMES"), "{bad}");
 }
@@ -325,7 +330,7 @@ fn request_futures_are_send_on_threaded_host() {
     let req = TestRequest::get("/healthz");
     let mut work = Box::pin(is_send(api.handle(req.request())));
     let mut context = std::task::Context::from_waker(std::task::Waker::noop());
-    assert!(matches!(work.as_mut().poll(&mut context), std::task::Poll::Ready(answer) if answer.status == 200));
+    assert!(matches!(work.as_mut().poll(&mut context), std::task::Poll::Ready(response) if response.status == 200));
     let caller = Caller::anonymous();
     drop(is_send(api.enforcer().get_credentials(APP, &caller)));
 }

@@ -8,7 +8,7 @@ use baokit_service::policy::Decision;
 use baokit_service::purpose::Purpose;
 use baokit_service::{Code, Result, Who};
 use serde_json::json;
-use support::{APP, OPEN, Upstream, Service, caller};
+use support::{APP, OPEN, Service, Upstream, caller};
 
 const OTHER: &str = "openbao+kv2://secret/other#token";
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use baokit_core::{Client, Host};
 use serde_json::{Value, json};
-use support::{APP, TestRequest, OPEN, Upstream, Service, client_settings};
+use support::{APP, OPEN, Service, TestRequest, Upstream, client_settings};
 
 /// Returns a service with a primary server and a spare one for fallback.
 fn with_spare(more: &[(&str, &str)]) -> Service {
@@ -134,11 +134,7 @@ fn rejections_missing_secrets_and_writes_do_not_fall_back() {
     assert_eq!(service.send(&TestRequest::value("openbao+kv2://old/app")).error(), (400, "UNSUPPORTED_ENGINE"));
     service.state.borrow_mut().bao.revoke(support::scenario::CANARY_TOKEN);
     let revoked = service.send(&TestRequest::value(APP));
-    assert!(
-        matches!(revoked.error(), (502, "AUTHENTICATION_FAILED") | (403, "PERMISSION_DENIED")),
-        "{}",
-        revoked.body
-    );
+    assert!(matches!(revoked.error(), (502, "AUTHENTICATION_FAILED") | (403, "PERMISSION_DENIED")), "{}", revoked.body);
     service.down(Upstream::Bao);
     for req in [
         TestRequest::write(APP, json!({"x": 1})),

@@ -8,7 +8,7 @@ use baokit_core::Client;
 use serde_json::{Value, json};
 use support::provider::{FakeProvider, Fault, providers};
 use support::scenario::World;
-use support::{APP, TestRequest, OPEN, Upstream, Service, client_settings};
+use support::{APP, OPEN, Service, TestRequest, Upstream, client_settings};
 
 /// Returns a service whose client has two nodes.
 fn with_two_nodes() -> Service {
@@ -50,8 +50,8 @@ fn concurrent_probes_query_each_node_once() {
         service.pass(3);
         service.forget();
         let probes: Vec<_> = (0..50).map(|_| TestRequest::get("/readyz")).collect();
-        let answers = service.world.run_all(probes.iter().map(|probe| service.api.handle(probe.request())));
-        assert!(answers.iter().all(|answer| answer.status == 200));
+        let responses = service.world.run_all(probes.iter().map(|probe| service.api.handle(probe.request())));
+        assert!(responses.iter().all(|response| response.status == 200));
         assert_eq!(service.requests_to(Upstream::Bao).len() + service.requests_to(Upstream::Spare).len(), 2);
     }
 }
@@ -86,9 +86,9 @@ fn move_reports_failed_source_deletion_and_keeps_copy() {
     assert_eq!(service.bao("POST", "secret/metadata/app", &owner).0, 204);
     service.state.borrow_mut().forbidden.push("/v1/secret/delete/");
     let body = json!({"fromUri": APP, "toUri": "openbao+kv2://secret/new", "overwrite": false});
-    let answer = service.alice(&TestRequest::post("/api/secrets/move", body));
-    assert_eq!(answer.error(), (502, "MOVE_INCOMPLETE"));
-    let message = answer.body["message"].as_str().unwrap();
+    let response = service.alice(&TestRequest::post("/api/secrets/move", body));
+    assert_eq!(response.error(), (502, "MOVE_INCOMPLETE"));
+    let message = response.body["message"].as_str().unwrap();
     assert!(
         message.contains("version 1 of the source was not deleted") && message.contains("PERMISSION_DENIED"),
         "{message}"

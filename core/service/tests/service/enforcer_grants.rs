@@ -5,10 +5,10 @@ use crate::support;
 use std::cell::Cell;
 
 use serde_json::{Value, json};
-use support::{APP, TestResponse, TestRequest, Upstream, Service};
+use support::{APP, Service, TestRequest, TestResponse, Upstream};
 
-fn passed(answers: &[TestResponse]) -> usize {
-    answers.iter().filter(|answer| answer.status == 200).count()
+fn passed(responses: &[TestResponse]) -> usize {
+    responses.iter().filter(|response| response.status == 200).count()
 }
 
 /// Returns a service whose PDP permits once, with the obligations in `context`, and then denies.
@@ -27,8 +27,8 @@ fn grant_is_limited_by_uses_ttl_and_binding() {
     let req = TestRequest::value(APP).bearer(&token);
     assert_eq!(service.send(&req).status, 200);
     // Stay below the capacity of the audit ring buffer.
-    let answers = service.send_all(&vec![req.clone(); 900]);
-    assert_eq!(passed(&answers), 4);
+    let responses = service.send_all(&vec![req.clone(); 900]);
+    assert_eq!(passed(&responses), 4);
     assert_eq!(service.metric("grant_hit_total"), 4.0);
     let hits: Vec<_> = service.events().into_iter().filter(|event| event["event"] == "SECRET_PERMIT").collect();
     assert_eq!(hits.len(), 5);
@@ -79,7 +79,11 @@ fn denial_is_cached_for_configured_ttl() {
     service.forget();
     let again = service.send(&req);
     for event in service.events() {
-        assert_eq!((&event["decision_id"], &event["policy_version"]), (&json!("d-1"), &json!("7")), "cites the cached decision");
+        assert_eq!(
+            (&event["decision_id"], &event["policy_version"]),
+            (&json!("d-1"), &json!("7")),
+            "cites the cached decision"
+        );
     }
     assert_eq!((first.error(), &first.body, &first.headers), (again.error(), &again.body, &again.headers));
     assert_eq!(service.requests_to(Upstream::Pdp).len() + service.requests_to(Upstream::Bao).len(), 0);

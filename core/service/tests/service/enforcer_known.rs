@@ -10,7 +10,7 @@ use baokit_service::operation::Window;
 use baokit_service::resource::Resource;
 use baokit_service::{Caller, Code, Operation, Result, Who};
 use serde_json::{Value, json};
-use support::{APP, TestRequest, ISSUER, Upstream, Service};
+use support::{APP, ISSUER, Service, TestRequest, Upstream};
 
 /// Returns a service with scopes and the PDP disabled, so that only the check under test can reject.
 fn service(more: &[(&str, &str)]) -> Service {

@@ -79,8 +79,8 @@ impl Bao {
         let mut bao = Self { world, model, injector, token: String::new() };
         bao.request("POST", "sys/mounts/pep", &json!({"type": "kv", "options": {"version": "2"}}));
         bao.request("POST", "sys/policies/acl/pep", &json!({"policy": POLICY}));
-        let answer = bao.request("POST", "auth/token/create", &json!({"policies": ["pep"], "ttl": "720h"}));
-        bao.token = answer["auth"]["client_token"].as_str().unwrap().to_owned();
+        let response = bao.request("POST", "auth/token/create", &json!({"policies": ["pep"], "ttl": "720h"}));
+        bao.token = response["auth"]["client_token"].as_str().unwrap().to_owned();
         bao
     }
 

@@ -1,7 +1,7 @@
 //! The PDP client on virtual time against a scripted PDP: requests, responses, discovery, credentials, and everything
 //! that must not result in a permit.
 
-use crate::support::{APP, TestRequest, Service, caller, lookup, scenario};
+use crate::support::{APP, Service, TestRequest, caller, lookup, scenario};
 
 use std::time::Duration;
 
@@ -29,11 +29,11 @@ fn pdp() -> Pdp {
     pdp_with(&[])
 }
 
-/// Simulates a PDP without discovery metadata that responds to evaluations with `answer`.
-fn world(mut answer: impl FnMut(&Seen) -> Reply + 'static) -> World {
+/// Simulates a PDP without discovery metadata that responds to evaluations with `response`.
+fn world(mut response: impl FnMut(&Seen) -> Reply + 'static) -> World {
     World::new(move |seen| match seen.target.starts_with("/.well-known/") {
         true => raw(404, "text/plain", b"404 page not found".to_vec()),
-        false => answer(seen),
+        false => response(seen),
     })
 }
 
@@ -185,8 +185,9 @@ fn obligations_are_parsed_in_every_format_and_smallest_wins() {
         let expected = (Some(Duration::from_secs(60)), Some(3));
         assert_eq!((decision.ttl, decision.max_uses), expected, "{context}");
     }
-    let decision =
-        evaluate_body(r#"{"decision":true,"context":{"id":"d-1","policy_version":7,"ttl_seconds":1e300,"max_uses":1e15}}"#);
+    let decision = evaluate_body(
+        r#"{"decision":true,"context":{"id":"d-1","policy_version":7,"ttl_seconds":1e300,"max_uses":1e15}}"#,
+    );
     let decision = decision.unwrap();
     assert_eq!(decision.decision_id.as_deref(), Some("d-1"));
     assert_eq!(decision.policy_version.as_deref(), Some("7"));
@@ -225,11 +226,11 @@ fn permit_with_unsupported_obligation_is_rejected() {
         (r#""context":{"obligations":[{}]}"#.to_owned(), "unknown"),
         (r#""context":{"obligations":[null]}"#.to_owned(), "unknown"),
     ];
-    for (answer, name) in all {
-        let error = evaluate_body(&format!(r#"{{"decision":true,{answer}}}"#)).unwrap_err();
-        assert_eq!((error.code(), error.code().status()), (Code::ObligationNotSupported, 403), "{answer}");
-        assert!(error.to_string().contains(&format!("\"{name}\"")), "{error}: {answer}");
-        let denied = evaluate_body(&format!(r#"{{"decision":false,{answer}}}"#)).unwrap();
+    for (response, name) in all {
+        let error = evaluate_body(&format!(r#"{{"decision":true,{response}}}"#)).unwrap_err();
+        assert_eq!((error.code(), error.code().status()), (Code::ObligationNotSupported, 403), "{response}");
+        assert!(error.to_string().contains(&format!("\"{name}\"")), "{error}: {response}");
+        let denied = evaluate_body(&format!(r#"{{"decision":false,{response}}}"#)).unwrap();
         assert!(!denied.permit, "a denial has no obligations");
     }
 }
@@ -266,7 +267,10 @@ fn malformed_decision_is_error() {
     for body in bad {
         assert_eq!(evaluate_body(body).unwrap_err().code(), Code::PdpUnreachable, "{body}");
     }
-    assert!(!evaluate_body(r#"{"decision":false,"context":{"max_uses":0}}"#).unwrap().permit, "a denial has no obligations");
+    assert!(
+        !evaluate_body(r#"{"decision":false,"context":{"max_uses":0}}"#).unwrap().permit,
+        "a denial has no obligations"
+    );
     let text = reason(evaluate_body(r#"{"decision":"canary"}"#));
     assert!(!text.contains("canary"), "{text}");
 }

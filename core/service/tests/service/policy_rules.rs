@@ -4,7 +4,7 @@ use crate::support;
 
 use baokit_core::Code;
 use serde_json::{Value, json};
-use support::{APP, TestRequest, OPEN, Upstream, Service};
+use support::{APP, OPEN, Service, TestRequest, Upstream};
 
 /// Returns a service with `rules` and the additional settings in `more`.
 fn with_rules(more: &[(&str, &str)], rules: &Value) -> Service {
@@ -31,12 +31,17 @@ fn rule_permits_only_its_principal_prefix_and_purposes() {
     let service = with_rules(NO_PDP, &rules);
     let status = |claims: &Value, req: TestRequest| service.send(&req.bearer(&service.token(claims.clone()))).status;
     let (alice, below) = (json!({}), "openbao+kv2://secret/app/api");
-    for permitted in
-        [TestRequest::value(below), TestRequest::value(&format!("{below}#token")), TestRequest::value(&format!("{below}?version=1"))]
-    {
+    for permitted in [
+        TestRequest::value(below),
+        TestRequest::value(&format!("{below}#token")),
+        TestRequest::value(&format!("{below}?version=1")),
+    ] {
         assert_eq!(status(&alice, permitted), 200);
     }
-    assert_eq!(status(&alice, TestRequest::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/app")), 200);
+    assert_eq!(
+        status(&alice, TestRequest::get("/api/secrets/metadata").query("prefix", "openbao+kv2://secret/app")),
+        200
+    );
     let denied = [
         TestRequest::value(APP),
         TestRequest::value("openbao+kv2://secret/application"),
@@ -86,7 +91,11 @@ fn scopes_and_pdp_must_also_permit() {
     let denied = service.alice(&TestRequest::write(APP, json!({"a": 1}))).body;
     assert_eq!(denied["error"], "access_denied");
     assert!(denied["message"].as_str().unwrap().contains("SECRETS_POLICY has no rule"), "{denied}");
-    assert_eq!(service.requests_to(Upstream::Pdp).len() + service.requests_to(Upstream::Bao).len(), 0, "no rule permits it");
+    assert_eq!(
+        service.requests_to(Upstream::Pdp).len() + service.requests_to(Upstream::Bao).len(),
+        0,
+        "no rule permits it"
+    );
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Custom providers: registration, lookup by reference, and the file allowlist.
 
 use crate::support::provider::{FakeProvider, providers};
-use crate::support::{TestRequest, OPEN, Service, client_settings};
+use crate::support::{OPEN, Service, TestRequest, client_settings};
 
 use std::future::ready;
 use std::sync::Arc;

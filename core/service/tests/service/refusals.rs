@@ -3,7 +3,7 @@
 
 use crate::api_gates::{Endpoint, Fixture, endpoints};
 use crate::support::provider::{FakeProvider, providers};
-use crate::support::{self, APP, TestRequest, Service};
+use crate::support::{self, APP, Service, TestRequest};
 
 use serde_json::{Value, json};
 
@@ -35,7 +35,10 @@ fn unsupported_obligation_is_rejected_with_own_code() {
 fn each_purpose_of_operation_needs_permit() {
     for endpoint in endpoints() {
         let purposes = purposes(&endpoint);
-        assert_eq!(purposes.contains(&"delete".to_owned()), endpoint.method == "DELETE" || endpoint.path.ends_with("/move"));
+        assert_eq!(
+            purposes.contains(&"delete".to_owned()),
+            endpoint.method == "DELETE" || endpoint.path.ends_with("/move")
+        );
         for denied in purposes {
             let fixture = Fixture::new(&[]);
             let purpose = denied.clone();
@@ -133,8 +136,8 @@ fn allowed_mounts_are_per_provider_and_cover_database_rows() {
     let enforcer = support::enforcer(&world.world, client, support::OPEN).providers(providers());
     let api = baokit_service::SecretsApi::new(std::sync::Arc::new(enforcer));
     let refused = |req: &TestRequest| {
-        let answer = world.world.run(api.handle(req.request()));
-        let baokit_service::api::Body::Bytes(body) = answer.body else { panic!("no body") };
+        let response = world.world.run(api.handle(req.request()));
+        let baokit_service::api::Body::Bytes(body) = response.body else { panic!("no body") };
         String::from_utf8(body.to_vec()).unwrap().contains("TENANT_MOUNT_MISMATCH")
     };
     let rows = "db:credentials:3f2504e0-4f89-11d3-9a0c-0305e82c3301";
@@ -178,19 +181,21 @@ fn other_engines_need_same_permits() {
                 enforcer = enforcer.rules(&rules).unwrap();
             }
             let api = baokit_service::SecretsApi::new(std::sync::Arc::new(enforcer));
-            let req =
-                TestRequest::post(&format!("/api/secrets/{path}"), support::keys::with(body.clone(), json!({"uri": uri})));
+            let req = TestRequest::post(
+                &format!("/api/secrets/{path}"),
+                support::keys::with(body.clone(), json!({"uri": uri})),
+            );
             let mut request = req.request();
             let mut caller = support::caller();
             caller
                 .scopes
                 .extend(["lease", "encrypt", "decrypt", "sign", "verify", "issue"].map(|it| format!("secrets.{it}")));
             request.caller = Some(caller);
-            let baokit_service::api::Body::Bytes(answer) = service.world.run(api.handle(request)).body else {
+            let baokit_service::api::Body::Bytes(response) = service.world.run(api.handle(request)).body else {
                 panic!("no body")
             };
-            let answer: Value = serde_json::from_slice(&answer).unwrap();
-            answer["code"].as_str().unwrap_or_else(|| panic!("{path}: {answer}")).to_owned()
+            let response: Value = serde_json::from_slice(&response).unwrap();
+            response["code"].as_str().unwrap_or_else(|| panic!("{path}: {response}")).to_owned()
         };
         assert_eq!(refused(&[], None, uri), "OBLIGATION_NOT_SUPPORTED", "{path}");
         let ruled = [("SECRETS_POLICY", "rules.yaml"), ("ENABLE_AUTHORIZATION", "false")];

@@ -17,7 +17,7 @@ use baokit_service::api::{self, Body};
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use support::keys::{Key, encode};
-use support::{APP, PUBLIC, Upstream, Service};
+use support::{APP, PUBLIC, Service, Upstream};
 
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 

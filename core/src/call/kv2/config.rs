@@ -6,7 +6,7 @@ use serde_json::json;
 use super::parse_kv2;
 use crate::call::metadata::{MetadataFields, delete_version_after};
 use crate::call::object::Object;
-use crate::call::{Answer, Call, Replay};
+use crate::call::{Call, Replay, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;
 use crate::uri::path::Mount;
@@ -44,7 +44,7 @@ fn target(mount: &Mount) -> String {
 
 /// `GET mount/config`.
 pub(crate) fn read(mount: &Mount) -> Call<Kv2Config> {
-    Call::new(Method::Get, target(mount), Replay::Harmless, |spec, answer| parse_kv2(spec, answer, config))
+    Call::new(Method::Get, target(mount), Replay::Harmless, |spec, response| parse_kv2(spec, response, config))
 }
 
 /// Parses the settings. Returns `Some(None)` if they can't have come from KVv2.
@@ -65,6 +65,6 @@ pub(crate) fn write(mount: &Mount, config: &Kv2Config) -> Result<Call<()>> {
         "metadata_cas_required": config.metadata_cas_required,
         "delete_version_after": format!("{}s", config.delete_version_after),
     });
-    let call = Call::with_body(Method::Post, target(mount), Replay::Unsafe, &body, Answer::nothing)?;
+    let call = Call::with_body(Method::Post, target(mount), Replay::Unsafe, &body, ServerResponse::nothing)?;
     call.check_duration("delete_version_after", config.delete_version_after.unsigned_abs())
 }

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::Address;
 use crate::call::metadata::Metadata;
 use crate::call::object::Object;
-use crate::call::{Answer, Call, Parser, Replay, RequestSpec};
+use crate::call::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;
 use crate::uri::path::{Mount, SecretPath, is_ambiguous};
@@ -105,14 +105,14 @@ pub(crate) type Items = Option<Vec<Item>>;
 
 fn call(folder: &Folder, part: Part, query: &str) -> Call<Items> {
     let parser: Parser<Items> = match part {
-        Part::Names => |spec, answer| parse(spec, answer, names),
-        Part::Detailed => |spec, answer| parse(spec, answer, entries),
+        Part::Names => |spec, response| parse(spec, response, names),
+        Part::Detailed => |spec, response| parse(spec, response, entries),
     };
     Call::new(Method::Get, folder.target(part, query), Replay::Harmless, parser)
 }
 
-fn parse(spec: &RequestSpec, answer: Answer, items: fn(Object) -> Option<Vec<Item>>) -> Result<Items> {
-    if answer.is_not_found() { Ok(None) } else { answer.data_as(spec, items).map(Some) }
+fn parse(spec: &RequestSpec, response: ServerResponse, items: fn(Object) -> Option<Vec<Item>>) -> Result<Items> {
+    if response.is_not_found() { Ok(None) } else { response.data_as(spec, items).map(Some) }
 }
 
 /// Parses the names. Returns `None` if `data` has fields but no `keys`; an empty scan returns an empty object.

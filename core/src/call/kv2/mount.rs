@@ -33,8 +33,8 @@ impl MountInfo {
 /// `GET sys/internal/ui/mounts/path`.
 pub(crate) fn find(path: &str) -> Call<MountInfo> {
     let target = ["/v1/sys/internal/ui/mounts/", path].concat();
-    Call::new(Method::Get, target, Replay::Harmless, |spec, answer| {
-        answer.data_as(spec, |mut data| {
+    Call::new(Method::Get, target, Replay::Harmless, |spec, response| {
+        response.data_as(spec, |mut data| {
             let path = data.get("path")?;
             let is_kv = data.get("type") == Some("kv");
             let options = data.object("options");
@@ -46,11 +46,11 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
 
 /// `GET mount/delete/path`: returns `true` for KVv2, which rejects reads there. KVv1 treats it as an ordinary secret.
 pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
-    Call::new(Method::Get, at.target("delete"), Replay::Harmless, |spec, answer| {
-        if answer.is_success() || answer.is_not_found() {
+    Call::new(Method::Get, at.target("delete"), Replay::Harmless, |spec, response| {
+        if response.is_success() || response.is_not_found() {
             return Ok(false);
         }
-        match answer.into_error(spec) {
+        match response.into_error(spec) {
             error if error.code() == Code::NotSupported => Ok(true),
             error => Err(error),
         }

@@ -108,11 +108,12 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             let record = self.record_in(&found)?;
             let intent = match tried.take() {
                 // The write in doubt succeeded.
-                Some((intent, ..)) if record.as_ref() == Some(&intent.record) => match self.complete(found, intent).await?
-                {
-                    Some(rotated) => return Ok(rotated),
-                    None => continue,
-                },
+                Some((intent, ..)) if record.as_ref() == Some(&intent.record) => {
+                    match self.complete(found, intent).await? {
+                        Some(rotated) => return Ok(rotated),
+                        None => continue,
+                    }
+                }
                 // The metadata is unchanged. The response may have come from a proxy, so a retry would fail too.
                 Some((_, version, error)) if version == found.version => return Err(error),
                 _ => match self.decide(record, is_first)? {

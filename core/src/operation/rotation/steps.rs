@@ -218,7 +218,9 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         // Don't undo if another process has taken over, since it needs the new value. If the record can't be read, rely
         // on the lease's expiry.
         let holder = self.metadata().await.and_then(|found| self.record_in(&found));
-        if self.is_lease_expired(record) || holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it))) {
+        if self.is_lease_expired(record)
+            || holder.is_ok_and(|holder| holder.is_some_and(|it| self.is_lost(record, &it)))
+        {
             return Outcome::Unfinished(self.lease_lost());
         }
         match apply.undo(old, data).await {

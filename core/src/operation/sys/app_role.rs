@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Sys;
 use super::wrapping::Wrapped;
-use crate::call::{Answer, Call, Parser, Replay, whole_seconds};
+use crate::call::{Call, Parser, Replay, ServerResponse, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -61,7 +61,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn roles(&self) -> Result<Vec<String>> {
-        self.sys.run(Call::list(&format!("auth/{}/role", self.mount.wire()), Answer::names)?).await
+        self.sys.run(Call::list(&format!("auth/{}/role", self.mount.wire()), ServerResponse::names)?).await
     }
 
     /// Reads a role.
@@ -85,7 +85,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`NotFound`](crate::Code::NotFound).
     pub async fn role(&self, name: &str) -> Result<Role> {
-        self.sys.run(Call::get(&self.path(name)?, Answer::data)?).await
+        self.sys.run(Call::get(&self.path(name)?, ServerResponse::data)?).await
     }
 
     /// Creates or updates a role. Its role ID and existing secret IDs stay valid.
@@ -114,7 +114,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_role(&self, name: &str, role: &Role) -> Result<()> {
         // A delayed retry could undo a later change.
-        let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), Answer::nothing)?
+        let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), ServerResponse::nothing)?
             .check_duration("token_ttl", role.token_ttl)?
             .check_duration("token_max_ttl", role.token_max_ttl)?
             .check_duration("secret_id_ttl", role.secret_id_ttl)?;
@@ -165,7 +165,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`NotFound`](crate::Code::NotFound) if there is no such role.
     pub async fn role_id(&self, name: &str) -> Result<SecretValue> {
         let path = self.path(name)? + "/role-id";
-        self.sys.run(Call::get(&path, |spec, answer| answer.field(spec, "role_id"))?).await
+        self.sys.run(Call::get(&path, |spec, response| response.field(spec, "role_id"))?).await
     }
 
     /// Creates a secret ID.
@@ -190,7 +190,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`NotFound`](crate::Code::NotFound) if there is no such role;
     /// [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, which may leave an orphaned secret ID.
     pub async fn secret_id(&self, name: &str) -> Result<SecretId> {
-        self.sys.run(self.new_secret_id(name, Answer::data)?).await
+        self.sys.run(self.new_secret_id(name, ServerResponse::data)?).await
     }
 
     /// Never retried, because an orphaned secret ID may never expire.
@@ -249,7 +249,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn secret_id_accessors(&self, name: &str) -> Result<Vec<String>> {
-        self.sys.run(Call::list(&(self.path(name)? + "/secret-id"), Answer::names)?).await
+        self.sys.run(Call::list(&(self.path(name)? + "/secret-id"), ServerResponse::names)?).await
     }
 
     /// Looks up a secret ID by its accessor.
@@ -274,10 +274,10 @@ impl<H: Host> AppRole<'_, H> {
     /// [`NotFound`](crate::Code::NotFound) if there is no such secret ID, for example because it has expired.
     pub async fn secret_id_info(&self, name: &str, accessor: &str) -> Result<SecretIdInfo> {
         let (path, body) = (self.path(name)? + "/secret-id-accessor/lookup", json!({ "secret_id_accessor": accessor }));
-        let call = Call::post(&path, Replay::Harmless, body, |spec, answer| match answer.is_deleted_version() {
+        let call = Call::post(&path, Replay::Harmless, body, |spec, response| match response.is_deleted_version() {
             // OpenBao puts this error in a data document, shaped like a success.
             true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
-            false => Answer::data(spec, answer),
+            false => ServerResponse::data(spec, response),
         })?;
         self.sys.run(call).await
     }
@@ -305,7 +305,7 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
         let (path, body) =
             (self.path(name)? + "/secret-id-accessor/destroy", json!({ "secret_id_accessor": accessor }));
-        self.sys.run(Call::post(&path, Replay::Repeatable, body, Answer::nothing)?).await
+        self.sys.run(Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?).await
     }
 }
 

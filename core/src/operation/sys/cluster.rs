@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Sys;
-use crate::call::{Answer, Call, Replay, health};
+use crate::call::{Call, Replay, ServerResponse, health};
 use crate::error::Result;
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -30,7 +30,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt of at most 5 s.
     pub async fn health(self) -> Result<Health> {
-        self.run(health(Answer::document)).await
+        self.run(health(ServerResponse::document)).await
     }
 
     /// Reads a node's seal status and unseal progress. The request is sent like that of [`Sys::health`].
@@ -51,7 +51,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::health`].
     pub async fn seal_status(self) -> Result<SealStatus> {
-        self.run(Call::get("sys/seal-status", Answer::document)?.for_node_status()).await
+        self.run(Call::get("sys/seal-status", ServerResponse::document)?.for_node_status()).await
     }
 
     /// Reads which node is the leader, as one node sees it. The request is sent like that of [`Sys::health`].
@@ -76,7 +76,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Like `leader`, and closes the connection afterwards if `closes` is set.
     pub(super) async fn leader_and_close(self, closes: bool) -> Result<Leader> {
-        let call = Call::get("sys/leader", Answer::document)?.for_node_status();
+        let call = Call::get("sys/leader", ServerResponse::document)?.for_node_status();
         self.run(call.with(|spec| spec.closes = closes)).await
     }
 
@@ -98,7 +98,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn ha_status(self) -> Result<Vec<HaNode>> {
-        self.run(Call::get("sys/ha-status", |spec, answer| answer.field(spec, "nodes"))?.without_namespace()).await
+        self.run(Call::get("sys/ha-status", |spec, response| response.field(spec, "nodes"))?.without_namespace()).await
     }
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
@@ -118,8 +118,8 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn version_history(self) -> Result<Vec<InstalledVersion>> {
-        let call = Call::list("sys/version-history", |spec, answer| {
-            answer.data_as(spec, |mut data| {
+        let call = Call::list("sys/version-history", |spec, response| {
+            response.data_as(spec, |mut data| {
                 let mut about = data.object("key_info")?;
                 let installed = data.get::<Vec<String>>("keys")?.into_iter().filter_map(|version| {
                     let info = about.object(&version)?;
@@ -167,7 +167,9 @@ impl<H: Host> Sys<'_, H> {
         let key = if is_recovery { "recovery" } else { "secret" };
         let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
         // Never retried: the second response would contain no keys.
-        let call = Call::post("sys/init", Replay::Unsafe, body, Answer::document)?.without_namespace().unauthenticated();
+        let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
+            .without_namespace()
+            .unauthenticated();
         node.run(call.expensive()).await
     }
 
@@ -216,7 +218,7 @@ impl<H: Host> Sys<'_, H> {
 
     /// Safe to retry, because the server ignores a duplicate share.
     async fn post_unseal(self, body: Value) -> Result<SealStatus> {
-        let call = Call::post("sys/unseal", Replay::Harmless, body, Answer::document)?;
+        let call = Call::post("sys/unseal", Replay::Harmless, body, ServerResponse::document)?;
         self.at_one_node()?.run(call.without_namespace().unauthenticated()).await
     }
 
@@ -239,7 +241,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn seal(self) -> Result<()> {
         // A delayed retry could seal a node that has since been unsealed.
-        let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, Answer::nothing)?;
+        let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
         self.at_one_node()?.run(call.without_namespace()).await
     }
 
@@ -261,7 +263,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
         // A delayed retry could depose the next leader.
-        self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, Answer::nothing)?.without_namespace()).await
+        self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace())
+            .await
     }
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Sys;
-use crate::call::{Answer, Call, Replay};
+use crate::call::{Call, Replay, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -30,7 +30,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn encryption_key(self) -> Result<EncryptionKey> {
-        self.run(Call::get("sys/key-status", Answer::data)?.without_namespace()).await
+        self.run(Call::get("sys/key-status", ServerResponse::data)?.without_namespace()).await
     }
 
     /// Rotates the storage encryption key. The server encrypts new data with the new key, and keeps the old keys for
@@ -52,7 +52,10 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
         // A second rotation is harmless.
-        self.run(Call::post("sys/rotate", Replay::Repeatable, Value::Null, Answer::nothing)?.without_namespace()).await
+        self.run(
+            Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::nothing)?.without_namespace(),
+        )
+        .await
     }
 
     /// Starts a rekey, which replaces the unseal key. The new key has `shares` shares, of which `threshold` unseal a
@@ -117,8 +120,7 @@ impl<'a, H: Host> Sys<'a, H> {
         let target = self.rekey_target().await?;
         let (state, verifies) = target.state().await?;
         if !state.started || state.nonce != nonce {
-            let reason =
-                if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
+            let reason = if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
             return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
         }
         let mut body = json!({ "nonce": nonce });
@@ -185,12 +187,14 @@ struct RekeyTarget<'a, H> {
 impl<H: Host> RekeyTarget<'_, H> {
     /// Never retried, because the server rejects a duplicate share or a second start.
     async fn post(&self, endpoint: &str, body: Value) -> Result<RekeyResponse> {
-        let call = Call::post(&format!("{}/{endpoint}", self.path), Replay::Unsafe, body, Answer::data)?;
+        let call = Call::post(&format!("{}/{endpoint}", self.path), Replay::Unsafe, body, ServerResponse::data)?;
         self.leader.run(call.without_namespace()).await
     }
 
     async fn get(&self, endpoint: &str) -> Result<RekeyResponse> {
-        self.leader.run(Call::get(&format!("{}/{endpoint}", self.path), Answer::data)?.without_namespace()).await
+        self.leader
+            .run(Call::get(&format!("{}/{endpoint}", self.path), ServerResponse::data)?.without_namespace())
+            .await
     }
 
     /// Returns the progress, and whether the rekey is verifying the new shares.

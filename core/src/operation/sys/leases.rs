@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Answer, Call, Replay, whole_seconds};
+use crate::call::{Call, Replay, ServerResponse, whole_seconds};
 use crate::error::Result;
 use crate::host::Host;
 use crate::secret::SecretValue;
@@ -38,7 +38,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn renew_lease(self, lease_id: &str, increment: Option<Duration>) -> Result<Lease> {
         // The increment is measured from the renewal, so retries don't add up. 0 means no increment.
         let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, whole_seconds) });
-        self.run(Call::post("sys/leases/renew", Replay::Repeatable, body, Answer::document)?).await
+        self.run(Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?).await
     }
 
     /// Revokes a lease and its resource, such as a database user. The server does this asynchronously, and retries on
@@ -59,7 +59,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn revoke_lease(self, lease_id: &str) -> Result<()> {
         let body = json!({ "lease_id": lease_id });
-        self.run(Call::post("sys/leases/revoke", Replay::Repeatable, body, Answer::nothing)?).await
+        self.run(Call::post("sys/leases/revoke", Replay::Repeatable, body, ServerResponse::nothing)?).await
     }
 
     /// Looks up a lease.
@@ -80,7 +80,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::NotFound`](crate::Code::NotFound) if the lease doesn't exist or has expired.
     pub async fn lookup_lease(self, lease_id: &str) -> Result<LeaseInfo> {
         let body = json!({ "lease_id": lease_id });
-        self.run(Call::post("sys/leases/lookup", Replay::Harmless, body, Answer::data)?).await
+        self.run(Call::post("sys/leases/lookup", Replay::Harmless, body, ServerResponse::data)?).await
     }
 }
 

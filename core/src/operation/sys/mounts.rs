@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Answer, Call, Replay};
+use crate::call::{Call, Replay, ServerResponse};
 use crate::error::Result;
 use crate::host::Host;
 use crate::uri::path::ApiPath;
@@ -29,7 +29,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn mounts(self) -> Result<BTreeMap<String, Mount>> {
-        self.run(Call::get("sys/mounts", Answer::data)?).await
+        self.run(Call::get("sys/mounts", ServerResponse::data)?).await
     }
 
     /// Mounts a secrets engine. Standbys see it about a second later.
@@ -57,7 +57,7 @@ impl<H: Host> Sys<'_, H> {
             &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
             Replay::Unsafe,
             json!(config),
-            Answer::nothing,
+            ServerResponse::nothing,
         )?)
         .await
     }
@@ -100,7 +100,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn auths(self) -> Result<BTreeMap<String, Mount>> {
-        self.run(Call::get("sys/auth", Answer::data)?).await
+        self.run(Call::get("sys/auth", ServerResponse::data)?).await
     }
 
     /// Mounts an auth method below `auth/`.
@@ -127,7 +127,7 @@ impl<H: Host> Sys<'_, H> {
             &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
             Replay::Unsafe,
             json!(config),
-            Answer::nothing,
+            ServerResponse::nothing,
         )?)
         .await
     }
@@ -170,7 +170,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn audit_devices(self) -> Result<BTreeMap<String, AuditDevice>> {
-        self.run(Call::get("sys/audit", Answer::data)?.without_namespace()).await
+        self.run(Call::get("sys/audit", ServerResponse::data)?.without_namespace()).await
     }
 }
 

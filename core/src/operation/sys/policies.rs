@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::Sys;
-use crate::call::{Answer, Call, Replay};
+use crate::call::{Call, Replay, ServerResponse};
 use crate::error::Result;
 use crate::host::Host;
 use crate::uri::path::ApiPath;
@@ -27,7 +27,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn policies(self) -> Result<Vec<String>> {
-        self.run(Call::list("sys/policies/acl", Answer::names)?).await
+        self.run(Call::list("sys/policies/acl", ServerResponse::names)?).await
     }
 
     /// Reads a policy's source, in HCL or JSON as it was written.
@@ -49,7 +49,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`NotFound`](crate::Code::NotFound).
     pub async fn policy(self, name: &str) -> Result<String> {
         let path = format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire());
-        self.run(Call::get(&path, |spec, answer| answer.field(spec, "policy"))?).await
+        self.run(Call::get(&path, |spec, response| response.field(spec, "policy"))?).await
     }
 
     /// Creates or replaces a policy. Standbys apply it up to 100 ms later.
@@ -73,7 +73,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn put_policy(self, name: &str, policy: &str) -> Result<()> {
         // A delayed retry could undo a later change.
         let (path, body) = (format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()), json!({ "policy": policy }));
-        self.run(Call::post(&path, Replay::Unsafe, body, Answer::nothing)?).await
+        self.run(Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?).await
     }
 
     /// Deletes a policy. Succeeds if there is no such policy.

@@ -13,7 +13,7 @@ use self::verify::VerifyingWriter;
 pub(in crate::operation) use self::verify::verify_download;
 pub use self::verify::{SnapshotInfo, SnapshotVerifier};
 use super::Sys;
-use crate::call::{Answer, Call, Replay};
+use crate::call::{Call, Replay, ServerResponse};
 use crate::config::Origin;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -62,7 +62,7 @@ impl<H: Host> Raft<'_, H> {
     pub async fn join(&self, leader: impl Into<Join>) -> Result<()> {
         // Idempotent: a node that has already joined returns the same response.
         let join = json!(leader.into());
-        let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, Answer::nothing)?;
+        let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, ServerResponse::nothing)?;
         self.0.at_one_node()?.run(call.without_namespace().unauthenticated()).await
     }
 
@@ -84,7 +84,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn configuration(&self) -> Result<RaftConfiguration> {
-        let call = Call::get("sys/storage/raft/configuration", |spec, answer| answer.field(spec, "config"))?;
+        let call = Call::get("sys/storage/raft/configuration", |spec, response| response.field(spec, "config"))?;
         self.0.run(call.without_namespace()).await
     }
 
@@ -166,7 +166,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_state(&self) -> Result<AutopilotState> {
-        self.0.run(Call::get("sys/storage/raft/autopilot/state", Answer::data)?.without_namespace()).await
+        self.0.run(Call::get("sys/storage/raft/autopilot/state", ServerResponse::data)?.without_namespace()).await
     }
 
     /// Reads the autopilot configuration.
@@ -186,7 +186,9 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_configuration(&self) -> Result<AutopilotConfiguration> {
-        self.0.run(Call::get("sys/storage/raft/autopilot/configuration", Answer::data)?.without_namespace()).await
+        self.0
+            .run(Call::get("sys/storage/raft/autopilot/configuration", ServerResponse::data)?.without_namespace())
+            .await
     }
 
     /// Updates the autopilot configuration.
@@ -214,7 +216,7 @@ impl<H: Host> Raft<'_, H> {
     /// Sends a change to the cluster. It is never retried, because a delayed change could undo a newer one.
     async fn change(&self, endpoint: &str, body: Value) -> Result<()> {
         let path = format!("sys/storage/raft/{endpoint}");
-        self.0.run(Call::post(&path, Replay::Unsafe, body, Answer::nothing)?.without_namespace()).await
+        self.0.run(Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?.without_namespace()).await
     }
 
     /// Writes a snapshot of the cluster's whole storage, and returns the writer. It contains every secret, encrypted
@@ -247,8 +249,8 @@ impl<H: Host> Raft<'_, H> {
             (None, [_, _, ..]) => self.0.find_leader().await.ok(),
             (named, _) => named,
         };
-        let call = Call::get("sys/storage/raft/snapshot", |spec, answer| {
-            if answer.is_success() { Ok(()) } else { Err(answer.into_error(spec)) }
+        let call = Call::get("sys/storage/raft/snapshot", |spec, response| {
+            if response.is_success() { Ok(()) } else { Err(response.into_error(spec)) }
         })?;
         Sys { node, ..self.0 }.run(with_transfer(call, Transfer::Download(sink))).await?;
         let writer = Arc::into_inner(writer).ok_or_else(|| {
@@ -309,7 +311,7 @@ impl<H: Host> Raft<'_, H> {
         let leader = self.0.at_leader().await?;
         // A delayed retry would discard the writes made since the first attempt.
         let path = format!("sys/storage/raft/{endpoint}");
-        let call = Call::post(&path, Replay::Unsafe, Value::Null, Answer::nothing)?;
+        let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
         leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
     }
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Sys;
 use crate::call::size::require_readable;
-use crate::call::{Answer, Call, Replay, RequestSpec, wrapping};
+use crate::call::{Call, Replay, RequestSpec, ServerResponse, wrapping};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::{MAX_DEPTH, SecretValue, require_depth};
@@ -67,7 +67,8 @@ impl<H: Host> Sys<'_, H> {
     pub async fn wrapping_lookup(self, token: impl Into<SecretValue>) -> Result<WrappingInfo> {
         let token = token.into();
         let body = json!({ "token": token });
-        self.run(Call::post("sys/wrapping/lookup", Replay::Harmless, body, Answer::data)?.unauthenticated()).await
+        self.run(Call::post("sys/wrapping/lookup", Replay::Harmless, body, ServerResponse::data)?.unauthenticated())
+            .await
     }
 
     /// Exchanges a wrapping token for a new one with the same time to live.
@@ -151,12 +152,12 @@ impl fmt::Debug for Wrapped {
 
 impl Wrapped {
     /// Parses a wrapped response.
-    pub(super) fn read(spec: &RequestSpec, answer: Answer) -> Result<Self> {
+    pub(super) fn read(spec: &RequestSpec, response: ServerResponse) -> Result<Self> {
         #[derive(Deserialize)]
         struct Document {
             wrap_info: Wrapped,
         }
-        Answer::document::<Document>(spec, answer).map(|document| document.wrap_info)
+        ServerResponse::document::<Document>(spec, response).map(|document| document.wrap_info)
     }
 }
 

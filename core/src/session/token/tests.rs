@@ -68,5 +68,5 @@ fn late_renewal_does_not_restore_evicted_token() {
     };
     tokens.renewed(&requester, generation, Renewed::Lease(grant("one", 3000), 240 * SECOND), 242 * SECOND);
     assert!(waiter.answer(SECOND).is_none());
-    assert_eq!(purpose(&mut tokens, 242), Some(Purpose::LogIn), "the renewed token was evicted");
+    assert_eq!(purpose(&mut tokens, 242), Some(Purpose::Login), "the renewed token was evicted");
 }

@@ -151,8 +151,8 @@ impl Bao {
     /// Returns a client whose token has only `policy` and the default policy.
     pub fn client_with(&self, policy: &str) -> Client<World> {
         self.request("POST", "sys/policies/acl/test", &json!({"policy": policy}).to_string());
-        let answer = self.request("POST", "auth/token/create", r#"{"policies":["test"]}"#);
-        let token = answer["auth"]["client_token"].as_str().unwrap();
+        let response = self.request("POST", "auth/token/create", r#"{"policies":["test"]}"#);
+        let token = response["auth"]["client_token"].as_str().unwrap();
         self.world.client(World::settings(1).credential(Credential::token(token)))
     }
 
@@ -218,8 +218,8 @@ impl Bao {
     /// Sends a request directly to the model, as another application would. Takes no time.
     pub fn request(&self, method: &str, target: &str, body: &str) -> Value {
         let request = Request::new(method, format!("/v1/{target}")).token(CANARY_TOKEN).body(body);
-        let answer = self.inner.model.borrow_mut().handle(self.world.now().wall, &request);
-        serde_json::from_str(&answer.text()).unwrap_or_default()
+        let response = self.inner.model.borrow_mut().handle(self.world.now().wall, &request);
+        serde_json::from_str(&response.text()).unwrap_or_default()
     }
 
     pub fn write(&self, data: &Value) {
@@ -271,7 +271,9 @@ impl Inner {
         };
         let seen = Seen { body: without("metadata_cas", seen.body.as_bytes()), ..seen.clone() };
         match modelled(&mut model.borrow_mut(), &seen) {
-            Reply::Answer(answer) => answered(answer.status(), without("current_metadata_version", answer.body())),
+            Reply::Answer(response) => {
+                answered(response.status(), without("current_metadata_version", response.body()))
+            }
             reply => reply,
         }
     }

@@ -1,6 +1,6 @@
 //! AppRole roles and secret IDs, and the endpoints that manage them.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult, found, listed};
+use super::answer::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::dispatch::Endpoint;
 use super::fields::{Fields, Kind};
 use super::mounts::Backend;

@@ -1,6 +1,6 @@
 //! AppRole login.
 
-use super::answer::{Body, ApiError, HandlerResult};
+use super::answer::{ApiError, Body, HandlerResult};
 use super::fields::Kind;
 use super::token::{Token, max_ttl, new_ttl, policy_names};
 use super::{Call, Model, Op};

@@ -1,7 +1,7 @@
 //! The layer between HTTP and the backends: authentication, policy checks, routing to a mount, and
 //! response wrapping.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult};
+use super::answer::{ApiError, Body, HandlerResult, Reply};
 use super::fields::Kind;
 use super::mounts::Backend;
 use super::policy::Acl;
@@ -11,12 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// An endpoint: its path relative to the mount, operation, parameter schema and handler.
-pub(crate) type Endpoint = (&'static str, Op, &'static [(&'static str, Kind)], fn(&mut Model, &mut Call) -> HandlerResult);
+pub(crate) type Endpoint =
+    (&'static str, Op, &'static [(&'static str, Kind)], fn(&mut Model, &mut Call) -> HandlerResult);
 
 impl Call {
     /// Declares the endpoint's path parameters (`captured`) and request parameters (`schema`), and rejects
     /// values of the wrong type.
-    pub(crate) fn accept(&mut self, captured: &[&'static str], schema: &[(&'static str, Kind)]) -> Result<(), ApiError> {
+    pub(crate) fn accept(
+        &mut self,
+        captured: &[&'static str],
+        schema: &[(&'static str, Kind)],
+    ) -> Result<(), ApiError> {
         self.captured = captured.to_vec();
         self.known = Some(schema.iter().map(|(name, _)| *name).collect());
         let listed = matches!(self.op, Op::Read | Op::List | Op::Scan | Op::Delete);

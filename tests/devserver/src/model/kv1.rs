@@ -1,6 +1,6 @@
 //! KV version 1: one value per path. Cubbyholes use the same code with a different lease duration.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult, found, listed};
+use super::answer::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::fields::Kind;
 use super::text::parse_duration;
 use super::token::SYSTEM_TTL;
@@ -21,7 +21,13 @@ impl Store {
     }
 }
 
-pub(crate) fn handle(store: &mut Store, call: &mut Call, path: &str, limit: Option<usize>, lease: i64) -> HandlerResult {
+pub(crate) fn handle(
+    store: &mut Store,
+    call: &mut Call,
+    path: &str,
+    limit: Option<usize>,
+    lease: i64,
+) -> HandlerResult {
     match call.op {
         Op::Read => {
             call.accept(&["path"], &[])?;

@@ -1,6 +1,6 @@
 //! KV version 2: versioned values, soft deletion, destruction, check-and-set and mount configuration.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult, found};
+use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::fields::{self, Fields, Kind};
 use super::kv1::check_entry_size;
 use super::text::{go_duration, rfc3339};

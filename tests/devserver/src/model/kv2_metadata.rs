@@ -1,6 +1,6 @@
 //! The KVv2 metadata endpoints: read, write, patch, delete and list.
 
-use super::answer::{Reply, ApiError, HandlerResult, found};
+use super::answer::{ApiError, HandlerResult, Reply, found};
 use super::fields::{self, Fields, Kind};
 use super::kv2::{Key, Store};
 use super::text::{go_duration, is_printable, rfc3339};

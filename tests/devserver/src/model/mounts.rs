@@ -1,6 +1,6 @@
 //! Secrets engine and auth method (`auth/`) mounts, and the `sys/mounts` and `sys/auth` endpoints.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult};
+use super::answer::{ApiError, Body, HandlerResult, Reply};
 use super::approle::AppRole;
 use super::fields::Kind;
 use super::ids::Ids;
@@ -71,7 +71,11 @@ impl MountInfo {
             match name.as_str() {
                 "default_lease_ttl" => self.default_lease = seconds()?,
                 "max_lease_ttl" => self.max_lease = seconds()?,
-                _ => return Err(ApiError::bad_request(format!("mount option {name:?} is not modelled by the dev server"))),
+                _ => {
+                    return Err(ApiError::bad_request(format!(
+                        "mount option {name:?} is not modelled by the dev server"
+                    )));
+                }
             }
         }
         Ok(())
@@ -242,7 +246,10 @@ impl Model {
         }
         // The path also conflicts with any mount above or below it.
         if let Some(held) = self.mounts.keys().find(|held| name.starts_with(*held) || held.starts_with(&name)) {
-            return Err(ApiError::bad_request(format!("path is already in use at {}", held.trim_start_matches("auth/"))));
+            return Err(ApiError::bad_request(format!(
+                "path is already in use at {}",
+                held.trim_start_matches("auth/")
+            )));
         }
         let backend = match options.get("version").map(String::as_str) {
             _ if is_auth => Backend::AppRole(Arc::default()),

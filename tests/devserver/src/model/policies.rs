@@ -1,6 +1,6 @@
 //! The policy endpoints: `sys/policies/acl` and the legacy `sys/policy`.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult, found};
+use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::fields::Kind;
 use super::policy::Rule;
 use super::text::rfc3339;

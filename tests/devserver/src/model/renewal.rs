@@ -1,6 +1,6 @@
 //! Token renewal: computes the new TTL within the token's limits.
 
-use super::answer::{Body, ApiError, HandlerResult};
+use super::answer::{ApiError, Body, HandlerResult};
 use super::token::{SYSTEM_TTL, capped, later, max_ttl};
 use super::{Call, Model};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The remaining `sys` endpoints: health, seal status, init, unseal, capabilities and the UI's mount
 //! list.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult, found};
+use super::answer::{ApiError, Body, HandlerResult, Reply, found};
 use super::fields::{Fields, Kind};
 use super::{Call, Model, Op, VERSION};
 use crate::json::Json;

@@ -1,6 +1,6 @@
 //! Tokens and the `auth/token` endpoints, except for renewal.
 
-use super::answer::{Reply, Body, ApiError, HandlerResult, found, listed};
+use super::answer::{ApiError, Body, HandlerResult, Reply, found, listed};
 use super::dispatch::Endpoint;
 use super::fields::Kind;
 use super::text::{parse_duration, rfc3339, short_duration};

@@ -1,7 +1,7 @@
 //! The HTTP layer: parses the method, path, query and body before dispatching to a backend, and serves
 //! the endpoints that are available while sealed.
 
-use super::answer::{Reply, ApiError, errors, response};
+use super::answer::{ApiError, Reply, errors, response};
 use super::fields::Fields;
 use super::text::{is_printable, parse_duration};
 use super::{Call, Model, Op, Request, Response};
@@ -265,7 +265,9 @@ fn call(now: Duration, request: &Request, path: &str, query: &str, op: Op) -> Re
     let wrap = match request.value("X-Vault-Wrap-TTL").map(parse_duration) {
         None => 0,
         Some(Ok(ttl)) if ttl < 0 => {
-            return Err(ApiError::bad_request("error parsing X-Vault-Wrap-TTL header: requested wrap ttl cannot be negative"));
+            return Err(ApiError::bad_request(
+                "error parsing X-Vault-Wrap-TTL header: requested wrap ttl cannot be negative",
+            ));
         }
         Some(Ok(ttl)) => ttl,
         Some(Err(e)) => return Err(ApiError::bad_request(format!("error parsing X-Vault-Wrap-TTL header: {e}"))),

@@ -1,6 +1,6 @@
 //! Response wrapping: stores a response behind a single-use token.
 
-use super::answer::{Body, ApiError, HandlerResult, found};
+use super::answer::{ApiError, Body, HandlerResult, found};
 use super::fields::Kind;
 use super::policy::Rule;
 use super::text::rfc3339;

@@ -187,6 +187,9 @@ pub async fn repair(cluster: &Cluster) -> Result<NodeId> {
 /// Fails if `limit` elapses first.
 pub async fn within<T>(limit: Duration, what: &str, work: impl Future<Output = T>) -> Result<T> {
     tokio::time::timeout(limit, work).await.map_err(|_| {
-        Error::new(format!("{what} did not finish within {} s", limit.as_secs()), "this looks like a hang; please report it")
+        Error::new(
+            format!("{what} did not finish within {} s", limit.as_secs()),
+            "this looks like a hang; please report it",
+        )
     })
 }

@@ -42,7 +42,8 @@ impl Forwarder {
     pub(crate) async fn start_all(cluster: &Cluster) -> Result<Vec<Self>> {
         let mut all = Vec::new();
         for url in cluster.urls() {
-            let wrong = |what: String| Error::new(format!("could not start a forwarder for {url}: {what}"), "please report it");
+            let wrong =
+                |what: String| Error::new(format!("could not start a forwarder for {url}: {what}"), "please report it");
             let node = url.trim_start_matches("https://").parse().map_err(|_| wrong("invalid address".to_owned()))?;
             all.push(Self::start(node).await.map_err(|error| wrong(error.to_string()))?);
         }

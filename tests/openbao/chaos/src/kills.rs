@@ -69,9 +69,7 @@ impl Gaps {
             }
         };
         let (nodes, balancer) = tokio::join!(first(NODES), first(BALANCER));
-        say(format_args!(
-            "write downtime: node list {nodes:.1?}, HAProxy {balancer:.1?}, plain client {own:.1?}"
-        ));
+        say(format_args!("write downtime: node list {nodes:.1?}, HAProxy {balancer:.1?}, plain client {own:.1?}"));
         self.nodes.push(nodes);
         self.balancer.push(balancer);
         self.cluster.push(own);

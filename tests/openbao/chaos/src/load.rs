@@ -189,7 +189,9 @@ impl Load {
         self.stop.store(true, Ordering::Relaxed);
         let all = async {
             while let Some(done) = self.tasks.join_next().await {
-                done.map_err(|error| Error::new(format!("a writer or reader task failed: {error}"), "please report it"))?;
+                done.map_err(|error| {
+                    Error::new(format!("a writer or reader task failed: {error}"), "please report it")
+                })?;
             }
             Ok::<_, Error>(())
         };
@@ -198,7 +200,14 @@ impl Load {
     }
 }
 
-async fn write(actor: Actor, next: NextWrite, slot: usize, prefix: String, latest: Arc<LatestWrites>, stop: Arc<AtomicBool>) {
+async fn write(
+    actor: Actor,
+    next: NextWrite,
+    slot: usize,
+    prefix: String,
+    latest: Arc<LatestWrites>,
+    stop: Arc<AtomicBool>,
+) {
     let (mut round, mut version, mut number) = (0, 0, 0u64);
     while !stop.load(Ordering::Relaxed) {
         let path = format!("{prefix}/{round}");

@@ -114,7 +114,8 @@ async fn one(cluster: &Cluster, way: OutageWay, length: Duration, rate: u64, rep
     let back = Instant::now();
     let (started, first) = tokio::join!(restore(cluster, way, &clients), plain.first_write(back, RECOVERY_TIMEOUT));
     started?;
-    let took = first.ok_or_else(|| Error::new("the cluster accepted no write after the outage", "see the node logs"))?;
+    let took =
+        first.ok_or_else(|| Error::new("the cluster accepted no write after the outage", "see the node logs"))?;
     let returned = recorder.now().saturating_sub(back.elapsed().saturating_sub(took));
     tracing::info!("the plain client's first write succeeded {took:.1?} later");
     tokio::time::sleep(LOAD_AFTER_RECOVERY).await;
@@ -142,7 +143,9 @@ async fn one(cluster: &Cluster, way: OutageWay, length: Duration, rate: u64, rep
 
 async fn disturb(cluster: &Cluster, way: OutageWay, clients: &[ProxiedClient]) -> Result<()> {
     match way {
-        OutageWay::Cut => clients.iter().flat_map(|client| &client.forwarders).for_each(|forwarder| forwarder.set(Traffic::Blackhole)),
+        OutageWay::Cut => {
+            clients.iter().flat_map(|client| &client.forwarders).for_each(|forwarder| forwarder.set(Traffic::Blackhole))
+        }
         OutageWay::Stopped => {
             for (id, _) in cluster.nodes() {
                 cluster.stop(id).await?;
@@ -194,7 +197,12 @@ async fn run_operations(actor: Actor, way: OutageWay, rate: u64, end: tokio::syn
 }
 
 /// Summarises each client's failures. A failure is a violation if the operation still had time left after recovery.
-fn check_failures(history: &[Operation], clients: &[ProxiedClient], returned: Duration, report: &mut Report) -> Vec<String> {
+fn check_failures(
+    history: &[Operation],
+    clients: &[ProxiedClient],
+    returned: Duration,
+    report: &mut Report,
+) -> Vec<String> {
     let mut texts = Vec::new();
     for client in clients {
         let all = history.iter().filter(|operation| operation.client == client.actor.number);
@@ -232,7 +240,8 @@ fn check_failures(history: &[Operation], clients: &[ProxiedClient], returned: Du
 impl ProxiedClient {
     async fn new(cluster: &Cluster, recorder: &Arc<Recorder>, number: usize, deadline: Duration) -> Result<Self> {
         let forwarders = Forwarder::start_all(cluster).await?;
-        let client = cluster.client_builder()?.urls(forwarders.iter().map(Forwarder::url)).deadline(deadline).build()?;
+        let client =
+            cluster.client_builder()?.urls(forwarders.iter().map(Forwarder::url)).deadline(deadline).build()?;
         Ok(Self { actor: Actor { number, client, recorder: recorder.clone() }, deadline, forwarders })
     }
 

@@ -47,7 +47,8 @@ pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
         claims += usize::from(claimed && plain.claims_to_lead(old).await);
         repair(cluster).await?;
     }
-    let title = format!("pauses on {}: {pauses} pauses, {claims} old leaders still claimed leadership", cluster.version());
+    let title =
+        format!("pauses on {}: {pauses} pauses, {claims} old leaders still claimed leadership", cluster.version());
     finish(cluster, &plain, load, &gaps, title).await
 }
 

@@ -111,7 +111,12 @@ pub async fn reads(cluster: &Cluster, writes: u64) -> Result<Report> {
 
 /// Performs `writes` writes, each followed by a read, split between concurrent (writer, reader) pairs. If `informed` is
 /// set, the reader passes the written version as `min_version`.
-pub(crate) async fn write_and_read(name: &str, clients: &[(Client, Client)], informed: bool, writes: u64) -> Result<Tally> {
+pub(crate) async fn write_and_read(
+    name: &str,
+    clients: &[(Client, Client)],
+    informed: bool,
+    writes: u64,
+) -> Result<Tally> {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     let run = RUNS.fetch_add(1, Ordering::Relaxed);
     let mut tasks = JoinSet::new();

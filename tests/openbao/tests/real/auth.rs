@@ -11,7 +11,7 @@ use baokit_openbao::{Server, Version};
 use keys::{Certificates, Signer, reviewer};
 use serde_json::{Value, json};
 
-use crate::support::{AnyServer, code, on_each, assert_error};
+use crate::support::{AnyServer, assert_error, code, on_each};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const URI: &str = "openbao+kv2://secret/app/api#token";

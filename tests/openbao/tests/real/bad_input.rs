@@ -12,7 +12,7 @@ use baokit_openbao::{Server, Version, wire};
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use crate::support::{AnyServer, CANARY, on_each, assert_error};
+use crate::support::{AnyServer, CANARY, assert_error, on_each};
 
 const URI: &str = "openbao+kv2://secret/app";
 const KEY: &str = "openbao+kv2://secret/app#token";
@@ -67,7 +67,11 @@ async fn versions_that_do_not_exist(server: AnyServer) {
     assert_error(client.read(pinned).await, Code::VersionNotFound, &[pinned, "no version 9"]);
     client.write(URI, data(CANARY)).await.unwrap();
     assert_error(client.read(pinned).await, Code::VersionNotFound, &[pinned, "no version 9"]);
-    assert_error(client.kv2("secret").read("app").version(9).await, Code::VersionNotFound, &["secret/app", "no version 9"]);
+    assert_error(
+        client.kv2("secret").read("app").version(9).await,
+        Code::VersionNotFound,
+        &["secret/app", "no version 9"],
+    );
     assert_error(client.read("openbao+kv2://secret/none").await, Code::SecretNotFound, &["secret/none"]);
     // Deleting a missing version is a no-op, as in OpenBao.
     client.delete(pinned).await.unwrap();
@@ -121,7 +125,11 @@ async fn kv1(server: AnyServer) {
     raw(server.address(), "POST", "/v1/kv1/data/own", &data(CANARY));
     assert_error(client.read("openbao+kv2://kv1/own").await, Code::UnsupportedEngine, &["kv1/data/own", "KVv1"]);
     raw(server.address(), "POST", "/v1/kv1/metadata/own", &data(CANARY));
-    assert_error(client.versions("openbao+kv2://kv1/own").await, Code::UnsupportedEngine, &["kv1/metadata/own", "KVv1"]);
+    assert_error(
+        client.versions("openbao+kv2://kv1/own").await,
+        Code::UnsupportedEngine,
+        &["kv1/metadata/own", "KVv1"],
+    );
 }
 
 async fn no_metadata_capability(server: AnyServer) {

@@ -232,7 +232,11 @@ async fn sealed_or_locked_namespace_fails_fast() {
         let builder = Client::builder().url(server.url()).token("root").namespace(namespace);
         let (client, began) = (builder.allowed_mounts(["secret"]).build().unwrap(), Instant::now());
         assert_error(client.read(URI).await, Code::NamespaceSealed, &["nothing was changed"]);
-        assert_error(client.write(URI, json!({"token": "canary"})).await, Code::NamespaceSealed, &["nothing was changed"]);
+        assert_error(
+            client.write(URI, json!({"token": "canary"})).await,
+            Code::NamespaceSealed,
+            &["nothing was changed"],
+        );
         assert!(began.elapsed() < Duration::from_secs(2));
     }
 }

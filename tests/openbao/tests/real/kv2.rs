@@ -7,7 +7,7 @@ use baokit::{Client, Code, CopyOptions, Kv2, MetadataChange, sys::MountConfig};
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
 
-use crate::support::{AnyServer, CANARY, on_each, assert_error};
+use crate::support::{AnyServer, CANARY, assert_error, on_each};
 
 /// The policy from the production guide.
 const GUIDE_POLICY: &str = r#"path "secret/*" { capabilities = ["create", "update", "read", "list", "delete"] }"#;

@@ -42,12 +42,7 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::FailedButExecuted, true, "failed-but-executed", "a failed operation never takes effect"),
     (Invariant::DeletedTwice, true, "deleted-twice", "a delete of the latest version executes at most once"),
     (Invariant::LateDelete, true, "late-delete", "a delete doesn't execute after it was acknowledged"),
-    (
-        Invariant::FalseRefusal,
-        false,
-        "false-refusal",
-        "a denial from one node is confirmed with another, if possible",
-    ),
+    (Invariant::FalseRefusal, false, "false-refusal", "a denial from one node is confirmed with another, if possible"),
     (Invariant::ConcurrentLogins, true, "concurrent-logins", "a client has at most one login in flight"),
     (Invariant::NeedlessLogin, true, "needless-login", "a client doesn't log in while its token is valid"),
     (Invariant::StepAfterDone, true, "step-after-done", "no state machine is stepped after it finishes"),

@@ -189,7 +189,8 @@ fn seen_of_source<'a>(it: &CheckedOp<'_, 'a>) -> Vec<(&'a str, usize, bool)> {
     let deletion = it.entries().find(|(pos, _, entry)| *pos < it.op.end_length && is_deletion(entry));
     let request_line = format!("POST /v1/secret/delete/{from}");
     // The same conditions as for other deletions in `seen`.
-    let is_observed = it.case.era == Era::Indexed && it.requests().filter(|sent| sent.request_line == request_line).count() == 1;
+    let is_observed =
+        it.case.era == Era::Indexed && it.requests().filter(|sent| sent.request_line == request_line).count() == 1;
     let deleted = deletion.filter(|_| is_observed).map(|(pos, ..)| (from.as_str(), pos, true));
     shown.map(|pos| (from.as_str(), pos, false)).into_iter().chain(deleted).collect()
 }

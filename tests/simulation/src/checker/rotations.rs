@@ -22,8 +22,7 @@ struct RotationVersions {
 
 impl RotationVersions {
     fn new(case: &Case<'_>) -> Self {
-        let ids: BTreeMap<_, _> =
-            (0..case.log.len()).filter_map(|pos| Some((pos, writer_of(case, pos)?.1))).collect();
+        let ids: BTreeMap<_, _> = (0..case.log.len()).filter_map(|pos| Some((pos, writer_of(case, pos)?.1))).collect();
         let recorded = case.log.iter().enumerate().filter_map(|(pos, entry)| match &entry.effect {
             Effect::Metadata { record: Some(record), .. } => Some((pos, &record.id)),
             _ => None,
@@ -156,7 +155,10 @@ fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorde
             }
             // The conflict applies only to the epoch that the call saw. In the next one, another call may start over.
             if !after.is_empty() && !is_restored {
-                it.violate(Invariant::FailedButExecuted, format!("the entries {after:?} were written for it afterwards"));
+                it.violate(
+                    Invariant::FailedButExecuted,
+                    format!("the entries {after:?} were written for it afterwards"),
+                );
             }
             if before.is_empty() && after.is_empty() && !recorded.applied && !has_rival(it, written, id) {
                 it.violate(Invariant::FalseConflict, "no other writer changed the secret");

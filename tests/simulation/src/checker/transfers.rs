@@ -66,8 +66,7 @@ impl<'a> TransferCheck<'_, 'a> {
         let (case, end) = (self.it.case, self.it.op.end_length);
         let is_in_doubt = self.it.requests().filter(|sent| sent.cas == Some(old)).count() > 1;
         let own: Vec<_> = self.versions().collect();
-        let is_made =
-            |pos: &usize| case.is_version(*pos, &self.it.op.key, new) && (is_in_doubt || own.contains(pos));
+        let is_made = |pos: &usize| case.is_version(*pos, &self.it.op.key, new) && (is_in_doubt || own.contains(pos));
         let made: Vec<_> = (0..end).filter(is_made).filter_map(|pos| self.value(pos)).collect();
         let is_copied = |pos: &usize| {
             case.wrote(*pos).is_some_and(|(_, version, value)| version == source && made.contains(&value))
@@ -128,7 +127,9 @@ impl<'a> TransferCheck<'_, 'a> {
     /// Returns `true` if the version was replaced after the final read before the delete. OpenBao deletes by number.
     fn was_replaced(&self, version: u64, held: usize, send: usize, pos: usize) -> bool {
         let request_line = format!("GET /v1/secret/data/{}?version={version}", self.transfer.from);
-        let is_source_read = |sent: &&crate::history::Sent| sent.op.is_some_and(|op| op.0 == self.it.id) && sent.request_line == request_line;
+        let is_source_read = |sent: &&crate::history::Sent| {
+            sent.op.is_some_and(|op| op.0 == self.it.id) && sent.request_line == request_line
+        };
         let last_read = self.it.case.history.sent.iter().take(send).rfind(is_source_read);
         let is_other = |at: usize| self.held(at, Some(version)) != Some(held);
         last_read.is_some_and(|last_read| (last_read.length.saturating_sub(1)..pos).any(is_other))

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Case, CheckedOp, reads};
 use crate::cluster::Era;
-use crate::history::{ClientId, Invariant, Kind, Operation, Outcome, Notification};
+use crate::history::{ClientId, Invariant, Kind, Notification, Operation, Outcome};
 
 /// Time allowed beyond two intervals for the latest version to arrive after healing.
 const GRACE: Duration = Duration::from_secs(5);

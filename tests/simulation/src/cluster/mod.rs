@@ -163,7 +163,9 @@ impl Cluster {
     /// Returns `true` if the node wrongly believes that it is the leader.
     pub(crate) fn is_deposed(&self, node_id: usize) -> bool {
         self.leader != Some(node_id)
-            && self.node(node_id).is_some_and(|node| node.view == LeaderView::Leads && node.process != ProcessState::Down)
+            && self
+                .node(node_id)
+                .is_some_and(|node| node.view == LeaderView::Leads && node.process != ProcessState::Down)
     }
 
     /// Executes a request on the leader and commits its changes.

@@ -11,7 +11,7 @@ use baokit_devserver::model::{Request, Response};
 use super::node::{LeaderView, ProcessState, address};
 use super::{Era, answers, parse_index};
 use crate::history::SendId;
-use crate::tally::{Fault, Event};
+use crate::tally::{Event, Fault};
 use crate::world::World;
 
 /// A request as it arrives at a node.

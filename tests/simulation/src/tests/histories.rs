@@ -219,7 +219,11 @@ fn operation_past_deadline_is_reported() {
         ("a read", false, &[]),
         ("a read, 1200 ms, a -> DEADLINE_EXCEEDED", true, &["late-end"]),
     ] {
-        assert_eq!(Story::parse(history).violations_from(|case| deadlines(case, |_| is_alive)), found, "{history} {is_alive}");
+        assert_eq!(
+            Story::parse(history).violations_from(|case| deadlines(case, |_| is_alive)),
+            found,
+            "{history} {is_alive}"
+        );
     }
 }
 

@@ -31,7 +31,7 @@ use super::rotation::user;
 use crate::checker::{Case, check_history};
 use crate::cluster::effect::{Effect, Phase, Record};
 use crate::cluster::{Cluster, Entry, Era};
-use crate::history::{ClientId, History, Kind, OpId, Operation, Outcome, Sent, Notification, Transfer};
+use crate::history::{ClientId, History, Kind, Notification, OpId, Operation, Outcome, Sent, Transfer};
 use crate::profile::Profile;
 use crate::random::Random;
 use crate::rotations::Recorded;
@@ -280,7 +280,9 @@ impl Story {
             }
             "hears" | "mishears" => {
                 for entry in words.numbers.iter().map(|entry| *entry as usize) {
-                    let Effect::Wrote { version, .. } = self.log[entry].effect else { panic!("the entry is not a write") };
+                    let Effect::Wrote { version, .. } = self.log[entry].effect else {
+                        panic!("the entry is not a write")
+                    };
                     let created = self.log[entry].at + Duration::from_millis(u64::from(verb == "mishears"));
                     let (op, asked, at, length) = (op.unwrap(), self.tick(), self.tick(), self.log.len());
                     self.history.notified.push(Notification { op, version, created, asked, at, length });

@@ -52,22 +52,22 @@ pub struct Decision {
 }
 
 /// The effective decision, with the reason if an unsupported obligation turned a permit into a denial.
-pub(crate) type Judged = (Decision, Option<Error>);
+pub(crate) type Evaluation = (Decision, Option<Error>);
 
 /// Parses the response to a single evaluation.
-pub(super) fn one(body: &[u8]) -> Result<Judged> {
+pub(super) fn one(body: &[u8]) -> Result<Evaluation> {
     parse_decision(&object(body)?)
 }
 
 /// Parses the response to a batch of `count` evaluations. Missing decisions are denials.
-pub(super) fn many(body: &[u8], count: usize) -> Result<Vec<Judged>> {
-    let answer = object(body)?;
-    let evaluations = answer.get("evaluations").and_then(Value::as_array).ok_or_else(malformed)?;
+pub(super) fn many(body: &[u8], count: usize) -> Result<Vec<Evaluation>> {
+    let response = object(body)?;
+    let evaluations = response.get("evaluations").and_then(Value::as_array).ok_or_else(malformed)?;
     if evaluations.len() > count {
         return Err(pdp_error("the PDP sent more decisions than were requested"));
     }
     let mut decisions = evaluations.iter().map(parse_decision).collect::<Result<Vec<_>>>()?;
-    decisions.resize_with(count, Judged::default);
+    decisions.resize_with(count, Evaluation::default);
     Ok(decisions)
 }
 
@@ -80,9 +80,9 @@ fn malformed() -> Error {
     pdp_error("the PDP's response is not a decision")
 }
 
-fn parse_decision(answer: &Value) -> Result<Judged> {
-    let permit = answer.get("decision").and_then(Value::as_bool).ok_or_else(malformed)?;
-    let context = answer.get("context").unwrap_or(&Value::Null);
+fn parse_decision(response: &Value) -> Result<Evaluation> {
+    let permit = response.get("decision").and_then(Value::as_bool).ok_or_else(malformed)?;
+    let context = response.get("context").unwrap_or(&Value::Null);
     let denial = Decision {
         decision_id: name(context, "decision_id").or_else(|| name(context, "id")),
         policy_version: name(context, "policy_version"),
@@ -96,7 +96,7 @@ fn parse_decision(answer: &Value) -> Result<Judged> {
         return Err(malformed());
     }
     let mut decision = Decision { permit, ..denial.clone() };
-    match [context, answer].into_iter().try_for_each(|object| apply_obligations(object, &mut decision)) {
+    match [context, response].into_iter().try_for_each(|object| apply_obligations(object, &mut decision)) {
         Ok(()) => Ok((decision, None)),
         Err(error) if error.code() == Code::ObligationNotSupported => Ok((denial, Some(error))),
         Err(error) => Err(error),

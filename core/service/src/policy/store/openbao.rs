@@ -201,8 +201,8 @@ impl<H: Host> OpenBaoStore<H> {
         }
         let place = format!("{mount}/{}/", self.prefix.wire());
         let look = format!("sys/internal/ui/mounts/{}", place.trim_end_matches('/'));
-        let Ok(answer) = self.client.request("GET", &look, None).await else { return false };
-        let found = answer.expose().pointer("/data/path").and_then(|path| Mount::parse(&escape(path.as_str()?)).ok());
+        let Ok(response) = self.client.request("GET", &look, None).await else { return false };
+        let found = response.expose().pointer("/data/path").and_then(|path| Mount::parse(&escape(path.as_str()?)).ok());
         let found =
             found.filter(|found| found.wire().len() > mount.len() && place.starts_with(&format!("{}/", found.wire())));
         found.is_some_and(|found| self.found.set(found).is_ok() || self.locate("").0 != mount)
@@ -251,13 +251,13 @@ impl<H: Host> OpenBaoStore<H> {
                 None => self.read(path).await?,
             };
             if document.as_ref().is_some_and(|document| document.writer == writer)
-                && let Some(answer) = before
+                && let Some(response) = before
             {
                 // An earlier attempt succeeded, but its response was lost.
-                return Ok(answer);
+                return Ok(response);
             }
-            let (answer, next) = step(document.as_ref())?;
-            let Some(next) = next else { return Ok(answer) };
+            let (response, next) = step(document.as_ref())?;
+            let Some(next) = next else { return Ok(response) };
             let value = serde_json::to_value(Document { writer: writer.clone(), ..next });
             let value = SecretValue::from(value.map_err(|_| store_error("an entry can't be serialised as JSON"))?);
             let (mount, below) = self.locate(path);
@@ -266,13 +266,13 @@ impl<H: Host> OpenBaoStore<H> {
                 continue;
             }
             match written {
-                Ok(_) => return Ok(answer),
+                Ok(_) => return Ok(response),
                 // Another writer won, or the outcome is unknown. The next read resolves both cases.
                 Err(error) if matches!(error.code(), CoreCode::CasConflict | CoreCode::Indeterminate) => {
                     if is_late() {
                         return Err(failed(&error));
                     }
-                    before = Some(answer);
+                    before = Some(response);
                     self.back_off(attempt).await;
                 }
                 Err(error) => return Err(failed(&error)),

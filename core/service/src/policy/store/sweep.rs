@@ -114,7 +114,9 @@ async fn find_expired<H: Host>(
 ) -> Result<Vec<String>> {
     let windows = client.kv2_list(mount, root)?.limit(MAX_WINDOWS).next(client).await?.unwrap_or_default();
     let old = windows.iter().filter_map(|name| name.strip_suffix('/')?.parse::<u64>().ok());
-    let Some(window) = old.filter(|window| window.saturating_add(EXPIRED_AFTER_WINDOWS) <= now).min() else { return Ok(Vec::new()) };
+    let Some(window) = old.filter(|window| window.saturating_add(EXPIRED_AFTER_WINDOWS) <= now).min() else {
+        return Ok(Vec::new());
+    };
     let folder = format!("{root}{window}/");
     let mut pages = client.kv2_list(mount, &folder)?.limit(PAGE_SIZE);
     if inside {

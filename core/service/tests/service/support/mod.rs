@@ -324,8 +324,8 @@ impl Service {
 
     /// Sends requests concurrently.
     pub fn send_all(&self, reqs: &[TestRequest]) -> Vec<TestResponse> {
-        let answers = self.world.run_all(reqs.iter().map(|req| self.api.handle(req.request())));
-        answers.into_iter().zip(reqs).map(|(answer, req)| self.validate(req, answer)).collect()
+        let responses = self.world.run_all(reqs.iter().map(|req| self.api.handle(req.request())));
+        responses.into_iter().zip(reqs).map(|(answer, req)| self.validate(req, answer)).collect()
     }
 
     fn validate(&self, req: &TestRequest, response: baokit_service::api::Response) -> TestResponse {
@@ -387,7 +387,10 @@ impl Service {
 impl Drop for Service {
     fn drop(&mut self) {
         if !std::thread::panicking() {
-            self.assert_no_secrets(&format!("{:?} {} {:?}", self.events(), self.metrics(), self.world.notices()), false);
+            self.assert_no_secrets(
+                &format!("{:?} {} {:?}", self.events(), self.metrics(), self.world.notices()),
+                false,
+            );
         }
     }
 }

@@ -33,9 +33,9 @@ impl FakeProvider {
         self.reads.load(Ordering::SeqCst)
     }
 
-    fn respond<'a, T: Send + 'a>(&self, answer: Result<T>) -> BoxFuture<'a, Result<T>> {
+    fn respond<'a, T: Send + 'a>(&self, response: Result<T>) -> BoxFuture<'a, Result<T>> {
         match self.fault {
-            None => Box::pin(ready(answer)),
+            None => Box::pin(ready(response)),
             Some(Fault::Fails) => Box::pin(ready(Err(Error::new(Code::ProviderFailed).because("its disk is full")))),
             Some(Fault::Hangs) => Box::pin(pending()),
         }

@@ -2,14 +2,14 @@
 
 use serde_json::Value;
 
-use super::{TestResponse, TestRequest};
+use super::{TestRequest, TestResponse};
 
 /// Validates a response against the OpenAPI description.
-pub fn check_response(document: &Value, req: &TestRequest, answer: &TestResponse) {
+pub fn check_response(document: &Value, req: &TestRequest, response: &TestResponse) {
     let method = if req.method == "HEAD" { "GET" } else { req.method };
     let operation = &document["paths"][req.path.as_str()][method.to_lowercase().as_str()];
-    let kind = answer.header("content-type").unwrap().split(';').next().unwrap();
-    let schema = match (operation, answer.status) {
+    let kind = response.header("content-type").unwrap().split(';').next().unwrap();
+    let schema = match (operation, response.status) {
         (Value::Null, status) => {
             assert!(matches!(status, 404 | 405), "{} {} is not described", req.method, req.path);
             &serde_json::json!({"$ref": "#/components/schemas/Error"})
@@ -18,8 +18,8 @@ pub fn check_response(document: &Value, req: &TestRequest, answer: &TestResponse
         _ => &operation["responses"]["default"]["content"][kind]["schema"],
     };
     assert!(!schema.is_null(), "{kind} is not described for {} {}", req.method, req.path);
-    if let Err(reason) = check(document, schema, &answer.body) {
-        panic!("{} {}: {reason}: {}", req.method, req.path, answer.body);
+    if let Err(reason) = check(document, schema, &response.body) {
+        panic!("{} {}: {reason}: {}", req.method, req.path, response.body);
     }
 }
 
