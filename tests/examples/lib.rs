@@ -8,6 +8,10 @@ mod testing {
 
     pub fn run(_: impl Future<Output = Result<()>>) {}
 
+    pub fn shared_server() -> Client {
+        server()
+    }
+
     pub fn server() -> Client {
         Client::from_env().unwrap()
     }

@@ -39,6 +39,12 @@ pub fn answering(document: &str) -> Client<World> {
     client(move |_| json(200, document.clone()))
 }
 
+/// Returns [`server`] behind an `Arc`, which can be cloned and dereferenced like `baokit::Client`.
+#[must_use]
+pub fn shared_server() -> std::sync::Arc<Client<World>> {
+    server().into()
+}
+
 fn client(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Client<World> {
     let settings = Settings::builder(Provider::OpenBao)
         .urls(["http://127.0.0.1:8200"])

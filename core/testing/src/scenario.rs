@@ -397,7 +397,7 @@ impl World {
 
     /// The node number of each request, in order.
     pub fn node_indexes(&self) -> Vec<usize> {
-        self.seen().iter().map(Seen::place).collect()
+        self.seen().iter().map(Seen::node_index).collect()
     }
 
     /// The peak number of requests in any one-second window between `from` and `until`.

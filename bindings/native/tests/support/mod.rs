@@ -84,13 +84,13 @@ pub enum Behaviour {
 }
 
 /// Builds a complete response with the correct `Content-Length`.
-pub fn answer(status: u16, headers: &str, body: &[u8]) -> Behaviour {
+pub fn response(status: u16, headers: &str, body: &[u8]) -> Behaviour {
     let head = format!("HTTP/1.1 {status} X\r\nContent-Length: {}\r\n{headers}\r\n", body.len());
     Behaviour::Bytes([head.as_bytes(), body].concat())
 }
 
 pub fn json(status: u16, body: &str) -> Behaviour {
-    answer(status, "Content-Type: application/json\r\n", body.as_bytes())
+    response(status, "Content-Type: application/json\r\n", body.as_bytes())
 }
 
 /// A mock server that stops when dropped.

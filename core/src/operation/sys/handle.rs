@@ -15,13 +15,11 @@ use crate::operation::Client;
 ///
 /// ```
 /// # use baokit_core as baokit;
-/// # use baokit_core_testing::{run, server};
+/// # use baokit_core_testing::{run, shared_server};
 /// # run(async {
-/// # let client = server();
+/// # let client = shared_server();
 /// # let url = client.settings().nodes()[0].as_str().to_owned();
-/// use std::sync::Arc;
-///
-/// let node = baokit::sys::SysHandle::new(Arc::new(client)).at(url);
+/// let node = baokit::sys::SysHandle::new(client).at(url);
 /// assert!(!node.sys()?.health().await?.sealed);
 /// assert!(node.at("https://stranger.example").sys().is_err());
 /// # Ok(())
