@@ -25,7 +25,7 @@ PARTS = {
     "python3 -m venv": "python",
     "python -m baokit quickstart": "python",
     "pip install ./python": "install",
-    "python first.py": "guide",
+    "python example.py": "guide",
     "target/venv/bin/pip install fastapi": "python",
     "target/venv/bin/python examples/crudservice/app.py": "python",
     "target/venv/bin/python tests/openbao/chaos/load.py": "chaos",

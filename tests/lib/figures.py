@@ -97,7 +97,7 @@ def _throughput(peers: list[dict[str, Any]]) -> str:
 
 
 def _module(figures: dict[str, Any]) -> str:
-    return f"The npm module has {figures['module'] / 1024:.0f} KB after compression with brotli"
+    return f"The npm module is {figures['module'] / 1024:.0f} KB with Brotli compression"
 
 
 def _headline(baseline: dict[str, Any], figures: dict[str, Any] | None) -> str:
@@ -106,7 +106,7 @@ def _headline(baseline: dict[str, Any], figures: dict[str, Any] | None) -> str:
     if figures:
         lines.append(f"- {_module(figures)}.")
         rows = [(f"{peer['peer']} ({peer['language']})", *map(_ratio, _metrics(peer).values())) for peer in figures["peers"]]
-        head = ["baokit, divided by", *(name.split(",")[0] for name in _metrics(figures["peers"][0]))]
+        head = ["baokit relative to (lower is better)", *(name.split(",")[0] for name in _metrics(figures["peers"][0]))]
         lines += ["", _table([head, *rows])]
     return "\n".join([*lines, "", "[Performance](docs/performance.md) has all figures and their methods."])
 

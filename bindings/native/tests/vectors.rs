@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 const LANES: usize = 8;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_vectors_pass() {
+async fn every_vector_holds() {
     let suite = std::sync::Arc::new(Suite::load("rust").unwrap());
     let cases = suite.cases(None);
     let lanes: Vec<_> = (0..LANES)

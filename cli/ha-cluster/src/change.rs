@@ -101,9 +101,9 @@ impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Snapshot => f.write_str("save a snapshot"),
-            Self::Stop(id, false) => write!(f, "stop {id} once it has finished its requests"),
-            Self::Stop(id, true) => write!(f, "stop {id} after draining its requests"),
-            Self::Leave(id) => write!(f, "transfer leadership, and stop {id} after draining its requests"),
+            Self::Stop(id, false) => write!(f, "stop {id} after draining its requests"),
+            Self::Stop(id, true) => write!(f, "transfer leadership, and stop {id} after draining its requests"),
+            Self::Leave(id) => write!(f, "remove {id} from the cluster, and move its data aside"),
             Self::Forget(id) => write!(f, "remove {id} from cluster.json"),
             Self::Start(node, is_new) => {
                 write!(f, "start {} with OpenBao {} on port {}", node.id, node.version, node.port)?;

@@ -333,7 +333,7 @@ impl Up<'_> {
                 self.reinitialize(*only).await
             }
             (_, [id, ..]) => Err(Error::new(
-                format!("{id} is initialised, but its keys are lost: {} is missing", keys.display()),
+                format!("{id} is initialised, but its keys were not found: {} is missing", keys.display()),
                 lost_keys_advice(),
             )),
             (KeysState::Interrupted, []) => match self.initialize_first().await {

@@ -335,7 +335,8 @@ async fn check_changes_under_load(dir: &TestDir) {
     check_quorum_guard(dir);
     dir.run(["up"]).fails_with(&["node-3", "`replace node-3`"]);
     dir.run(["replace", "node-3"]).ok();
-    dir.run(["remove", "leader"]).ok();
+    let plan = dir.run(["remove", "leader"]).ok().err;
+    assert!(plan.contains("transfer leadership") && plan.contains("move its data aside"), "{plan}");
     dir.run(["up"]).ok();
 
     // Interrupt an upgrade after the first node.

@@ -90,7 +90,7 @@ pub(crate) enum LoginResponse {
 
 impl fmt::Debug for LoginResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("LogInAnswer([redacted])")
+        f.write_str("LoginResponse([redacted])")
     }
 }
 
