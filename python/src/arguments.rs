@@ -158,7 +158,7 @@ fn kv2_config(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Kv2
     config.metadata_cas_required = flag("metadata_cas_required", &field("metadata_cas_required")?, code)?;
     let after = field("delete_version_after")?;
     config.delete_version_after = match timedelta(&after)? {
-        // Round away from zero, because 0 has a special meaning.
+        // Round away from zero, so that a fraction of a second doesn't become 0, which defers to each secret's setting.
         Some(seconds) => seconds.abs().ceil().copysign(seconds),
         None => count("delete_version_after", &after, code)?,
     } as i64;
@@ -173,8 +173,8 @@ fn autopilot(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Auto
     object(label, value, code, |_, seconds| Some(format!("{seconds}s").into()))
 }
 
-/// Converts a named tuple of settings. `duration` gives the JSON for a `timedelta` in the named field, if one is
-/// allowed.
+/// Converts a named tuple of settings. For each `timedelta` field, `duration` receives its name and seconds, and
+/// returns the JSON value, or `None` if the field isn't a duration.
 fn object<T: IntoPython + DeserializeOwned>(
     label: &str,
     value: &Bound<'_, PyAny>,

@@ -12,7 +12,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 
-/// How long [`Connections::keep`] pauses after a call starts.
+/// How long [`Connections::keep`] pauses after a call starts, leaving the I/O to the calling thread.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The connections of all blocking calls. One thread at a time drives their I/O.
@@ -43,7 +43,7 @@ impl Connections {
         }
     }
 
-    /// Drives I/O between calls, so that idle connections are released when the server closes them.
+    /// Drives I/O between calls, so that idle connections are released when the server closes them. Never returns.
     pub fn keep(&self) {
         loop {
             self.runtime.block_on(self.called.notified());

@@ -124,7 +124,7 @@ impl Enforcer {
     }
 }
 
-/// Returns the string keys of an environment. An object that only supports lookups has none.
+/// Returns the variable names in `env`, or an empty list if it has no `keys` method. Skips keys that aren't strings.
 fn variable_names(env: &Bound<'_, PyAny>) -> PyResult<Vec<String>> {
     let Some(keys) = env.getattr_opt("keys")? else { return Ok(Vec::new()) };
     let keys = keys.call0()?.try_iter()?.collect::<PyResult<Vec<_>>>()?;
@@ -172,7 +172,8 @@ impl<T: IntoPython> IntoPython for ServiceResult<T> {
     }
 }
 
-/// Converts a service error to an exception. Failed checks have codes that aren't in the client's table.
+/// Converts a service error to an exception. The service's own codes aren't in the table that `errors::raise` uses, so
+/// their attributes are set here.
 fn raise(py: Python<'_>, error: &Error) -> PyErr {
     if let Some(error) = error.core() {
         return errors::raise(py, error.clone());

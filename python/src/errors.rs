@@ -56,7 +56,6 @@ pub fn with_code<E: PyTypeInfo>(py: Python<'_>, message: String, code: Code) -> 
     error
 }
 
-/// Sets the `__cause__` of `error`.
 pub fn with_cause(py: Python<'_>, error: PyErr, cause: PyErr) -> PyErr {
     error.set_cause(py, Some(cause));
     error

@@ -38,7 +38,7 @@ impl Inbox {
             waiters.push(waiter);
             waiters.len() == 1
         };
-        // One byte covers all waiters until the loop drains them. It can't fail: we own both ends, and there is room.
+        // One byte wakes the loop for all waiters. The write can't fail: we own both ends, and the pipe is empty.
         if is_first {
             let _ = (&self.0.writer).write_all(&[0]);
         }
@@ -55,7 +55,7 @@ impl Inbox {
     /// Wakes all queued tasks. The loop calls this while the pipe is readable.
     fn empty(&self, py: Python<'_>) -> PyResult<()> {
         let waiters = {
-            // After a fork, the mutex may stay locked forever.
+            // Don't block: in a forked child, the mutex may stay locked forever.
             let Ok(mut waiters) = self.0.waiters.try_lock() else { return Ok(()) };
             let _ = (&self.0.reader).read(&mut [0]);
             std::mem::take(&mut *waiters)

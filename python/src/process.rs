@@ -78,7 +78,7 @@ impl ProcessClient {
         })
     }
 
-    /// Returns the client for a call that closes it.
+    /// Returns the client for a call that closes it. Processes forked afterwards see it as closed.
     pub fn for_closing(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Client> {
         let client = self.with_timeout(py, timeout)?;
         self.lock().settings = None;
@@ -86,6 +86,7 @@ impl ProcessClient {
     }
 
     /// Returns the client if its token should be revoked on close. A forked child doesn't revoke its parent's token.
+    /// In either case, processes forked afterwards see the client as closed.
     pub fn to_revoke(&self) -> Option<baokit::Client> {
         let mut state = self.lock();
         state.settings = None;

@@ -34,7 +34,7 @@ struct Threads {
     connections: Connections,
     /// Runs the calls of tasks and greenlets.
     runtime: Runtime,
-    /// Sends the wake thread an event loop's thread-safe scheduling function and the waiter to wake.
+    /// The channel to the wake thread. Each message is a loop's thread-safe scheduling function and a waiter to wake.
     done: Sender<(Py<PyAny>, Waiter)>,
 }
 
@@ -52,8 +52,8 @@ static EXITING: AtomicBool = AtomicBool::new(false);
 /// How long interpreter exit waits for our threads to release the GIL.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Runs `call` with the GIL, from any thread. Returns `None` during interpreter exit, when a thread that holds the GIL
-/// would crash the process.
+/// Runs `call` with the GIL, from any thread. Returns `None` without running it during interpreter exit, when taking
+/// the GIL could crash the process.
 pub fn attached<T>(call: impl FnOnce(Python<'_>) -> T) -> Option<T> {
     ATTACHED.fetch_add(1, Ordering::SeqCst);
     let result = if EXITING.load(Ordering::SeqCst) { None } else { Python::try_attach(call) };
@@ -65,8 +65,8 @@ pub fn attached<T>(call: impl FnOnce(Python<'_>) -> T) -> Option<T> {
 #[pyfunction]
 fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
     EXITING.store(true, Ordering::SeqCst);
-    // A forked child has no threads before its first call. A subinterpreter may exit so late that a thread that
-    // releases the GIL never gets it back.
+    // Skip the wait if this process has no threads of ours, or if the interpreter is already finalizing. That happens
+    // in a subinterpreter, where releasing the GIL this late could block forever.
     let is_current = |threads: &Threads| threads.process == std::process::id();
     let threads = *THREADS.lock().unwrap_or_else(PoisonError::into_inner);
     if !threads.is_some_and(is_current) || py.import("sys")?.call_method0("is_finalizing")?.is_truthy()? {
@@ -88,13 +88,13 @@ fn threads(_: Python<'_>) -> PyResult<&'static Threads> {
     let process = std::process::id();
     match *place {
         Some(threads) if threads.process == process => return Ok(threads),
-        // The counted threads don't exist in the child.
+        // This is a forked child, in which the threads that `ATTACHED` counted don't exist.
         Some(_) => ATTACHED.store(0, Ordering::SeqCst),
         None => {}
     }
     let runtime = Builder::new_multi_thread().worker_threads(2).thread_name("baokit").enable_all().build()?;
     let (done, waiters) = channel();
-    // Never dropped: dropping the parent's would wait for threads that this process does not have.
+    // Leak the runtimes: dropping them in a forked child would wait for threads that exist only in the parent.
     let threads: &Threads = Box::leak(Box::new(Threads { process, connections: Connections::new()?, runtime, done }));
     thread::Builder::new().name("baokit-keep".to_owned()).spawn(|| threads.connections.keep())?;
     thread::Builder::new().name("baokit-wake".to_owned()).spawn(move || wake_all(&waiters))?;

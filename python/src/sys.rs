@@ -20,7 +20,7 @@ use crate::process::ProcessClient;
 use crate::run::attached;
 use crate::values::unpicklable;
 
-/// The client is resolved for each call, because a forked process gets its own.
+/// A handle that resolves its client on each call, because a forked process gets its own.
 type Handle = SysHandle<ProcessClient>;
 
 /// Builds the configuration of a new mount.
@@ -68,7 +68,7 @@ impl Write for PythonFile {
         self.call("write", (chunk,))
     }
 
-    /// The application flushes its own file.
+    /// Does nothing: the application flushes its own file.
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
@@ -102,7 +102,7 @@ fn join(leader: Leader, ca_pem: Option<CaPem>, non_voter: Option<NonVoter>, retr
     if matches!(retry, Some(Retry(true))) { join.retry() } else { join }
 }
 
-/// Writes a snapshot into a file, or returns it.
+/// Takes a snapshot and returns it. If `file` is given, writes the snapshot there and returns empty bytes.
 async fn snapshot(raft: baokit::sys::Raft<'_, NativeHost>, file: Option<File>) -> Result<Bytes, Error> {
     match file {
         Some(file) => raft.snapshot(PythonFile(file.0)).await.map(|_| Bytes(Vec::new())),

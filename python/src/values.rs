@@ -130,7 +130,7 @@ impl SecretValue {
         Err(PyTypeError::new_err(advice))
     }
 
-    // Secrets compare by identity, so `assert secret != "old"` would always pass.
+    // Warn, because secrets compare by identity, so `assert secret != "old"` would always pass.
     fn __eq__(this: &Bound<'_, Self>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
         compare_with_warning(this.as_any(), other)
     }

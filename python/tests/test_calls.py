@@ -59,7 +59,7 @@ def test_error_text_omits_server_messages(client: Client) -> None:
 
 
 def test_connection_closed_by_server_is_not_reused() -> None:
-    """A request sent on it would be lost, and writes can't be retried."""
+    """A request sent on a closed connection would be lost, and writes can't be retried."""
     count, closed = 20, threading.Semaphore(0)
 
     def serve() -> None:

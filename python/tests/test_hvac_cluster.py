@@ -34,7 +34,7 @@ def wait_until(condition: Callable[[], object]) -> None:
 
 @pytest.fixture
 def nodes(tmp_path: Path) -> Iterator[list[str]]:
-    """Two uninitialized nodes."""
+    """Starts two uninitialized nodes, and yields their URLs."""
     with ExitStack() as running:
         urls = []
         for name in ("a", "b"):
@@ -82,7 +82,7 @@ def test_node_calls_reach_first_url_and_snapshots_reach_leader(nodes: list[str])
 
 @pytest.fixture
 def lossy() -> Iterator[tuple[str, list[bytes]]]:
-    """A server that reads each request and hangs up. Returns its URL and the request lines."""
+    """Runs a server that reads each request and hangs up. Yields its URL and the request lines."""
     received: list[bytes] = []
 
     class Handler(socketserver.StreamRequestHandler):

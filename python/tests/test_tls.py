@@ -39,7 +39,7 @@ class Server(http.server.ThreadingHTTPServer):
         self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 
     def certify(self, name: str) -> str:
-        """Generates a certificate and starts serving it."""
+        """Generates a certificate, starts serving it, and returns it as PEM."""
         files = key, certificate = [self.folder / f"{name}.{kind}" for kind in ("key", "crt")]
         subject = ["-subj", f"/CN={name}", "-addext", "subjectAltName=IP:127.0.0.1", "-days", "2"]
         curve = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]

@@ -140,8 +140,9 @@ async fn serve(State(RouterState { api, requests, time, memory }): State<RouterS
     to_axum(timeout(time, work).await.unwrap_or_else(|_| turn_away(Code::Core(late))))
 }
 
-/// A future that finishes its work in a new task if it is dropped. Otherwise a disconnect could leave a write half
-/// done, and callers that disconnect early could make the service fetch the issuer's keys repeatedly.
+/// A future that continues its work in a new task if it is dropped: a write until it completes, a read for up to
+/// [`ABANDONED_READ_TIMEOUT`]. Otherwise a disconnect could leave a write half done, and callers that disconnect early
+/// could make the service fetch the issuer's keys repeatedly.
 struct RunToCompletion {
     work: Option<Pin<Box<dyn Future<Output = api::Response> + Send>>>,
     is_read: bool,
@@ -206,7 +207,7 @@ async fn read_body(
     while bytes.len() < limit
         && let Some(chunk) = stream.next().await
     {
-        // A truncated body must not be mistaken for a complete one.
+        // Return an empty body on error, so that a truncated one isn't mistaken for a complete one.
         let Ok(chunk) = chunk else { return Some(Default::default()) };
         if bytes.len() + chunk.len() > SMALL_BODY {
             let part = memory.clone().try_acquire_many_owned(u32::try_from(chunk.len()).ok()?).ok()?;
@@ -228,7 +229,8 @@ fn close_with(answer: api::Response) -> Response {
     response
 }
 
-/// Converts an API response for axum. Public for the Python package, which rejects some requests itself.
+/// Converts an API response for axum, and logs its error, if any. Public for the Python package, which rejects some
+/// requests itself.
 #[doc(hidden)]
 #[must_use]
 pub fn to_axum(answer: api::Response) -> Response {

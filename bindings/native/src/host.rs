@@ -176,7 +176,8 @@ pub(crate) fn open_regular(path: impl AsRef<Path>) -> io::Result<File> {
 
 /// Reads a UTF-8 file of up to `most` bytes into one zeroizing buffer. `too_long` builds the error for a larger file.
 pub(crate) fn read_text(file: File, most: usize, too_long: impl Fn() -> String) -> io::Result<Zeroizing<String>> {
-    // One extra byte detects an oversized file. The second prevents a reallocation, which would leave a copy behind.
+    // Reserve two extra bytes: one to detect an oversized file, and one to prevent a reallocation, which would leave a
+    // copy of the content behind.
     let mut bytes = Zeroizing::new(Vec::with_capacity(most + 2));
     file.take(most as u64 + 1).read_to_end(&mut bytes)?;
     if bytes.len() > most {

@@ -103,7 +103,7 @@ fn read_file(file: File) -> io::Result<Zeroizing<String>> {
     Ok(text)
 }
 
-/// Checks if exactly every second byte is zero. Without a byte-order mark, such UTF-16 is also valid UTF-8.
+/// Returns `true` if `bytes` is ASCII text encoded as UTF-16. Without a byte-order mark, that also passes as UTF-8.
 fn is_ascii_in_utf16(bytes: &[u8]) -> bool {
     let is_all = |is_unit: fn(&[u8]) -> bool| !bytes.is_empty() && bytes.chunks(2).all(is_unit);
     is_all(|unit| matches!(unit, [1..=0x7F, 0])) || is_all(|unit| matches!(unit, [0, 1..=0x7F]))

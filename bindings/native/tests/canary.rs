@@ -91,7 +91,7 @@ async fn canary_never_appears_in_output() {
             .map(|(behaviour, tls)| collect_outputs(behaviour, tls, &ca))
             .buffer_unordered(4);
     outputs.extend(met.concat().await);
-    // Cover these successful responses even on a busy machine.
+    // Use the default deadline, so that successful responses are covered even on a busy machine.
     let (secret, token) =
         (MockServer::start(json_response(200, &secret)).await, MockServer::start(json_response(200, &token)).await);
     let client =

@@ -59,7 +59,7 @@ async fn code(files: &FileStrategy, pointer: &str) -> Code {
 }
 
 #[tokio::test]
-async fn bom_and_single_line_newline_are_stripped() {
+async fn bom_and_trailing_newline_of_single_line_are_stripped() {
     let folder = Folder::new("read");
     for (content, expected) in [
         ("hunter2", "hunter2"),

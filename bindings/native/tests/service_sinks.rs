@@ -40,7 +40,7 @@ fn rotated(audit: &Audit) -> Event {
     event
 }
 
-/// Records each write. While its flag is set, it accepts five bytes and then fails.
+/// Records each write. While its flag is set, it simulates a full disk: it accepts five bytes and then fails.
 #[derive(Clone, Default)]
 struct Writer(Arc<Mutex<(Vec<Vec<u8>>, bool)>>);
 

@@ -159,7 +159,7 @@ async fn scalars_have_yaml_1_2_types() {
 }
 
 #[tokio::test]
-async fn value_parsed_as_syntax_is_rejected_with_quoting_hint() {
+async fn unquoted_special_value_is_rejected_with_quoting_hint() {
     for password in [
         "!canary",
         "!canary more",

@@ -182,7 +182,7 @@ async fn client_certificate_is_reloaded_on_change() {
     let settings = settings.client_certificate(pem(&certificate), pem(&key));
     let client = settings.clone().build().unwrap();
     let impatient = settings.deadline(Duration::from_secs(1)).build().unwrap();
-    // Simulate copying all files again, with the CA file still incomplete.
+    // Simulate a renewal in progress: the client certificate has been replaced, but the CA file is still empty.
     fs::write(&trusted, "").unwrap();
     put(&new);
     assert!(impatient.read(URI).await.is_err(), "the old certificate is from an untrusted CA");

@@ -31,7 +31,7 @@ class Tls(NamedTuple):
     files: tuple[Path, ...] = ()
     """The client certificate, followed by its key if that is a separate file."""
     revisions: tuple[tuple[int, ...], ...] = ()
-    """Changes when one of these files is replaced."""
+    """The inode, change time and size of each file, so that replacing a file changes the cache key."""
 
     @classmethod
     def of(cls, verify: Verify, cert: Cert) -> Tls:

@@ -47,7 +47,7 @@ class CoroutineMethod:
 
 
 def _mark_coroutines(cls: type) -> None:
-    """Wraps the methods of `async with`, and those that send requests, which all take `timeout`."""
+    """Wraps `__aenter__`, `__aexit__` and the methods that send requests, which are those that take `timeout`."""
     for name, member in list(vars(cls).items()):
         if not isinstance(member, MethodDescriptorType):
             continue
@@ -56,7 +56,7 @@ def _mark_coroutines(cls: type) -> None:
 
 
 class CachedGetter(cached_property):  # type: ignore[type-arg]
-    """A cached property that is a data descriptor: `mock.create_autospec()` only gives those an unrestricted mock."""
+    """A cached property that is a data descriptor, so that `mock.create_autospec()` gives it an unrestricted mock."""
 
     def __set__(self, instance: object, value: object) -> None:
         vars(instance)[str(self.attrname)] = value
@@ -76,7 +76,7 @@ def _cache(cls: type, name: str) -> None:
 
 
 def set_up() -> None:
-    """Adjusts the classes. Idempotent, because they outlive a reload of the package."""
+    """Patches the native classes. Idempotent, because they outlive a reload of the package."""
     for cls in (_baokit.AsyncClient, _baokit.AsyncKv2, _baokit.AsyncSys, _baokit.AsyncRaft, _baokit.AsyncAppRole):
         _mark_coroutines(cls)
     _cache(_baokit.Client, "sys")

@@ -262,7 +262,7 @@ class Strategy(Protocol):
 
 @functools.lru_cache(maxsize=16)
 def _enforcer_of(_process: int, client: AsyncClient, *providers: str) -> _Enforcer:
-    """Caches one enforcer per client, because it counts the uses of each permit."""
+    """Caches one enforcer per client, because the enforcer counts the uses of each permit."""
     return _Enforcer(client, None, providers)
 
 

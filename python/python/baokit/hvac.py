@@ -89,7 +89,7 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         if request.url.startswith(f"{nodes}/"):
             request.url = self.urljoin(self.base_uri) + request.url.removeprefix(nodes)
         token = request.headers.get("X-Vault-Token")
-        # requests rejects these too, but its message quotes the token.
+        # requests also rejects leading whitespace and line breaks, but its error message quotes the token.
         if isinstance(token, str | bytes) and re.search(r"^\s|[\r\n]", _text(token)):
             raise requests.exceptions.InvalidHeader(f"Invalid header value in X-Vault-Token: {_TOKEN_ADVICE}")
         return type(self._session).prepare_request(self._session, request)
@@ -145,7 +145,7 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
         nodes, original = self.adapter.base_uri, self.adapter._original
         for node in nodes.split(","):
             check_mounted(original, f"{node.strip().rstrip('/')}/v1/")
-        # Both may have been set on a session after the client was created.
+        # `verify` and `cert` may have been set on a session after the hvac client was created.
         if verify is True:
             verify = next((it.verify for it in (self.adapter.session, original) if it.verify and is_path(it.verify)), True)
         tls = Tls.of(verify, cert or original.cert)

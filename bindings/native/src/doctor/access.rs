@@ -140,7 +140,7 @@ fn tokens(facts: &Facts) -> Vec<Finding> {
     found.map(|(check, what, fix, tokens)| check.found(format!("{what}: {}", groups(&tokens)), fix)).collect()
 }
 
-/// Returns the commands that replace these tokens by short-lived ones.
+/// Returns the commands that replace these tokens with short-lived ones.
 fn shorten(tokens: &[&Token]) -> String {
     // Without -policy and -orphan, the new token would get the operator's policies and expire with the operator's token.
     let mut fix = "have the application log in with AppRole, or create a token that expires: \

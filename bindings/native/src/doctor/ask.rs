@@ -22,18 +22,19 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for a new leader's autopilot to hear from the other members.
 const AUTOPILOT_SETTLE_TIME: Duration = Duration::from_secs(10);
-/// Time limit for reading one collection, such as all tokens.
+/// How long to keep starting requests for the items of one collection, such as all tokens.
 const COLLECTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The maximum number of requests in flight.
 const CONCURRENCY: usize = 16;
-/// The maximum number of policies, roles or tokens to read.
+/// The maximum number of items to read from one collection, such as policies, roles or tokens.
 const MAX_ITEMS: usize = 1000;
 /// The maximum number of secret IDs to read per role.
 const MAX_SECRET_IDS: usize = 20;
 
 impl Facts {
     /// Checks the health of each node, then reads the cluster's members, mounts, policies, tokens and roles. The report
-    /// lists anything that the token can't read. Usually takes a few seconds, and at most a minute.
+    /// lists anything that the token can't read. Usually takes a few seconds. Each request has a timeout, but there is
+    /// no overall deadline.
     pub async fn ask(&mut self, client: &Client) {
         let nodes = client.settings().nodes();
         self.nodes = join_all(nodes.iter().map(|node| probe(client, node))).await;
@@ -97,7 +98,8 @@ impl Collector<'_> {
         self.facts.unchecked.push(Unchecked { what: what.to_owned(), reason: reason.into() });
     }
 
-    /// Records why `what` couldn't be read, and the policy rule to add if permission was denied.
+    /// Records why `what` couldn't be read, and the policy rule to add if permission was denied. If the cluster is
+    /// unavailable or the login failed, sets `is_down`, which skips the remaining checks.
     fn failed(&mut self, what: &str, (path, capabilities): (&str, &str), error: &Error) {
         if error.code() == Code::PermissionDenied {
             let rule = format!("path \"{path}\" {{ capabilities = [{capabilities}] }}");
@@ -123,7 +125,8 @@ impl Collector<'_> {
         response.await.inspect_err(|error| self.failed(what, permission, error)).ok()
     }
 
-    /// Calls `read` for each of `names`, concurrently.
+    /// Calls `read` concurrently for each of `names`, within [`MAX_ITEMS`] and [`COLLECTION_TIMEOUT`], and returns the
+    /// successful results. Records the number of skipped names and the first error for the report.
     async fn fetch_each<I, T, F: Future<Output = Result<T>>>(
         &mut self,
         what: &str,

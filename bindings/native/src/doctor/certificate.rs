@@ -19,7 +19,7 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug)]
 #[cfg_attr(test, derive(serde::Deserialize))]
 pub(super) struct Certificate {
-    /// The node URL or file that it came from.
+    /// The node URL or file path that the certificate came from.
     pub of: String,
     pub begin: i64,
     pub end: i64,

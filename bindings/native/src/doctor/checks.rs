@@ -12,12 +12,12 @@ pub struct Check {
     pub code: &'static str,
     /// The default severity. Individual findings may differ.
     pub severity: Severity,
-    /// Why it matters.
+    /// Why the problem matters.
     pub reason: &'static str,
 }
 
 impl Check {
-    /// Creates a finding. Replaces control characters, with which untrusted names could manipulate a terminal.
+    /// Creates a finding. Replaces control characters, so that untrusted names can't inject terminal escape sequences.
     pub(super) fn found(self, what: impl AsRef<str>, fix: impl AsRef<str>) -> Finding {
         let what = what.as_ref().replace(char::is_control, "\u{fffd}");
         let fix = fix.as_ref().replace(|c: char| c.is_control() && c != '\n', "\u{fffd}");

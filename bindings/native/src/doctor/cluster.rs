@@ -199,7 +199,8 @@ fn members(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// Returns the voter count and the remaining failure tolerance. Autopilot's own figure lags by a few seconds.
+/// Returns the number of voters and how many more of them may fail, or `None` if the Raft state wasn't read. The
+/// tolerance is computed here, because autopilot's own figure lags by a few seconds.
 fn voters(facts: &Facts) -> Option<(usize, usize)> {
     let (members, health) = (facts.members.as_ref()?, &facts.autopilot.as_ref()?.servers);
     let voters = || members.servers.iter().filter(|server| server.voter);

@@ -78,7 +78,7 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
     all
 }
 
-/// Returns the offset just past the closing quote, skipping escaped quotes.
+/// Returns the offset just past the closing quote, or `None` if there is none. Only double quotes can be escaped.
 fn end_of(value: &str, quote: char) -> Option<usize> {
     let mut is_escaped = false;
     for (at, c) in value.char_indices().skip(1) {

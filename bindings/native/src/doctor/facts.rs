@@ -77,7 +77,7 @@ pub(super) struct Node {
     /// The error, if the health check failed.
     pub error: String,
     pub is_tls_refused: bool,
-    /// A lower bound on how far its clock is ahead of the local one, in seconds.
+    /// The smallest clock skew consistent with the response, in seconds. Positive if the node's clock is ahead.
     pub clock_ahead: i64,
 }
 
@@ -117,7 +117,8 @@ pub(super) struct TokenRole {
     pub token_explicit_max_ttl: i64,
 }
 
-/// Returns the name of the token role that issued a token. The role's `path_suffix` may follow it in the path.
+/// Returns the name of the token role that issued a token, if any. The role's `path_suffix` may follow the name in the
+/// token's path.
 pub(super) fn token_role(token: &Token) -> Option<&str> {
     token.path.strip_prefix("auth/token/create/")?.split('/').next()
 }
@@ -153,10 +154,10 @@ impl Facts {
         Self { now: seconds_since_1970(SystemTime::now()), ..Self::default() }
     }
 
-    /// Finds the newest `*.snap` file in `folder`. A missing folder is treated as empty.
+    /// Finds the newest `*.snap` file in `folder` and verifies its integrity. A missing folder is treated as empty.
     ///
     /// # Errors
-    /// Fails if the folder can't be read.
+    /// Fails if the folder or a snapshot in it can't be read.
     pub fn add_snapshots(&mut self, folder: impl AsRef<Path>) -> io::Result<()> {
         let folder = folder.as_ref();
         let entries = match fs::read_dir(folder) {

@@ -1,4 +1,5 @@
-//! Parses OpenBao policies and matches their paths. Policies are HCL 1 or JSON, and Rust's HCL crates parse HCL 2.
+//! Parses OpenBao policies and matches their paths. Policies are HCL 1 or JSON. This module has its own parser, because
+//! Rust's HCL crates parse HCL 2.
 
 use std::iter::Peekable;
 use std::str::Chars;

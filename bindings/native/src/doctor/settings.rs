@@ -63,7 +63,7 @@ pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
     let mut examined = SettingsReport { findings, ..SettingsReport::default() };
     let validation = Validation::new(values.keys(), |key| values.get(key).map(|value| value.as_str().into()));
     for error in &validation.errors {
-        // A path may follow the name of the variable.
+        // The subject is the variable's name, optionally followed by a file path.
         let key = error.subject().and_then(|subject| subject.split(' ').next()).unwrap_or("a setting");
         if let Some(key) = unresolved_cause(key, error, &unresolved) {
             let left_out = format!("{key} in {name}, whose value refers to another variable");
@@ -118,7 +118,7 @@ pub(super) fn examine(name: &str, text: &str) -> SettingsReport {
         let what = if is_set("ENVIRONMENT") { "ENVIRONMENT is dev or test" } else { "ENVIRONMENT is not set" };
         report(DEVELOPMENT_MODE, what, "ENVIRONMENT=production");
     }
-    // An invalid value is replaced by one that enables authentication.
+    // No `is_valid` check is needed: the placeholder for an invalid value enables authentication.
     if !service.require_auth {
         let fix = "SECRETS_API_REQUIRE_AUTH=true\nOIDC_ISSUER=https://ISSUER";
         report(AUTH_OFF, "SECRETS_API_REQUIRE_AUTH is off", fix);

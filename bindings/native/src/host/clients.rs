@@ -19,8 +19,8 @@ pub(super) struct HttpClients {
 }
 
 impl HttpClients {
-    /// Builds the clients. They are rebuilt when the client certificate changes, because open connections keep the old
-    /// one and a login with an expired certificate fails.
+    /// Builds the clients. They are rebuilt when the client certificate changes, because open connections keep using
+    /// the old certificate, and logins over them would fail once it expires.
     pub fn of(settings: &Settings) -> Result<Reloading<Self>> {
         let (nodes, tls) = (settings.nodes().to_vec(), settings.tls().clone());
         let (proxy, pool_size) = (settings.proxy().cloned(), settings.pool_size());
@@ -50,7 +50,8 @@ impl HttpClients {
                 None => builder,
             }
         };
-        // A proxy needs the real host in the URL to reach the node, and SNI doesn't allow IP addresses.
+        // Don't substitute the name if a proxy needs the real host in the URL, or if it is an IP address, which SNI
+        // doesn't allow.
         let works_as_sni = |name: &&str| proxy.is_none() && name.parse::<std::net::IpAddr>().is_err();
         let server_name = server_name.filter(works_as_sni);
         let mut per_node = Vec::new();

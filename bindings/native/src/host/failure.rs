@@ -28,8 +28,9 @@ pub(super) fn failure(error: &reqwest::Error) -> Failure {
     Failure::new(kind, reason)
 }
 
-/// Classifies a TLS handshake failure. In TLS 1.3, the server verifies the client certificate after the client has
-/// finished its handshake, so certificate alerts are included. Any other alert could arrive mid-response.
+/// Classifies a TLS handshake failure, or returns `None` for any other TLS error. Certificate alerts count as handshake
+/// failures, because a TLS 1.3 server verifies the client certificate after the client has finished its handshake.
+/// Other alerts don't, since they could arrive mid-response.
 fn tls_failure(error: &reqwest::Error, cause: &rustls::Error) -> Option<FailureKind> {
     use rustls::{Error, InvalidMessage};
     match cause {

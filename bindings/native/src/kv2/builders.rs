@@ -177,7 +177,7 @@ pub struct Patch {
 
 impl Patch {
     /// Enables check-and-set: patches only if `version` is the current version, and doesn't retry on a conflict.
-    /// Without it, the patch restarts up to eight times.
+    /// Without it, the patch restarts on a conflict, for up to eight attempts.
     pub fn cas(mut self, version: u64) -> Self {
         self.cas = Some(version);
         self

@@ -6,7 +6,7 @@ use crate::{Code, Error, Result};
 
 /// Calls `read` and collects all settings errors, whereas `from_lookup` stops at the first. Each missing or invalid
 /// value is replaced by a placeholder and the settings are read again, until they are valid or no placeholder fits.
-/// Don't use the returned settings if there are errors.
+/// The returned settings are `None` in the latter case. Don't use them if there are errors.
 pub fn with_faults<T>(
     lookup: impl Fn(&str) -> Option<String>,
     read: impl Fn(&dyn Fn(&str) -> Option<String>) -> Result<T>,

@@ -17,7 +17,7 @@ use super::{blocking, core_error, read_file, reason};
 
 /// The default store, for pointers that don't specify one.
 const PRIMARY: &str = "primary";
-/// Attempts to resolve a symlink. Kubernetes deletes the old target when it updates a secret volume.
+/// How many times to try resolving a symlink. Kubernetes deletes the old target when it updates a secret volume.
 const ATTEMPTS: usize = 3;
 const NOT_REGULAR: &str = "it isn't a regular file";
 

@@ -155,8 +155,8 @@ impl EnforcerBuilder {
         Ok(self)
     }
 
-    /// Logs a warning for each of these variables that looks like a typo of a setting, or of one of `host_settings`.
-    /// [`Enforcer::builder_from_env`] does this for the process's environment.
+    /// Logs a warning for each name in `variables` that looks like a typo of a baokit setting or of a name in
+    /// `host_settings`. [`Enforcer::builder_from_env`] does this for the process's environment.
     #[must_use]
     pub fn check_spelling(self, variables: impl IntoIterator<Item = impl AsRef<str>>, host_settings: &[&str]) -> Self {
         log(misspelled(variables, host_settings));
@@ -251,7 +251,7 @@ impl EnforcerBuilder {
 #[must_use]
 pub fn variable_names() -> Vec<String> {
     let names = std::env::vars_os().map(|(name, value)| {
-        // The copy may be a credential.
+        // `vars_os` copies each value, which may be a credential.
         value.into_encoded_bytes().zeroize();
         name.to_string_lossy().into_owned()
     });

@@ -94,7 +94,7 @@ impl AuditQueue {
     }
 }
 
-/// Passes events to the sink until the queue is dropped.
+/// Passes events to the sink, retrying each until it is recorded or the queue is dropped.
 fn drain(events: &Receiver<Event>, sink: &impl Sink, progress: &Arc<Progress>) {
     for event in events {
         progress.lock().since = Some(Instant::now());

@@ -26,7 +26,7 @@ pub struct ServerSettings {
     pub max_connections: usize,
     /// The maximum number of requests in flight.
     pub max_requests: usize,
-    /// How long a caller waits for a response.
+    /// The time limit for responding to a request.
     pub request_timeout: Duration,
     /// The cache that serves secrets during an outage of OpenBao.
     pub cache: Option<CacheConfig>,
@@ -34,11 +34,11 @@ pub struct ServerSettings {
     pub idle_timeout: Duration,
     /// How long the server keeps accepting connections after a shutdown signal, while reporting that it isn't ready.
     pub shutdown_delay: Duration,
-    /// How long in-flight requests have to finish after that.
+    /// How long in-flight requests have to finish once the server stops accepting connections.
     pub shutdown_timeout: Duration,
     /// The TLS files, if TLS is on.
     pub tls: Option<TlsFiles>,
-    /// The audit log; standard error if it is `None`.
+    /// The path of the audit log, or `None` for standard error.
     pub audit_file: Option<PathBuf>,
     /// The level of baokit's log.
     pub log_level: Level,
@@ -85,8 +85,9 @@ impl ServerSettings {
         (settings, from.errors)
     }
 
-    /// Checks that authentication is off only in development: on loopback, or on any address once `ENVIRONMENT` is set.
-    /// Outside development no address is safe, since a proxy may be in front of it.
+    /// Checks that authentication is enabled, except in development. There it may be off if the server listens on
+    /// loopback or `ENVIRONMENT` is set explicitly. Outside development even loopback is unsafe, since a proxy may
+    /// forward to it.
     ///
     /// # Errors
     /// [`Code::InvalidSetting`] for `SECRETS_API_REQUIRE_AUTH`.
@@ -116,7 +117,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Returns a variable that is set and not empty, without surrounding quotes or a trailing newline.
+    /// Returns a variable's value without surrounding quotes or a trailing newline, or `None` if it is unset, empty or
+    /// malformed. Records the name, and an error for a malformed value.
     fn variable(&mut self, key: &'static str) -> Option<OsString> {
         self.variables.push(key);
         // Some tools include the file's byte-order mark in the name of its first variable.

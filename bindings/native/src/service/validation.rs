@@ -22,9 +22,9 @@ use crate::{Client, Credential, Error, Provider, Result, Settings as ClientSetti
 pub struct Validation {
     /// The server settings.
     pub server: ServerSettings,
-    /// The client settings.
+    /// The client settings, or `None` if they can't be read even with placeholders.
     pub client: Option<ClientSettings>,
-    /// The policy enforcement settings.
+    /// The policy enforcement settings, or `None` if they can't be read even with placeholders.
     pub enforced: Option<Settings>,
     /// The errors that would stop the service. Their subject starts with the name of the variable.
     pub errors: Vec<Error>,
@@ -56,13 +56,13 @@ impl Validation {
         validation
     }
 
-    /// Checks if a variable has an error.
+    /// Returns `true` if the subject of any error is exactly `variable`.
     #[must_use]
     pub fn has_error(&self, variable: &str) -> bool {
         self.errors.iter().any(|error| error.subject() == Some(variable))
     }
 
-    /// Builds the enforcer once without the rules and once for the rules alone, so that errors of both are found.
+    /// Builds the enforcer twice, without and with the rules, so that a settings error doesn't hide a rule error.
     fn build_enforcer(&mut self, lookup: &dyn Fn(&str) -> Option<String>) -> Result<()> {
         let (Some(client), Some(enforced)) = (&self.client, &self.enforced) else { return Ok(()) };
         let (client, mut without_rules, mut rules_only) = (unconnected(client)?, enforced.clone(), enforced.clone());
@@ -80,13 +80,13 @@ impl Validation {
     }
 }
 
-/// Creates a client that is never used for a request, and so needs none of its certificate files.
+/// Creates a client for validation only. It sends no requests, so its certificate files aren't loaded.
 fn unconnected(settings: &ClientSettings) -> Result<Client> {
     let plain = ClientSettings::builder(Provider::OpenBao).credential(Credential::None).urls(["http://localhost"]);
     Ok(Client { core: Arc::new(baokit_core::Client::new(NativeHost::new(&plain.build()?)?, settings.clone())) })
 }
 
-/// Checks that the audit log can be created, without creating it.
+/// Checks that the audit log's folder exists and that the path isn't itself a folder. Doesn't create the file.
 fn check_audit_file(path: &Path) -> Result<()> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     if path.is_dir() {

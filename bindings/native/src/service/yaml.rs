@@ -98,7 +98,7 @@ fn document(path: &Path) -> Result<SecretValue> {
     document.map_err(|reason| Error::new(Code::ProviderFailed).because(format!("YAML_VAULT_PATH {reason}")))
 }
 
-/// Reads and parses a YAML file. The error describes the problem.
+/// Reads and parses a YAML file. The error has no subject ("can't be read: …"), so that the caller can prepend one.
 pub(super) fn read(path: &Path) -> Result<SecretValue, String> {
     parse(&text(path)?)
 }
@@ -108,7 +108,7 @@ fn text(path: &Path) -> Result<Zeroizing<String>, String> {
     text.map_err(|error| format!("can't be read: {}", reason(&error)))
 }
 
-/// Parses a YAML string. The error describes the problem.
+/// Parses a YAML string. As with [`read`], the caller prepends a subject to the error.
 pub(super) fn parse(text: &str) -> Result<SecretValue, String> {
     if let Some((problem, line)) = syntax::find_misread(text) {
         return Err(format!("has {problem} (line {line})"));

@@ -13,7 +13,7 @@ use baokit_core::config::Pem;
 /// may have been fixed.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A value that is reloaded when its files change. Each handshake checks them, so open connections cost nothing.
+/// A value that is reloaded when its files change. Each call to [`current`](Self::current) checks their metadata.
 pub(crate) struct Reloading<T> {
     paths: Vec<PathBuf>,
     read: Box<dyn Fn() -> Result<T> + Send + Sync>,

@@ -63,8 +63,8 @@ impl ServerCertVerifier for ServerVerifier {
         if result.is_ok() || is_out_of_date(&result) || !trust_roots.user_certificates.contains(certificate) {
             return result;
         }
-        // The certificate is explicitly trusted, but must not be expired. If the verifier reports it as expired in the
-        // far future, it checks dates first, so its error for `now` wasn't about dates.
+        // The certificate is explicitly trusted, but must not be expired. Verify it again at a time in the far future:
+        // an expiry error shows that the verifier checks dates first, so the certificate passed that check for `now`.
         if !is_out_of_date(&verify(UnixTime::since_unix_epoch(Duration::MAX))) {
             return result;
         }

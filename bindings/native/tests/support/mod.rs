@@ -195,7 +195,7 @@ async fn handle_connection(
     }
 }
 
-/// A test CA.
+/// A self-signed CA that issues server and client certificates.
 pub struct TestCa {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
@@ -222,14 +222,15 @@ impl TestCa {
         (self.certificate(name, &key).pem(), key.serialize_pem())
     }
 
-    /// Configures a server with a certificate for `name`. If `clients` is set, requires a client certificate from it.
+    /// Configures a server with a certificate for `name`. If `clients` is set, requires a client certificate signed by
+    /// that CA.
     pub fn server(&self, name: &str, clients: Option<&Self>) -> Arc<ServerConfig> {
         let key = KeyPair::generate().unwrap();
         tls_server(provider(), &self.certificate(name, &key), &key, clients)
     }
 }
 
-/// Configures a server with `certificate`. If `clients` is set, requires a client certificate from it.
+/// Configures a server with `certificate`. If `clients` is set, requires a client certificate signed by that CA.
 pub fn tls_server(
     provider: CryptoProvider,
     certificate: &Certificate,

@@ -46,7 +46,7 @@ impl Lifetime {
 
     /// Returns the lifetime of an existing token: up to its current expiry, or to its limit if it is periodic.
     pub fn of_token(token: &Token, facts: &Facts) -> Self {
-        // A lookup shows the token's own values, but each renewal replaces both by those of its token role.
+        // If the token has a role, renewals use the role's period and maximum, not the values that a lookup shows.
         let (period, explicit_max_ttl) = match token_role(token).and_then(|name| facts.token_roles.get(name)) {
             Some(role) => (role.token_period, role.token_explicit_max_ttl),
             None => (token.period.cast_signed(), token.explicit_max_ttl.cast_signed()),

@@ -39,7 +39,7 @@ impl TlsFiles {
                     roots.add(certificate).map_err(|error| invalid("TLS_CLIENT_CA", error))?;
                 }
                 let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
-                // A client certificate is optional here; a token may require one.
+                // The handshake doesn't require a client certificate. Only certificate-bound access tokens do.
                 let verifier = verifier.allow_unauthenticated().build();
                 builder.with_client_cert_verifier(verifier.map_err(|error| invalid("TLS_CLIENT_CA", error))?)
             }
@@ -66,7 +66,7 @@ fn certificates(key: &'static str, path: &Path) -> Result<Vec<CertificateDer<'st
 
 /// Reads a PEM file without its byte-order mark.
 fn read(key: &'static str, path: &Path) -> Result<Zeroizing<Vec<u8>>> {
-    // Never reallocated, which would leave a copy of the key behind.
+    // Allocate the maximum up front: a reallocation would leave a copy of the key behind.
     let mut bytes = Zeroizing::new(Vec::with_capacity(MAX_FILE + 2));
     let length = File::open(path).and_then(|file| file.take(MAX_FILE as u64 + 1).read_to_end(&mut bytes));
     if length.map_err(|error| invalid(key, format!("the file can't be read: {error}")))? > MAX_FILE {

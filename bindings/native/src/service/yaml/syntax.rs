@@ -3,7 +3,8 @@
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Tag};
 
-/// Returns the problem and line of the first such value. Stops at a syntax error, which the deserializer reports.
+/// Returns the problem and line number of the first value that would be misread. Stops at a syntax error, which the
+/// deserializer reports.
 pub(super) fn find_misread(text: &str) -> Option<(&'static str, usize)> {
     let (mut after_scalar, mut scalar_line) = ("", 0);
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
