@@ -1,10 +1,14 @@
-// Every call into the module passes through here, so that its errors point at the caller and its temporary objects are freed.
+// Every call into the module passes through here, so that its errors point at the caller and its temporary objects
+// are freed.
 
 import { BaokitError } from "./error.js";
 import { checkOptions } from "./options.js";
 import { SETTING, URI, VALUE } from "./shapes.js";
 
-/** Errors that already have their caller's stack. One can come back as the reason of an abort signal. @type {WeakSet<Error>} */
+/**
+ * Errors that already have their caller's stack. If one is rethrown as an abort reason, it must keep that stack.
+ * @type {WeakSet<Error>}
+ */
 const traced = new WeakSet();
 
 /**
@@ -60,7 +64,7 @@ export function release(raw) {
   try {
     raw.free();
   } catch {
-    // After a trap the object is still borrowed. The trap is the error to report.
+    // After a trap, the object is still borrowed and can't be freed. Don't mask the trap with this error.
   }
 }
 
@@ -73,13 +77,14 @@ function withCallerStack(thrown, site) {
   const isOurs = error instanceof BaokitError || (error instanceof TypeError && [VALUE, SETTING, URI].includes(Reflect.get(error, "code")));
   if (!isOurs || traced.has(error)) return error;
   traced.add(error);
-  // Firefox and Safari have no header line.
+  // Stacks in Firefox and Safari have no `Error` header line, so nothing is replaced there.
   if (typeof site.stack === "string") error.stack = site.stack.replace(/^Error.*/, () => String(error));
   return error;
 }
 
 /**
- * Converts a trap into an error. Failed allocations trap without a reason. So do panics, but lints rule those out in baokit.
+ * Converts a trap into an out-of-memory error. A trap carries no reason, but it is most likely a failed allocation:
+ * panics trap too, but baokit's lints rule them out.
  * @param {Error} trap
  */
 function outOfMemory(trap) {

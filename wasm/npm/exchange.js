@@ -12,23 +12,23 @@
  * @typedef {(url: string, init: Init & Omit<RequestInit, keyof Init>) => Promise<Reply>} Fetch
  */
 
-/** Workers with an old compatibility date have no `navigator.userAgent`. */
+/** Detects Cloudflare Workers. `navigator.userAgent` won't do: it is missing with an old compatibility date. */
 export const isWorker = "WebSocketPair" in globalThis;
 
 const versions = /** @type {any} */ (globalThis).process?.versions;
-/** Bun, Deno and Workers also report a Node version. */
+/** Detects Node itself. Bun, Deno and Workers also report a Node version. */
 export const isNode = Boolean(versions?.node) && !versions.bun && !versions.deno && !isWorker;
 
 /**
- * Options for every request: no redirects, cookies, referrer or caching. Workers omit the last three: they send no cookies or
- * referrer, OpenBao's own headers prevent caching, and old compatibility dates reject these options.
+ * Options for every request: no redirects, cookies, referrer or caching. Workers omit the last three: they send no
+ * cookies or referrer, OpenBao's own headers prevent caching, and old compatibility dates reject these options.
  * @type {Omit<RequestInit, keyof Init>}
  */
 const INIT = { redirect: "manual", ...(isWorker ? {} : { credentials: "omit", cache: "no-store", referrerPolicy: "no-referrer" }) };
 
 /** Returns `true` if a request from this page to `url` is cross-origin, and so subject to CORS. @param {string} url */
 export const isForeign = (url) => new URL(url).origin !== globalThis.location.origin;
-/** Deno's workers also have a `location`, but don't enforce CORS. */
+/** Returns `true` in a web page or web worker. Deno's workers also have a `location`, but don't enforce CORS. */
 export const isPage = () => globalThis.location !== undefined && !("Deno" in globalThis);
 
 /**
@@ -66,7 +66,10 @@ export async function exchange(fetch, node, target, init, limit) {
   }
 }
 
-/** Checks whether the server responds to a `no-cors` request. @param {Fetch} fetch @param {string} url @param {AbortSignal} signal */
+/**
+ * Checks whether the server responds to a `no-cors` request, which tells a CORS failure from a network failure.
+ * @param {Fetch} fetch @param {string} url @param {AbortSignal} signal
+ */
 function isReachable(fetch, url, signal) {
   const probe = fetch(new URL("/v1/sys/health", url).href, { method: "GET", headers: [], signal, mode: "no-cors", credentials: "omit" });
   return probe.then(() => true, () => false);
@@ -131,7 +134,10 @@ const HANDSHAKE = new Set([
   "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
 ]);
 
-/** Classifies a failed request by how far it got. If in doubt, it counts as sent. @param {unknown} error @returns {Failure} */
+/**
+ * Classifies a failed request by how far it got. If in doubt, it counts as sent.
+ * @param {unknown} error @returns {Failure}
+ */
 function classify(error) {
   const chain = causes(error);
   const reason = name(chain[chain.length - 1]);
@@ -147,7 +153,11 @@ function classify(error) {
   return { failure: "after-send", reason: isPlain ? `${reason}: if the port doesn't use TLS, use http://` : reason };
 }
 
-/** Returns the error and its chain of causes. Node wraps system errors, in an AggregateError for several addresses. @param {any} error */
+/**
+ * Returns the error and its chain of causes. Node wraps system errors in a `cause`, and also in an `AggregateError` if
+ * it tried several addresses.
+ * @param {any} error
+ */
 function causes(error) {
   const chain = [error];
   for (let next = error; chain.length < 8; chain.push(next)) {

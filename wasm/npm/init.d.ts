@@ -2,5 +2,8 @@
 
 export * from "./index.js";
 
-/** Instantiates the client's WebAssembly module, which this entry point doesn't include. Call it once, before anything else. */
+/**
+ * Instantiates the client's WebAssembly module, which this entry point doesn't include. Call it once, before anything
+ * else.
+ */
 export function init(module: WebAssembly.Module | BufferSource): void;

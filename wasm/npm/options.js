@@ -44,8 +44,9 @@ const MAX_REPORTED = 1000;
 const MAX_NAME_LENGTH = 64;
 
 /**
- * Throws for a misspelled option or an option of another call. Any other unknown option is reported once, because applications
- * share options objects with other libraries. An option that is `undefined` or `null` counts as absent.
+ * Throws for a misspelled option or an option of another call. Any other unknown option only logs a warning, once,
+ * because applications share options objects with other libraries. An option that is `undefined` or `null` counts as
+ * absent.
  * @param {string} call Such as `kv2.read`.
  * @param {unknown} options Its type is checked where it is read.
  */
@@ -84,8 +85,8 @@ function correction(call, name, accepted) {
 }
 
 /**
- * Returns the candidate that `name` equals or is probably a misspelling of. Case, `_` and `-` are ignored. The first letter
- * must match, which keeps words such as `count` apart from `mount`.
+ * Returns the candidate that `name` equals or is probably a misspelling of, if any. Case, `_` and `-` are ignored. The
+ * first letter must match, which keeps words such as `count` apart from `mount`.
  * @param {string} name @param {string[]} candidates
  */
 export function closest(name, candidates) {

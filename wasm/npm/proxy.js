@@ -5,9 +5,10 @@ import { warn } from "./host.js";
 const PROXY_VARIABLES = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy", "HTTP_PROXY", "http_proxy"];
 
 /**
- * The warning names the variable but not its value, which may contain a password.
+ * Logs a warning if a proxy variable is set and `NO_PROXY` doesn't exclude all nodes. The warning names the variable
+ * but not its value, which may contain a password.
  * @param {string} setting The TLS setting that makes the client open its own connections.
- * @param {string[]} nodes Their URLs.
+ * @param {string[]} nodes The URLs of the nodes.
  */
 export function warnIfProxyIsBypassed(setting, nodes) {
   /** @type {Record<string, string | undefined>} */
@@ -25,7 +26,10 @@ export function warnIfProxyIsBypassed(setting, nodes) {
   );
 }
 
-/** @param {URL} node @param {string[]} exclusions The entries of `NO_PROXY`: `*`, or a host or domain with an optional port. */
+/**
+ * @param {URL} node
+ * @param {string[]} exclusions The entries of `NO_PROXY`: `*`, or a host or domain with an optional port.
+ */
 function isExcluded({ hostname, port, protocol }, exclusions) {
   const names = [hostname, `${hostname}:${port || (protocol === "https:" ? 443 : 80)}`];
   const matches = (/** @type {string} */ domain) => names.some((name) => name === domain || name.endsWith(`.${domain}`));

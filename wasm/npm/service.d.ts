@@ -17,8 +17,8 @@ export interface AuditEvent {
 
 export interface ServiceOptions {
   /**
-   * Called with each audit event, in place of `console.log` with the event as a line of JSON. The request waits until it returns,
-   * but not for a promise that it returns.
+   * Called with each audit event. By default, events are written to `console.log` as lines of JSON. The request waits
+   * for this function to return, but doesn't await a promise that it returns.
    */
   audit?: (event: AuditEvent) => void;
   /** Returns the OpenBao token, like the `token` option of a `Client`. */
@@ -31,13 +31,13 @@ export interface ServiceOptions {
 export class SecretsApi {
   constructor(options?: ServiceOptions);
   /**
-   * Handles a request. Settings come from `env`, or from `process.env` if `env` is omitted or is the server's connection info.
-   * Rejects with a `BaokitError` if a setting is missing or invalid.
+   * Handles a request. Settings come from `env`, or from `process.env` if `env` is omitted or is the server's
+   * connection info. Rejects with a `BaokitError` if a setting is missing or invalid.
    */
   readonly fetch: (request: Request, env?: Environment, context?: { waitUntil(promise: Promise<unknown>): void }) => Promise<Response>;
   /**
-   * Reads a secret on behalf of the request's sender, with the same checks as the built-in endpoints. Use it in your own
-   * endpoints. If access is denied, rejects with a `BaokitError` whose `httpStatus` is the status to respond with.
+   * Reads a secret on behalf of the request's sender, with the same checks as the built-in endpoints. Use it in your
+   * own endpoints. If access is denied, rejects with a `BaokitError` whose `httpStatus` is the status to respond with.
    */
   read(uri: string | SecretUri, request: Request, env?: Environment): Promise<SecretValue>;
 }

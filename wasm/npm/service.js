@@ -116,7 +116,7 @@ function variableNames(env) {
 }
 
 /**
- * Returns the connection info that Bun, Deno and Node servers pass in place of an environment, if `given` is that.
+ * Returns the connection info if `given` is what a Bun, Deno or Node server passes in place of an environment.
  * @param {Request} request @param {any} given @returns {Connection | undefined}
  */
 function connectionOf(request, given) {

@@ -7,8 +7,9 @@ import { warn } from "./host.js";
 /** @import { Fetch, Header, Reply } from "./exchange.js" */
 
 /**
- * Returns a `fetch` function over `node:https` with these settings, or `undefined` outside Node. `ca`, `certificate` and `key`
- * are PEM text or file paths; `ca` may also be a folder. If one is unusable, returns e.g. `{ part: "key", reason: "ENOENT" }`.
+ * Returns a `fetch` function over `node:https` with these settings, or `undefined` outside Node. `ca`, `certificate`
+ * and `key` are PEM text or file paths; `ca` may also be a folder. If one is unusable, returns which and why, such as
+ * `{ part: "key", reason: "ENOENT" }`.
  *
  * @param {string | undefined} ca
  * @param {string | undefined} certificate
@@ -30,7 +31,10 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     // Follows symlinks, and skips anything that isn't a file, such as the `..data` folder that Kubernetes adds.
     return inside(text).filter((/** @type {string} */ file) => stat(file)?.isFile()).map((/** @type {string} */ file) => fs.readFileSync(file));
   };
-  /** OpenSSL silently skips a half-written CA certificate, and accepts a file without any. @param {any} text */
+  /**
+   * Throws if `text` has no certificate or a half-written one. OpenSSL would silently accept both.
+   * @param {any} text
+   */
   const requireComplete = (text) => {
     const count = (/** @type {string} */ mark) => String(text).split(new RegExp(`-----${mark} [A-Z0-9 ]*CERTIFICATE-----`)).length - 1;
     if (!count("BEGIN") || count("BEGIN") !== count("END")) throw Object.assign(new Error(), { code: "NO_WHOLE_CERTIFICATE" });
@@ -58,7 +62,10 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     const found = stat(file);
     return `${found?.ino} ${found?.size} ${found?.mtimeMs} ${found?.ctimeMs}`;
   };
-  /** Returns the combined stamp of several files, including those in folders. @param {(string | undefined)[]} sources */
+  /**
+   * Returns the combined stamp of several files, including those in folders.
+   * @param {(string | undefined)[]} sources
+   */
   const combinedStamp = (sources) => {
     const files = sources.flatMap((source) => (source === undefined || isText(source) ? [] : [source]));
     try {
@@ -72,7 +79,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   const first = read();
   if (first.refusal) return first.refusal;
   let { context } = first;
-  /** Returns the TLS context for a new connection. If changed files are unusable, warns once and keeps the old context. */
+  /** Returns the TLS context for a new connection. If changed files are unusable, warns once and keeps the old one. */
   const current = () => {
     const found = combinedStamp(all);
     if (found === seen) return context;
@@ -83,8 +90,8 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     return context;
   };
   const connect = () => {
-    // Close idle connections after 5 seconds, like Node's default agent. Disable session resumption if files are used: a resumed
-    // session skips certificate verification, so it would outlive a CA that was removed.
+    // Close idle connections after 5 seconds, like Node's default agent. Disable session resumption if files are used:
+    // a resumed session skips certificate verification, so it would outlive a CA that was removed.
     const agent = new https.Agent({ keepAlive: true, timeout: 5000, servername, rejectUnauthorized, ...(seen && { maxCachedSessions: 0 }) });
     const { createConnection } = agent;
     agent.createConnection = (/** @type {object} */ options, /** @type {unknown[]} */ ...rest) =>
@@ -96,7 +103,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     new Promise((resolve, reject) => {
       const now = combinedStamp(own);
       if (now !== clientStamp) {
-        // Open connections keep the old client certificate, and logins fail once it has expired.
+        // Use a new agent: open connections keep the old client certificate, and logins fail once it has expired.
         clientStamp = now;
         agent = connect();
       }

@@ -38,7 +38,7 @@ impl Client {
 
     /// Prepares a rotation to `value`, or to a generated string if no value is given. Sends no request.
     ///
-    /// `new_id` recreates an unstarted rotation from an earlier call, so that none has to stay in the module's memory.
+    /// `new_id` recreates the unstarted rotation with that ID, so that no rotation has to stay in the module's memory.
     #[wasm_bindgen(skip_typescript)]
     pub fn rotation(&self, options: &RotationOptions, new_id: Option<String>) -> Result<RawRotation, JsValue> {
         let (core, value, options) = (self.core(), JsonArg::given(options.value())?, Some(&**options));

@@ -48,7 +48,7 @@ macro_rules! into_js {
 into_js! {
     () => |()| JsValue::UNDEFINED;
     bool, u8, u32, String => |it| it.into();
-    // A number, not a bigint: it is exact up to 2^53.
+    // Use a JavaScript number rather than a bigint. It is exact up to 2^53.
     u64, i64 => |it| (it as f64).into();
     Duration => |it| it.as_secs_f64().into();
     Created, SecretUri => |it| it.to_string().into();

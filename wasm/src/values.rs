@@ -13,7 +13,7 @@ use wasm_bindgen::prelude::*;
 pub enum Notation {
     /// The URI of one secret, or of one key in it.
     Uri,
-    /// A prefix.
+    /// A prefix: the URI of a folder.
     Prefix,
     /// A prefix that may end in a slash and a star.
     Wildcard,

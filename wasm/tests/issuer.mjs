@@ -29,8 +29,8 @@ const hash = (text) => createHash("sha256").update(text).digest("base64url");
 export const thumbprint = ({ jwk: { crv, e, kty, n, x, y } }) => hash(JSON.stringify({ crv, e, kty, n, x, y }));
 
 /**
- * Creates a DPoP proof (RFC 9449). `forged` replaces its signature. `iat` is a second in the future, because the service
- * rejects proofs issued before it started.
+ * Creates a DPoP proof (RFC 9449). `forged` replaces its signature. `iat` is a second in the future, because the
+ * service rejects proofs issued before it started.
  */
 export function proof(key, htm, htu, token, forged) {
   const claims = { htm, htu, ath: hash(token), iat: now() + 1, jti: randomUUID() };

@@ -1,4 +1,5 @@
-// The module's memory stays flat in a runtime that never runs finalizers, such as Workers with an old compatibility date.
+// Tests that the module's memory stays flat in a runtime that never runs finalizers, such as Workers with an old
+// compatibility date.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -95,7 +96,7 @@ test("running out of memory is reported as such", async () => {
   const script = `
     const client = new (require("baokit").Client)({ url: "http://127.0.0.1:1", token: "root", allowedMounts: ["secret"] });
     client.write("${URI}", { token: "x".repeat(2 ** 24) }).catch((error) => console.log(error.name, error.message));`;
-  // 8 MiB.
+  // 128 pages are 8 MiB.
   const { stdout } = await promisify(execFile)(process.execPath, ["--wasm-max-mem-pages=128", "-e", script], { timeout: 120_000 });
   assert.match(stdout, /^BaokitError INTERNAL: .*out of memory/);
 });

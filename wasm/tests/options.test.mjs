@@ -1,4 +1,4 @@
-// No option of any call is silently ignored.
+// Tests that no option of any call is silently ignored.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";

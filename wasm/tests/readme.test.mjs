@@ -1,4 +1,4 @@
-// Each program in the package's README runs as it stands there, and prints what its comments say.
+// Runs each example in the package's README unmodified, and checks its output against its `prints` comments.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -12,7 +12,7 @@ const OPEN = { ENVIRONMENT: "dev" };
 
 console.warn = () => {};
 
-/** Creates an API in front of a new dev server. `call` sends a request, and returns the status, headers and body fields. */
+/** Creates an API in front of a new dev server. `call` sends a request and returns its status, headers and fields. */
 function start(settings = OPEN, given = undefined) {
   const server = new DevServer();
   const events = [];

@@ -1,4 +1,4 @@
-// Tests the operator API and every login method that it can set up on a real server, and the cache.
+// Tests the operator API against a real server, along with each login method that it can set up, and the cache.
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";

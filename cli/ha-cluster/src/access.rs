@@ -73,7 +73,7 @@ impl Credentials {
     }
 }
 
-/// Creates or repairs all of these resources, and returns a description of each change.
+/// Creates or repairs the audit device, engine, policy, role and credential. Returns a description of each change.
 pub(crate) async fn ensure(cluster: &Cluster) -> Result<Vec<&'static str>> {
     let operator = cluster.operator()?;
     let mut changed = Vec::new();
@@ -94,8 +94,8 @@ pub(crate) async fn ensure(cluster: &Cluster) -> Result<Vec<&'static str>> {
     Ok(changed)
 }
 
-/// Enables the audit device. Nodes load it from `node.hcl` at startup, so this reloads nodes that were already running
-/// when `up` added it to the file.
+/// Enables the audit device, and returns `true` if it was off. Nodes load it from `node.hcl` at startup, so this
+/// reloads nodes that were already running when `up` added it to the file.
 async fn ensure_audit(cluster: &Cluster, operator: &Client) -> Result<bool> {
     let is_on = async || -> Result<bool> {
         let devices = operator.request("GET", "sys/audit", None).await?;
@@ -191,9 +191,10 @@ async fn ensure_credentials(cluster: &Cluster, operator: &Client) -> Result<Opti
     Ok(Some("generated a secret ID (client.json)"))
 }
 
-/// Resets the TTL of a secret ID that has less than half of it left or never expires. OpenBao can't change the expiry,
-/// so the secret ID is destroyed and registered again with the same value. Logins fail for the few milliseconds in
-/// between.
+/// Resets the TTL of a secret ID that has less than half of it left or never expires. Returns `true` if it was reset.
+///
+/// OpenBao can't change the expiry, so the secret ID is destroyed and registered again with the same value. Logins fail
+/// for the few milliseconds in between.
 async fn extend(operator: &Client, secret_id: &SecretValue) -> Result<bool> {
     let send = async |action: &str| {
         let body = json!({"secret_id": secret_id.expose_str()?}).into();

@@ -58,7 +58,7 @@ async fn apply_config(cluster: &Cluster, text: &str) -> Result<Option<&'static s
         ProcessState::Down => Some("started"),
     };
     if done == Some("started") || files::read(&config)?.as_deref() != Some(text) {
-        // If this is interrupted before the new process runs, the marker makes the next `up` start one.
+        // If the command is interrupted before the new process runs, the marker makes the next `up` start HAProxy.
         files::replace(&config, format!("{text}{NOT_LOADED}").as_bytes())?;
         start(cluster).await?;
         done = done.or(Some("reloaded; existing connections stay open"));

@@ -69,8 +69,8 @@ impl Cluster {
 pub(crate) async fn renew(cluster: &Cluster, progress: Progress<'_>) -> Result<()> {
     let authorities = Authorities::load(cluster.folder())?;
     match authorities.due() {
-        // `up` has just made HAProxy load `ca.crt`, so finish the interrupted rotation. Otherwise the next
-        // `rotate-certs` would only finish it, without creating a new CA.
+        // The last rotation was interrupted in its final step. `up` has just made HAProxy load `ca.crt`, so finish it
+        // now. Otherwise the next `rotate-certs` would only finish that rotation, without creating a new CA.
         Due::Nothing if authorities.has_changed() => authorities.remove_old_key(),
         Due::Nothing => Ok(()),
         Due::Add => add(cluster, progress).await.map(drop),
@@ -88,7 +88,7 @@ async fn add(cluster: &Cluster, progress: Progress<'_>) -> Result<Authorities> {
     if is_new {
         authorities.add(cluster.name())?;
     }
-    // HAProxy reads `ca.crt` only with its configuration, which lists the CAs so that a new one triggers a reload.
+    // HAProxy reads `ca.crt` only on a reload. Its configuration lists the CAs, so that adding one triggers a reload.
     balancer::ensure(cluster).await?;
     let text = format!("{} contains the old and the new CA, and clients trust both", cluster.ca_file().display());
     report(progress, text, if is_new { Outcome::Changed } else { Outcome::Unchanged });

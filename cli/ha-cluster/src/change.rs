@@ -85,7 +85,7 @@ impl fmt::Display for Plan {
 }
 
 impl Action {
-    /// Returns the typical duration.
+    /// Returns the typical duration in seconds.
     fn seconds(&self) -> u16 {
         match self {
             Self::Snapshot | Self::Leave(_) | Self::Forget(_) => 1,
@@ -249,7 +249,7 @@ impl Cluster {
         Ok(Node { id, port, cluster_port, version, program })
     }
 
-    /// Plans an upgrade: standbys before the leader, starting with any that an interrupted run left down.
+    /// Plans an upgrade: first any nodes that an interrupted run left down, then the standbys, then the leader.
     async fn upgrade(&self, version: Option<&str>) -> Result<Vec<Action>> {
         let versions = || self.state().nodes.iter().map(|node| (node.id, node.version.as_str()));
         let server = match version.map(server::checked_version).transpose()? {
@@ -341,7 +341,7 @@ impl Cluster {
         let client = self.operator_builder()?.deadline(DRAIN_TIMEOUT).build()?;
         match client.sys().at(&self.url(id)?)?.seal().await {
             Err(error) if is_token_rejected(&error) => Err(self.operator_error(error)),
-            // Stop the node anyway if it can't be sealed or already is.
+            // Stop the node anyway if it can't be sealed or is already sealed.
             _ => Ok(()),
         }
     }
@@ -354,8 +354,8 @@ impl Cluster {
         let (name, poller) = (id.to_string(), Poller::new(REMOVE_TIMEOUT));
         loop {
             raft.remove_peer(&name).await.map_err(|error| self.operator_error(error))?;
-            // Autopilot promotes nodes based on a cached state, which adds a removed node back as a voter. The removal is
-            // final only once that state has dropped the node.
+            // Autopilot promotes nodes based on a cached state, so it can add a removed node back as a voter. The
+            // removal is final only once the node is gone from that state.
             let is_cached = raft.autopilot_state().await?.servers.contains_key(&name);
             if !is_cached && raft.configuration().await?.servers.iter().all(|member| member.node_id != name) {
                 return Ok(());

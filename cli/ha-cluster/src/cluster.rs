@@ -53,7 +53,8 @@ impl Cluster {
     /// `$HOME/.local/state` as the fallback for `$XDG_STATE_HOME`.
     ///
     /// # Errors
-    /// Fails if the name is not 1 to 64 letters, digits, `-`, `_` or `.`, or if neither variable is set.
+    /// Fails if the name is not 1 to 64 letters, digits, `-`, `_` or `.`, if it starts with a dot, or if neither
+    /// variable is set to an absolute path.
     pub fn folder_of(name: &str) -> Result<PathBuf> {
         Folder::of_name(name)
     }
@@ -159,7 +160,7 @@ impl Cluster {
             .ok_or_else(|| Error::new("the cluster has no certificates yet", "run `up` to create them"))
     }
 
-    /// Returns the path of the CA file if it exists. Long-lived clients need the path to follow a CA rotation.
+    /// Returns the CA file's path, or fails if it is missing. Long-lived clients need the path to follow a CA rotation.
     fn existing_ca(&self) -> Result<String> {
         self.ca_pem().map(|_| self.ca_file().display().to_string())
     }
@@ -305,7 +306,7 @@ impl Cluster {
         }
     }
 
-    /// Returns each reported leader and the number of nodes that report it, in descending order.
+    /// Returns each reported leader and the number of nodes that report it, the most reported first.
     async fn reported_leaders(&self) -> Result<Vec<(NodeId, usize)>> {
         let client = self.probe(self.urls())?;
         let mut questions = JoinSet::new();

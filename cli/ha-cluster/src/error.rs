@@ -16,7 +16,7 @@ pub struct Error {
 }
 
 impl Error {
-    /// Creates an error from `what` failed and what to do `next`.
+    /// Creates an error. `what` describes the failure, and `next` says what to do about it.
     pub fn new(what: impl Into<String>, next: impl Into<String>) -> Self {
         Self { what: what.into(), next: next.into(), is_usage: false }
     }
@@ -64,7 +64,7 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Splits a baokit error, which names the node and ends with advice after the last semicolon.
+/// Splits a baokit error's message into its description and its trailing advice.
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
         let text = error.to_string();

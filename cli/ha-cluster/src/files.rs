@@ -30,8 +30,8 @@ pub(crate) struct Pending {
     path: PathBuf,
 }
 
-/// Creates the temporary file for `path`, so that a write error surfaces before the caller produces something that it
-/// then couldn't save.
+/// Creates the temporary file for `path`. Call this first, so that an unwritable folder is detected before generating
+/// content that must not be lost.
 ///
 /// The file is always newly created: an existing one could be a symlink to another file, or readable by others.
 pub(crate) fn begin(path: &Path) -> Result<Pending> {

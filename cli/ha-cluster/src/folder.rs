@@ -131,8 +131,8 @@ impl Folder {
                 .open(&path)
                 .map_err(|error| Error::file("lock", &path, &error))?;
             match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-                // `down --delete-data` unlinks the file while holding the lock, so check that it is still the same
-                // file.
+                // `down --delete-data` unlinks the lock file while holding the lock, so check that the path still
+                // refers to the file that was locked.
                 Ok(()) if is_same(&file, &path) => return Ok(Lock { _file: file }),
                 Ok(()) | Err(rustix::io::Errno::WOULDBLOCK) => {}
                 Err(errno) => return Err(Error::file("lock", &path, &errno.into())),
@@ -248,8 +248,8 @@ impl Folder {
         }
     }
 
-    /// Removes the files that `up` created and returns the unrelated files that remain. The marker goes last, so that
-    /// an interrupted deletion can be repeated.
+    /// Removes the files that `up` created and returns the unrelated files that remain. `cluster.json` is removed last,
+    /// so that an interrupted deletion can be repeated.
     pub(crate) fn delete(&self) -> Result<Vec<PathBuf>> {
         // Include the folders of removed nodes.
         let is_node =
@@ -292,7 +292,7 @@ const MARKER: &str = "cluster.json";
 /// The lock file, which is created before the marker.
 const LOCK: &str = ".ha-cluster.lock";
 
-/// The size at which `up` or a node start rotates the audit log.
+/// The size in bytes above which a node's audit log is rotated, by `up` or when the node is started.
 const MAX_AUDIT_LOG: u64 = 256 * 1024 * 1024;
 
 /// The name prefix for the data folder of a replaced or removed node.
@@ -378,8 +378,8 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
     ))
 }
 
-/// Fails unless the folder is missing, empty, marked, or left by an `up` that was interrupted before it wrote the
-/// marker.
+/// Fails unless the folder is missing, empty, contains `cluster.json`, or was left by an `up` that was interrupted
+/// before it wrote that file. Also fails if the folder belongs to another user.
 pub(crate) fn reject_foreign(path: &Path) -> Result<()> {
     let metadata = match fs::metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

@@ -125,11 +125,11 @@ impl Members {
         self.check(None, None)
     }
 
-    /// Removes a member whose server was stopped.
+    /// Removes a member whose server was stopped. Returns a one-line summary.
     ///
     /// # Errors
-    /// Fails if the member is still running, since it would keep serving stale secrets; if the others have no quorum;
-    /// or if a healthy cluster would be left with fewer than three nodes.
+    /// Fails if `id` is not a member, if the other members have no quorum, or if the member is still running, since it
+    /// would keep serving stale secrets.
     pub async fn remove(&self, id: &str) -> Result<String> {
         self.removable(id).await?;
         let raft = self.client.sys().raft();

@@ -227,7 +227,7 @@ impl Location {
         }
     }
 
-    /// Returns `None` with `--dir`, which doesn't imply a name.
+    /// Returns the cluster's name, or `None` with `--dir`, which doesn't imply a name.
     fn name_of_cluster(&self) -> Option<String> {
         if self.dir.is_some() { None } else { Some(self.name.clone().unwrap_or_else(|| DEFAULT.to_owned())) }
     }

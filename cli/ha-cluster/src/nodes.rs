@@ -24,14 +24,15 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before shares are resubmitted to a node that accepted them but stayed sealed.
 const RESUBMIT_DELAY: Duration = Duration::from_secs(5);
 
-/// How many rejections of the shares count as a failure. While a node is joining, OpenBao reports valid shares as an
-/// invalid key.
+/// How many times a node may reject the shares before unsealing fails. While a node is joining, OpenBao reports valid
+/// shares as an invalid key.
 const MAX_REJECTIONS: u8 = 3;
 
 /// The status message for an uninitialised node.
 const NOT_JOINED: &str = "did not join the cluster";
 
-/// Starts a node that is down, or resumes a paused one. Returns the action taken, if any.
+/// Starts a node that is down, or resumes a paused one. Returns the action taken, if any. Also rotates the node's audit
+/// log if it is too large.
 pub(crate) async fn ensure_running(cluster: &Cluster, id: NodeId) -> Result<Option<&'static str>> {
     let service = cluster.service(id)?;
     let state = service.find().state();
@@ -133,7 +134,7 @@ struct Waiting {
     id: NodeId,
     /// When shares were last submitted.
     given: Option<Instant>,
-    /// How many times the node rejected them.
+    /// How many times the node has rejected the shares.
     refusals: u8,
     /// The last observed state, for error messages.
     seen: String,

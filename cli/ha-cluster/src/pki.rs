@@ -119,7 +119,7 @@ impl Authorities {
     pub(crate) fn due(&self) -> Due {
         let ends_within = |pem: &String, days| is_valid_after(pem, DAY * days) != Some(true);
         match self.trusted.iter().find(|pem| self.is_ours(pem)) {
-            // Its key was lost.
+            // The oldest CA's key was lost, so it can't renew the node certificates.
             Some(oldest) if !self.own.iter().any(|authority| authority.pem == *oldest) => Due::Replace,
             Some(oldest) if ends_within(oldest, REPLACE_DAYS) => Due::Replace,
             Some(oldest) if ends_within(oldest, ADD_DAYS) && !self.is_changing() => Due::Add,
@@ -177,7 +177,7 @@ impl Authorities {
 }
 
 impl Authority {
-    /// Returns `None` unless `key` matches the certificate.
+    /// Pairs a CA certificate with its key. Returns `None` if either is invalid or they don't match.
     fn of(pem: &str, key: &str) -> Option<Self> {
         let pair = KeyPair::from_pem(key).ok()?;
         if !read(pem, |it| it.public_key().raw == pair.subject_public_key_info())? {
@@ -279,7 +279,7 @@ fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// Checks whether a certificate is valid now and will still be valid after `time`.
+/// Checks whether a certificate is valid now and will still be valid after `time`. Returns `None` if it is malformed.
 fn is_valid_after(pem: &str, time: Duration) -> Option<bool> {
     let then = i64::try_from((now() + time).as_secs()).ok()?;
     read(pem, |it| it.validity().is_valid() && then < it.validity().not_after.timestamp())

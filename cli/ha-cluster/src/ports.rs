@@ -19,7 +19,7 @@ const BLOCK: u16 = 100;
 /// The offset between the ports of consecutive nodes: 8210 and 8211, 8220 and 8221, ….
 const STEP: u16 = 10;
 
-/// Ports are fixed because clients and members depend on them.
+/// Advice for port errors. A cluster's ports can't change, because its clients and members depend on them.
 const PORTS_ARE_FIXED: &str = "an existing cluster keeps its ports until `down --delete-data`";
 
 /// How long to wait for the ports of an exited process, which are released shortly after it leaves the process list.

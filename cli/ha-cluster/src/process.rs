@@ -35,8 +35,8 @@ pub(crate) struct Service {
     log: PathBuf,
 }
 
-/// The processes of a service: usually one, and none if it is down. A reloaded load balancer has two until its old
-/// connections close.
+/// The processes of a service: usually one, and none if it is down. After a reload, the old HAProxy process also runs
+/// until its connections close.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Processes {
     pids: Vec<i32>,
@@ -58,7 +58,7 @@ pub enum ProcessState {
 }
 
 impl ProcessState {
-    /// `running`, `stopped` or `down`.
+    /// Returns `running`, `stopped` or `down`.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
@@ -85,13 +85,13 @@ impl Processes {
 }
 
 impl Service {
-    /// An OpenBao node.
+    /// Describes an OpenBao node, without starting it.
     pub(crate) fn node(who: String, config: &Path, folder: PathBuf, log: PathBuf) -> Self {
         let argv = vec!["bao".to_owned(), "server".to_owned(), format!("-config={}", config.display())];
         Self { who, argv, folder, log }
     }
 
-    /// HAProxy, run in the foreground (`-db`) so that it is a single process.
+    /// Describes HAProxy, without starting it. It runs in the foreground (`-db`) so that it is a single process.
     pub(crate) fn balancer(config: &Path, folder: PathBuf, log: PathBuf) -> Self {
         let argv = ["haproxy", "-db", "-f"].map(str::to_owned).into_iter().chain([config.display().to_string()]);
         Self { who: "haproxy".to_owned(), argv: argv.collect(), folder, log }

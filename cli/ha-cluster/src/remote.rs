@@ -64,8 +64,8 @@ async fn clusters(client: &Client) -> BTreeMap<String, String> {
     responses.into_iter().filter_map(|(url, health)| Some((url, health.cluster_id?))).collect()
 }
 
-/// Finds the node with this cluster address, such as `openbao-1.internal:8201`. A node that is down soon drops out of
-/// `nodes`.
+/// Finds the node with this cluster address, such as `openbao-1.internal:8201`. Returns `None` if it isn't listed:
+/// OpenBao drops a node from its HA status soon after the node goes down.
 pub(crate) fn node_at<'a>(nodes: &'a [HaNode], address: &str) -> Option<&'a HaNode> {
     nodes.iter().find(|node| node.cluster_address.ends_with(&format!("//{address}")))
 }

@@ -60,12 +60,13 @@ enum KeySource {
     /// The target cluster's own keys.
     Own,
     With(OldKeys),
-    /// Unknown: the keys could not be checked.
+    /// Unknown: `force` was set and no keys were given.
     Forced,
 }
 
 impl Restore {
-    /// Prepares to restore a snapshot into the local cluster in `folder`, or into a new one if there is none.
+    /// Prepares to restore a snapshot into the local cluster in `folder`, or into a new one if there is none. For a new
+    /// cluster, this stops and removes anything left by an interrupted restore.
     ///
     /// # Errors
     /// Fails if the snapshot is damaged, the keys can't decrypt it, or the cluster has no leader.
@@ -89,7 +90,7 @@ impl Restore {
             return Ok(Self { snapshot, target: Target::New(Box::new(new)) });
         }
         let cluster = Cluster::open(folder)?;
-        // Another version or other ports mean a new cluster, so don't overwrite this one.
+        // Conflicting options, such as another version, suggest that a new cluster was meant. Don't overwrite this one.
         options.cluster.checked()?.require_met(cluster.folder(), cluster.state())?;
         let client = cluster.operator()?;
         leader(&client).await.map_err(|error| {
@@ -177,7 +178,7 @@ impl Restore {
     }
 }
 
-/// Recreates anything missing from the snapshot, such as the client credential.
+/// Runs `up`, which starts the nodes and recreates anything missing from the snapshot, such as the client credential.
 async fn up(folder: &Path, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
     Cluster::up(folder, &Options::default(), progress).await.map(drop)
 }

@@ -27,7 +27,7 @@ use crate::keys::Keys;
 use crate::remote::query_all;
 use crate::{Error, Result};
 
-/// The longest deadline that a client accepts. A stalled transfer is aborted much earlier.
+/// The deadline for a transfer, which is the longest that a client accepts. A stalled transfer is aborted much earlier.
 pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How long a transfer may go without progress.
@@ -42,7 +42,7 @@ const MAX_ATTEMPTS: u8 = 5;
 pub struct Snapshot {
     /// The path of the file.
     pub path: PathBuf,
-    /// The file size.
+    /// The file size in bytes.
     pub bytes: u64,
     /// When the snapshot was taken, according to the node's clock.
     pub taken: SystemTime,
@@ -118,7 +118,7 @@ impl Snapshot {
     }
 }
 
-/// Formats the path, the time and the source nodes.
+/// Formats the path, the time, the source nodes and the size.
 impl fmt::Display for Snapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let taken = OffsetDateTime::from(self.taken);
@@ -138,8 +138,8 @@ impl Cluster {
         path.into()
     }
 
-    /// Saves a snapshot in that folder before a risky operation, such as an `upgrade`. `what` becomes part of the file
-    /// name, and [`Snapshot::delete_older`] never deletes the file.
+    /// Saves a snapshot in [`Cluster::snapshots`] before a risky operation. `what` names the operation, such as
+    /// `upgrade`, and becomes part of the file name. [`Snapshot::delete_older`] never deletes the file.
     ///
     /// # Errors
     /// See [`Snapshot::save`].
@@ -200,7 +200,7 @@ fn persist_snapshot(
                     snapshot.path = path;
                     break;
                 }
-                // Another snapshot was taken in the same second.
+                // Another snapshot was taken in the same second, so try the name for the next second.
                 Err(error) if error.error.kind() == io::ErrorKind::AlreadyExists => {
                     (file, time) = (error.file, time + Duration::from_secs(1));
                 }
@@ -266,7 +266,7 @@ async fn cluster_id(client: &Client, url: &str) -> Result<String> {
 pub(crate) async fn leader(client: &Client) -> Result<(String, Leader)> {
     let responses = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
     let Some(any) = responses.values().max_by_key(|response| response.leader_address.len()).cloned() else {
-        // Repeat the request to get the client's own error.
+        // No node responded. Repeat the request, because `query_all` discards the errors.
         return Err(client.sys().leader().await.err().map_or_else(no_leader, Error::from));
     };
     let leaders = responses.into_iter().filter(|(_, response)| response.is_self);
@@ -288,7 +288,7 @@ fn no_leader() -> Error {
     Error::new("the cluster has no leader", "make sure that a majority of nodes is up and unsealed, then try again")
 }
 
-/// A file that counts its reads and writes.
+/// A file that counts its reads and writes, so that a stalled transfer can be detected.
 #[derive(Debug)]
 pub(crate) struct CountingFile(File, Arc<AtomicU64>);
 

@@ -173,7 +173,7 @@ async fn leader(cluster: &Cluster, nodes: &[NodeStatus]) -> Result<LeaderView, S
     ask().await.map_err(|error| error.what().to_owned())
 }
 
-/// Returns the members according to the leader. A removed node may still list itself.
+/// Queries the leader for the members. Other nodes are not reliable: a removed node may still list itself.
 pub(crate) async fn members(
     cluster: &Cluster,
     client: &Client,

@@ -55,7 +55,7 @@ pub struct Step<'a> {
     pub name: &'a str,
     /// What happened, in one line.
     pub text: String,
-    /// Whether the step changed anything.
+    /// Whether the step changed something, changed nothing, or is still waiting.
     pub outcome: Outcome,
 }
 
@@ -189,7 +189,7 @@ async fn create(
     Ok((state, reserved))
 }
 
-/// Checks an existing cluster against the options, and locates its binaries again.
+/// Checks an existing cluster against the options, locates its binaries again, and saves the updated state.
 async fn check_existing(
     folder: &Folder,
     mut state: State,
@@ -379,8 +379,8 @@ impl Up<'_> {
         Ok(keys)
     }
 
-    /// Initialises a node again after its keys were apparently lost before first use, so that its storage is empty. In
-    /// case the data belongs to another cluster after all, it and any partial keys are only moved aside.
+    /// Initialises a node again after `up` was interrupted before saving the keys. The node's storage should still be
+    /// empty, but its data and any partial keys are only moved aside, in case they belong to another cluster.
     async fn reinitialize(&self, id: NodeId) -> Result<Keys> {
         self.cluster.service(id)?.ensure_down().await?;
         let aside = self.cluster.folder().abandon_data(id)?;
@@ -403,7 +403,7 @@ impl Up<'_> {
         Ok(())
     }
 
-    /// Checks that all nodes have the same cluster ID, and saves it. It changes when another cluster's snapshot is
+    /// Checks that all nodes have the same cluster ID, and saves it. The ID changes when another cluster's snapshot is
     /// restored.
     async fn sync_cluster_id(&mut self, leader: NodeId) -> Result<()> {
         let poller = Poller::new(CLUSTER_ID_TIMEOUT);

@@ -97,7 +97,7 @@ async fn check(cluster: &Cluster, client: &Client, goal: &mut Option<u64>) -> ba
     for (id, url) in cluster.nodes() {
         let node = client.sys().at(&url)?.leader().await?;
         if node.is_self {
-            // Fix the target at the first check, because the leader keeps writing.
+            // Record the target index only once, because the leader keeps writing.
             goal.get_or_insert(node.raft_applied_index);
         }
         found.push((id, node.raft_applied_index));

@@ -25,7 +25,7 @@ impl Poller {
         Self { limit, end: Instant::now() + limit }
     }
 
-    /// Sleeps for one interval. Returns `false` if the timeout has expired.
+    /// Sleeps for one interval and returns `true`. Returns `false` immediately if the timeout has expired.
     pub(crate) async fn wait(&self) -> bool {
         if Instant::now() >= self.end {
             return false;

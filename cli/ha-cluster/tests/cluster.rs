@@ -172,7 +172,8 @@ fn quickstart(environment: &BTreeMap<String, String>) {
     assert!(ran.out.ends_with("quickstart: ok\n"), "{}", ran.out);
 }
 
-/// Up to OpenBao 2.6, a standby may briefly miss a write that it has just forwarded. That is not a permission error.
+/// Returns `true` if the request succeeded, or got a 404 that OpenBao 2.6 can cause: its standbys may briefly miss a
+/// write that they have just forwarded.
 fn is_allowed(version: &str, method: &str, done: &baokit::Result<baokit::Reply>) -> bool {
     let may_be_late = version.starts_with("2.6") && ["GET", "LIST", "PATCH"].contains(&method);
     done.is_ok() || matches!(done, Err(error) if may_be_late && error.code() == Code::NotFound)
@@ -504,7 +505,7 @@ fn check_upgrade_script(script: &str) {
         String::from_utf8(output.stdout).unwrap().replace('\n', " ")
     };
     assert_eq!(run("echo $1; false"), "snapshot ", "nothing happens without a snapshot");
-    // Each node is healthy at the second check.
+    // The stub reports each node as healthy on the second check.
     let node = "seal unseal autopilot autopilot ";
     assert_eq!(run("echo $1; ((++calls % 2))"), format!("snapshot {}step-down {node}", node.repeat(4)));
 }
@@ -590,7 +591,7 @@ async fn cluster_problems_are_reported_with_advice() {
     assert!(cluster_pids(&dir).is_empty() && !dir.file("cluster.json").exists());
     dir.run(["up"]).ok();
 
-    // Concurrent commands.
+    // A command fails while another one holds the lock.
     dir.run(["kill", "node-3"]).ok();
     let mut first = dir.command(["up"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
@@ -604,7 +605,7 @@ async fn cluster_problems_are_reported_with_advice() {
     }
     drop(lock);
 
-    // A node with another cluster's data.
+    // A node with another cluster's data is reported.
     kill_up_at(&other, "voters");
     check_clusters_are_independent(&dir, &other).await;
     let (data, kept) = (dir.file("node-3/data"), dir.file("node-3/data.kept"));

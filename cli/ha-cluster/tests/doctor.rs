@@ -48,7 +48,7 @@ fn access_faults() -> Vec<(&'static str, &'static str, Value)> {
     ]
 }
 
-/// An env file with a mistake on almost every line, followed by the expected codes.
+/// An env file with a mistake on almost every line. `SETTINGS_CODES` lists the expected findings.
 const SETTINGS: &str = "\u{feff}OPENBAO_URL=http://openbao.internal:8200\r\n\
     OPENBAO_TOKEN=marker-token\r\n\
     VAULT_VERIFY_SSL=False # for now\r\n\
@@ -159,7 +159,7 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     let (cluster, beside) = (dir.open(), TestDir::without_slot());
     let client = cluster.operator().unwrap();
     let given = cluster.client_builder().unwrap();
-    // A large, sparse audit log.
+    // Grow an audit log to the rotation size, as a sparse file.
     let log = dir.file("node-1/audit.log");
     File::options().append(true).open(&log).unwrap().set_len(256 * 1024 * 1024).unwrap();
     dir.run(["up"]).ok();

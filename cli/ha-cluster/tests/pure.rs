@@ -136,11 +136,11 @@ fn processes_are_found_after_folder_is_moved() {
 
     fs::rename(dir.path(), &old).unwrap();
     let pid = node.id().to_string();
-    // From a new folder at the old path.
+    // A new cluster at the old path reports the process, but leaves it running.
     fake.up(&["--version", "9.9.9"]).fails_with(&["node-1", &pid, "moved or deleted", "`down`"]);
     assert!(dir.run(["status"]).out.contains(&format!("process {pid}) runs in a folder that was moved")));
     assert!(node.try_wait().unwrap().is_none(), "the process was not signalled");
-    // From the old folder at its new path.
+    // `down` stops the process when given the folder's new path.
     fs::remove_dir_all(dir.path()).unwrap();
     fs::rename(&old, dir.path().with_extension("moved")).unwrap();
     let moved = dir.path().with_extension("moved");

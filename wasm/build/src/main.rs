@@ -102,7 +102,7 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
     for (name, module) in MODULES {
         let compiled = built.join(TARGET).join(profile).join(name.replace('-', "_")).with_extension("wasm");
         let mut bindgen = Bindgen::new();
-        // Omit the default path, because each entry point loads the module differently.
+        // Omit the default path of the wasm file, because each entry point loads the module differently.
         bindgen.input_path(compiled).out_name(module).web(true)?.omit_default_module_path(true);
         // Only the operations' types are generated; the others are written by hand.
         let has_types = module == "baokit";

@@ -23,7 +23,7 @@ extern "C" {
     /// Logs a warning.
     pub fn warn(text: &str);
     fn sleep(milliseconds: f64) -> Effect;
-    /// Calls a function without arguments.
+    /// Calls `function` without arguments. The effect completes with its awaited result.
     fn obtain(function: &JsValue) -> Effect;
     #[wasm_bindgen(js_name = wakesAcrossTasks)]
     fn wakes_across_tasks() -> bool;
@@ -181,7 +181,7 @@ impl Host for FetchHost {
     }
 }
 
-/// Calls a JavaScript function and awaits its result. The error is the code or class of its exception.
+/// Calls a JavaScript function and awaits its result. If it throws, returns the exception's code or class name.
 pub async fn call(function: &JsValue) -> Result<JsValue, String> {
     let outcome = outcome_of(obtain(function)).await;
     if outcome.failure().is_some() { Err(outcome.reason()) } else { Ok(outcome.value()) }

@@ -88,7 +88,7 @@ pub fn read_environment(provider: Option<String>, env: Option<&Lookup>) -> Resul
 /// that names the setting. TLS settings are ignored if no node uses `https`.
 pub(crate) fn connect(settings: &Settings, fetch: JsValue) -> Result<JsValue, JsValue> {
     let (tls, nodes) = (settings.tls(), settings.nodes());
-    // Leave system-wide variables to the runtime.
+    // Ignore CA files from system-wide variables: the runtime has its own trust store.
     let ca = tls.ca().filter(|_| !["REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"].contains(&tls.ca_setting()));
     let is_tls = nodes.iter().any(|node| node.scheme() == Scheme::Https);
     let (mut tls_fetch, mut setting) = (JsValue::UNDEFINED, "url, or *_URL, *_ADDR: a Unix socket");

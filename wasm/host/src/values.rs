@@ -83,7 +83,7 @@ pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
     )
 }
 
-/// Parses JSON text from JavaScript. Both the text and the value are wiped.
+/// Parses JSON text from JavaScript. The text is wiped after parsing, and the value when it is dropped.
 pub fn parse_value(json: String) -> Result<SecretValue, JsValue> {
     let json = Zeroizing::new(json);
     from_json(json.as_bytes()).map_err(|_| {

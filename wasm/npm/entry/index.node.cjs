@@ -1,5 +1,6 @@
-// The entry point for Node. It serves `import` and `require`, so that an application has one copy. The module is embedded,
-// because a bundler with custom conditions selects this entry point too, and would leave a separate file behind.
+// The entry point for Node. It serves both `import` and `require`, so that an application loads only one copy. The
+// module is embedded, because a bundler with custom conditions also selects this entry point and would not copy a
+// separate file.
 
 const { initSync } = require("../cjs/wasm/baokit.js");
 

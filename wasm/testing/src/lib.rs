@@ -68,21 +68,21 @@ pub struct RawResponse(Response);
 
 #[wasm_bindgen]
 impl RawResponse {
-    /// The status.
+    /// Returns the status code.
     #[wasm_bindgen(getter)]
     #[must_use]
     pub fn status(&self) -> u16 {
         self.0.status
     }
 
-    /// The headers.
+    /// Returns the headers as `[name, value]` pairs.
     #[wasm_bindgen(getter)]
     #[must_use]
     pub fn headers(&self) -> Vec<Header> {
         self.0.headers.iter().map(|(name, value)| header(name, value)).collect()
     }
 
-    /// The body.
+    /// Returns a copy of the body.
     #[wasm_bindgen(getter)]
     #[must_use]
     pub fn body(&self) -> Vec<u8> {

@@ -1,4 +1,5 @@
-// Combines a private CA with a proxy as the warning PROXY_BYPASSED advises. NODE_EXTRA_CA_CERTS names the server's certificate.
+// Combines a private CA with a proxy as the warning PROXY_BYPASSED advises. NODE_EXTRA_CA_CERTS names the server's
+// certificate.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";

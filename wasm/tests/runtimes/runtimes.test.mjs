@@ -201,7 +201,7 @@ for (const [format, extension] of [["cjs", "cjs"], ["esm", "mjs"]]) {
 }
 row(NODE, "jest, also with jsdom", async () => {
   const config = { rootDir: "jest", testMatch: ["**/*.spec.cjs"], transform: {}, testTimeout: 60_000, cacheDirectory: `${HOME}/jest` };
-  // A failure is a nonzero exit status.
+  // jest exits with a nonzero status if a test fails, which makes `run` throw.
   await run(process.execPath, `${TOOLS}/jest/bin/jest.js`, "--runInBand", "--no-watchman", "--config", JSON.stringify(config));
   return "ok";
 });

@@ -1,13 +1,14 @@
-// The scenario that every runtime runs: login, write, read, rotate, list, watch, denied access and failover. It then rotates
-// through the Secrets API, with a token bound to a key that the runtime generated.
+// The scenario that every runtime runs: login, write, read, rotate, list, watch, denied access and failover. It then
+// rotates through the Secrets API, with a token bound to a key that the runtime generated.
 
 import { Client } from "baokit";
 import { Client as ApiClient } from "baokit/api";
 
 /**
  * Throws if any result is unexpected.
- * @param {{ url: string, failing: string, api: string, tokens: string, roleId: string, secretId: string }} servers `failing` is a node
- *   of the same cluster that drops each read of a secret named `failover`. `tokens` issues an access token for a public key.
+ * @param {{ url: string, failing: string, api: string, tokens: string, roleId: string, secretId: string }} servers
+ *   `failing` is a node of the same cluster that drops each read of a secret named `failover`. `tokens` issues an
+ *   access token for a public key.
  */
 export async function scenario({ url, failing, api, tokens, roleId, secretId }) {
   const options = { roleId, secretId, allowedMounts: ["secret"] };

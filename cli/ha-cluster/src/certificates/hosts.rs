@@ -186,7 +186,7 @@ impl HostCertificates {
                 self.copy()
             );
         }
-        // If openssl fails, it leaves a new key next to another node's certificate, so `&&` must prevent the copy.
+        // A failed openssl leaves a new key next to another node's certificate; `&&` keeps that pair from being copied.
         let certify = |(node, shown): (&Origin, &NodeCertificate)| {
             let host = host(node);
             format!(

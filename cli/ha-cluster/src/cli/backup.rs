@@ -136,7 +136,7 @@ impl Command {
     }
 }
 
-/// Reports an invalid combination of arguments.
+/// Reports an invalid combination of arguments, and returns exit status 2.
 fn usage_error(what: &str) -> ExitCode {
     eprint_line(&format!("ha-cluster: {what}"));
     ExitCode::from(2)
@@ -155,7 +155,7 @@ fn delete_older(snapshot: &Snapshot, keep: Option<u16>) -> Result<()> {
     Ok(())
 }
 
-/// Saves a snapshot at each interval. Failures are reported and retried sooner.
+/// Saves a snapshot at each interval. A failure is reported and retried after at most [`RETRY_DELAY`].
 async fn repeat(every: Duration, save: impl AsyncFn() -> Result<Snapshot>, keep: Option<u16>) -> Result<()> {
     loop {
         let begun = Instant::now();

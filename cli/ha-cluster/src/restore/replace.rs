@@ -42,7 +42,7 @@ pub(super) enum Unseal<'a> {
 pub(super) struct Sent {
     /// A wrapping token created after the snapshot, which the restore therefore invalidates.
     marker: SecretValue,
-    /// The number of nodes that responded before the restore. `open` counts the unsealed ones.
+    /// The number of nodes that responded before the restore. `open` is how many of them were unsealed.
     nodes: usize,
     open: usize,
 }
@@ -67,9 +67,9 @@ pub(super) async fn send(client: &Client, snapshot: &Snapshot, force: bool) -> R
     Ok(Sent { marker, nodes, open })
 }
 
-/// Waits until all nodes have applied another cluster's snapshot and sealed themselves. They then need a restart,
-/// because they still expect the previous key threshold. Returns `false` if they already serve the snapshot, because
-/// the keys are the same or they use auto-unseal.
+/// Waits until all nodes have applied another cluster's snapshot and sealed themselves, and returns `true`. They then
+/// need a restart, because they still expect the previous key threshold. Returns `false` if they serve the snapshot
+/// without sealing, because the keys are the same or they use auto-unseal.
 pub(super) async fn sealed(client: &Client, sent: &Sent) -> Result<bool> {
     let poller = Poller::new(APPLY_TIMEOUT);
     loop {
@@ -82,7 +82,8 @@ pub(super) async fn sealed(client: &Client, sent: &Sent) -> Result<bool> {
     }
 }
 
-/// Waits until the nodes serve the snapshot: all nodes of a remote cluster, or all that stayed unsealed.
+/// Waits until the nodes serve the snapshot. If the restore seals them, unseals them with the old keys or waits for the
+/// operators to do so. Otherwise, waits only for as many nodes as were unsealed before.
 pub(super) async fn served(
     client: &Client,
     sent: &Sent,
@@ -135,7 +136,7 @@ pub(super) async fn served(
     }
 }
 
-/// Returns `true` if the node's threshold matches `keys`. It may not until the node has been restarted.
+/// Returns `true` if the node's threshold matches `keys`. A node reports the previous threshold until it is restarted.
 fn threshold_matches(status: &SealStatus, keys: &Keys) -> bool {
     usize::from(status.threshold) == keys.shares().count()
 }

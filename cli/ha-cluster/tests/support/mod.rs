@@ -112,7 +112,7 @@ impl RunOutput {
         self
     }
 
-    /// Asserts that the command failed, and that stderr contains advice and each of `words`.
+    /// Asserts that the command exited with status 1, and that stderr contains advice and each of `words`.
     #[track_caller]
     pub fn fails_with(self, words: &[&str]) -> Self {
         assert_eq!(self.status, Some(1), "{}{}", self.out, self.err);
