@@ -27,7 +27,7 @@ fn results_serialize_with_expected_fields() {
         assert_eq!(fields(&scan), json!({"keys": ["api"], "is_complete": true}));
         let config = fields(&client.kv2_config("secret").await?);
         assert_eq!((&config["cas_required"], &config["delete_version_after"]), (&json!(false), &json!(0)));
-        // Unlike in the mount config, this duration keeps its original format.
+        // The metadata serializes this duration as `secs` and `nanos`, whereas the mount config uses a plain number.
         let metadata = fields(&client.metadata(uri).await?);
         assert_eq!(metadata["delete_version_after"], json!({"secs": 0, "nanos": 0}));
         Ok(())

@@ -55,7 +55,7 @@ fn each_method_logs_in_with_its_endpoint_and_parameters() {
 }
 
 #[test]
-fn rejected_login_is_authentication_failed_for_any_message() {
+fn rejected_login_reports_authentication_failed_regardless_of_message() {
     for text in ["invalid username or password", "invalid role name \"x\"", "no client certificate found", "anything"] {
         let world = World::new(move |_| errors(400, text));
         let error = world.run(client(&world, Credential::user_pass("ann", "p")).read(URI)).unwrap_err();

@@ -123,7 +123,7 @@ fn number_above_2_53_is_rejected_locally_with_its_json_pointer() {
     assert_error(world.run(client.rotate_with(URI, &made)), Code::InvalidValue, &[URI, "'/n'", "as a string"]);
     assert_eq!(world.writes(), 0);
 
-    // Large numbers that others wrote are accepted and written back unchanged.
+    // Large numbers that another client stored are accepted and written back unchanged.
     let mut version = 3;
     let (world, client) = served(1, move |seen| match seen.method {
         Method::Get => {

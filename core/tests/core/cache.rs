@@ -105,7 +105,7 @@ fn denial_is_shared_with_waiting_readers() {
 }
 
 #[test]
-fn follower_outlives_deadline_of_leading_reader() {
+fn waiting_reader_succeeds_after_first_reader_times_out() {
     let start = Cell::new(Duration::ZERO);
     let world = World::new(move |seen| {
         if start.get().is_zero() {

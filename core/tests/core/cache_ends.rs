@@ -236,7 +236,7 @@ fn raw_writes_and_mount_changes_clear_cache() {
 }
 
 #[test]
-fn version_that_metadata_reports_deleted_is_not_served() {
+fn cache_does_not_serve_deleted_or_destroyed_version() {
     let metadata = |gone: &str, destroyed: bool| {
         let version = |created: &str, deleted: &str, destroyed: bool| {
             format!(r#"{{"created_time":"{created}","deletion_time":"{deleted}","destroyed":{destroyed}}}"#)

@@ -357,7 +357,8 @@ fn lost_response_without_cas_is_resolved_by_reading_not_rewriting() {
     assert_eq!(lost(0, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
 }
 
-/// Deletes a secret on a lagging server that acknowledges the first `behind` deletions without applying them.
+/// Deletes a secret at version 4 on a lagging server that acknowledges the first `behind` deletions without applying
+/// them. Version 3 is readable if `before` is set, and deleted otherwise. Returns the result and the changes sent.
 fn deletions(behind: usize, before: bool) -> (Result<(), Code>, Vec<String>) {
     let mut deletions = 0;
     let world = World::wrapping(move |seen| match seen.method {

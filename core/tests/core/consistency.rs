@@ -38,7 +38,7 @@ fn is_write(seen: &Seen) -> bool {
 }
 
 /// Returns the kind and node of each request from index `from` on: `r` is an ordinary read, `w` a wrapped read, `u` an
-/// unwrap and `p` a leader probe.
+/// unwrap, `p` a leader probe and `x` any other request.
 fn trace(world: &World, from: usize) -> String {
     let tell = |seen: &Seen| {
         let kind = match seen.target.as_str() {
@@ -431,8 +431,8 @@ mod broken {
     use super::*;
     use baokit_core::Rule;
 
-    /// Reads twice after writing version 5, while ordinary reads return version 4 and leader reads return `strong`.
-    /// Returns both versions and the number of requests.
+    /// With `rule` disabled, writes version 5 and reads twice. Ordinary reads return version 4, and leader reads return
+    /// `strong`. Returns both versions and the number of requests.
     fn read(rule: Rule, strong: u64) -> (u64, u64, usize) {
         let world = World::wrapping(move |seen| match (is_write(seen), seen.is_wrapped()) {
             (true, _) => written(5),

@@ -77,7 +77,7 @@ fn lost_response_resends_destroy_but_only_verifies_undelete() {
     });
     let client = world.client(World::settings(1));
     world.run(client.kv2_destroy("secret", "app", &[1, 2])).unwrap_err();
-    // The versions are only deleted, so the destroy isn't reported as successful.
+    // The server reports the versions as deleted but not destroyed, so the call resends the request and fails.
     assert_eq!(sent(&world)[..2], vec![r#"POST destroy/app {"versions":[1,2]}"#; 2]);
 
     let undelete = |seen_before: bool, held: fn() -> Reply| {
@@ -101,7 +101,8 @@ fn lost_response_resends_destroy_but_only_verifies_undelete() {
     assert_eq!(undelete(true, || secret(2)), Ok(()));
     assert_eq!(undelete(true, || gone(2)), Err(Code::Indeterminate));
     assert_eq!(undelete(true, permission_denied), Err(Code::Indeterminate));
-    // The version may never have been deleted, and our request may still be in flight.
+    // Without an earlier read, a readable version proves nothing: it may never have been deleted, and the undelete may
+    // still be in flight.
     assert_eq!(undelete(false, || secret(2)), Err(Code::Indeterminate));
 }
 
@@ -321,7 +322,7 @@ fn metadata_change_uses_cas_and_retries_with_same_version() {
     }
 }
 
-/// Changes metadata on a server that rejects every change as a CAS mismatch, or drops the first response if `is_lost`.
+/// Changes metadata on a server that rejects every change as a CAS mismatch. If `is_lost`, the first response is lost.
 /// Reads return `after` once a change was sent. Returns the result and the number of changes sent.
 fn mismatches(is_lost: bool, merges: bool, cas: Option<u64>, after: fn() -> Reply) -> (Result<(), Code>, usize) {
     let mut tries = 0;
@@ -352,7 +353,7 @@ fn metadata_mismatch_is_confirmed_by_leader_read() {
         let (result, count) = mismatches(false, merges, Some(5), || metadata(5, ""));
         assert!(result == Err(Code::StaleRead) && count > 2, "{result:?} {count}");
     }
-    // A write replaces all keys, so an extra key means that another writer made this version.
+    // A write replaces all keys, so an extra key means that another writer created this version.
     assert_eq!(mismatches(true, false, None, || metadata(6, "canary")), (Err(Code::Indeterminate), 2));
 }
 

@@ -41,7 +41,7 @@ fn list_continues_after_last_name_of_each_page() {
     assert_eq!(all, [["a%b", "e/"], ["e0", "ü"]]);
     let base = "/v1/secret/metadata/app?list=true&limit=2";
     let rest = "/v1/secret/metadata/app?list=true&limit=2147483647";
-    // A policy may have hidden names in a short page, so one more request fetches the rest.
+    // A policy may have filtered names out of a short page, so one more request fetches the rest.
     let all =
         [base.to_owned(), format!("{base}&after=e%2F"), format!("{base}&after=%C3%BC"), format!("{rest}&after=%C3%BC")];
     assert_eq!(targets, all);
@@ -114,7 +114,7 @@ fn list_is_complete_or_reported_as_incomplete() {
         let (all, is_complete, _) = found(100, |_| true, limit);
         assert_eq!((all.len(), is_complete), (1100, true), "{limit:?}");
     }
-    // Both: a page whose names are all hidden gives no cursor to continue from.
+    // A policy that does both: a page whose names are all hidden gives no cursor to continue from.
     let (all, is_complete, _) = found(100, few, None);
     assert_eq!((all, is_complete), (vec!["k0003".to_owned()], false));
 }
@@ -169,7 +169,8 @@ fn scan_falls_back_to_bounded_breadth_first_listing() {
     assert!(world.targets().iter().all(|target| !target.contains("..")));
 }
 
-/// Searches for `text` on a server without scan support that has `keys_below` secrets, all owned by `owner`.
+/// Searches for `text` on a server that denies scans and has `keys_below` secrets, all owned by `owner`. Metadata reads
+/// are denied if `owner` is empty. Returns the number of matches, `is_complete`, and the number of metadata reads.
 fn search(keys_below: usize, owner: &'static str, text: &str) -> (usize, bool, usize) {
     let (world, client) = served(1, move |seen| match seen.target.split_once('?') {
         Some((path, query)) if query == "scan=true" || path.contains("detailed") => permission_denied(),
@@ -293,7 +294,7 @@ fn search_reads_large_folders_in_pages() {
 
 #[test]
 fn unpaged_detailed_list_that_times_out_is_not_sent_again() {
-    // A short page may have hidden names, so the client requests the rest.
+    // A policy may have filtered names out of a short page, so the client requests the rest.
     let page = value!({"data": {"keys": ["a"], "key_info": {}}}).to_string();
     let world =
         World::new(move |seen| if seen.target.contains("after") { Reply::Never } else { json(200, page.clone()) });

@@ -1,4 +1,4 @@
-//! The core's tests, in a single binary because each one takes seconds to compile and link.
+//! The core's tests, in a single binary because each extra binary takes seconds to compile and link.
 
 mod answers;
 mod auth;

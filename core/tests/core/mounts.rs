@@ -115,7 +115,7 @@ fn kv1_secret_that_resembles_kv2_is_never_overwritten() {
         client.sys().enable_mount("team/data", &MountConfig::new("kv")).await?;
         // A KVv1 value can set its own lease duration.
         let without_lease: SecretValue = json!({"data": {}, "metadata": metadata, "ttl": "0"}).into();
-        // What a KVv2 client would write there.
+        // The body that a KVv2 write would store on a KVv1 mount.
         let written: SecretValue = json!({"data": {"token": "canary"}, "options": {"cas": 0}}).into();
         let held = |path: &str| match path.rsplit('/').next() {
             Some("x") => data(),

@@ -40,7 +40,7 @@ fn mount_may_have_multiple_segments() {
 }
 
 #[test]
-fn list_that_other_mount_could_serve_requires_mount_to_exist() {
+fn ambiguous_list_path_fails_if_mount_is_missing() {
     run(async {
         let client = server();
         client.sys().enable_mount("team/metadata", &MountConfig::kv2()).await?;
@@ -105,7 +105,7 @@ proptest! {
             let rest = client.kv2_list("secret", "")?.after(&*names[0]).next(&client).await?.unwrap_or_default();
             assert_eq!(rest, names[1..]);
 
-            // The same for scans and searches, and for URIs built from their results.
+            // Names returned by scans and searches round-trip too, as do URIs built from them.
             let scan = client.kv2_scan("secret", "").await?;
             assert_eq!(scan.keys.len(), all.len());
             for (key, plain) in scan.keys.iter().zip(&all) {

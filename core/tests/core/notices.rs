@@ -23,7 +23,7 @@ fn with_versions(versions: u64) -> (World, Client<World>) {
 }
 
 #[test]
-fn own_delete_key_is_not_regression() {
+fn own_delete_key_does_not_warn_of_version_regression() {
     let (world, client) = with_versions(3);
     world.run(client.kv2_delete_key("secret", "from")).unwrap();
     world.run(client.read(FROM)).unwrap_err();
@@ -39,7 +39,7 @@ fn own_delete_key_is_not_regression() {
 }
 
 #[test]
-fn copy_that_keeps_all_numbers_is_silent() {
+fn copy_that_keeps_version_numbers_does_not_warn() {
     let (world, client) = with_versions(10);
     world.run(client.copy_with(FROM, TO, CopyOptions::new().all_versions(true))).unwrap();
     world.run(client.copy(FROM, "openbao+kv2://secret/newest", false)).unwrap();

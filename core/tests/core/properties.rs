@@ -1,4 +1,4 @@
-//! Property tests: parsing never panics, the canonical form is a fixed point, and each resource has exactly one.
+//! Property tests: parsing never panics, canonicalization is idempotent, and each resource has one canonical form.
 
 #![allow(clippy::indexing_slicing, clippy::unwrap_used)]
 
@@ -185,7 +185,7 @@ fn assert_unchanged_by_a_url_parser(wire: &str) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// Debug builds are slow and the machines small; CI sets PROPTEST_CASES for more.
+/// Keeps the default number of cases, since debug builds are slow. Set `PROPTEST_CASES` to run more.
 fn config() -> ProptestConfig {
     ProptestConfig { failure_persistence: None, ..ProptestConfig::default() }
 }

@@ -162,7 +162,7 @@ fn reads(client: &Arc<Client<RacingHost>>, count: usize) -> Vec<Option<Code>> {
     tasks.into_iter().map(|task| task.join().unwrap()).collect()
 }
 
-/// Returns the most logins that concurrent first operations caused in any schedule.
+/// Runs `tasks` concurrent reads on a new client, and returns the highest login count across all schedules.
 fn first_operations(tasks: usize, schedules: usize, configure: Configure) -> usize {
     let sent = explore(schedules, move || {
         let (server, client) = client(shuttle::thread::yield_now, tasks);
@@ -173,7 +173,7 @@ fn first_operations(tasks: usize, schedules: usize, configure: Configure) -> usi
     sent.into_iter().max().unwrap()
 }
 
-/// Returns the most logins needed to replace a revoked token under concurrent use.
+/// Runs `tasks` concurrent reads with a revoked token, and returns the highest login count across all schedules.
 fn dead_token(tasks: usize, schedules: usize, configure: Configure) -> usize {
     let sent = explore(schedules, move || {
         let (server, client) = client(shuttle::thread::yield_now, tasks);

@@ -78,7 +78,7 @@ fn outage_limits_probes_to_three_per_second_and_all_waiters_recover() {
 
 #[test]
 fn operations_in_flight_when_outage_starts_all_recover() {
-    // Each has made its first attempt. Resending after the outage must not count against the retry budget.
+    // Every operation has already made its first attempt. Resending after the outage must not use the retry budget.
     let world = World::new(down_until(20 * SECOND, connect));
     let client = world.client(World::settings(3).max_concurrent(1000));
     let results = world.run_all((0..1000).map(|_| read(&client)));

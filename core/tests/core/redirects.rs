@@ -170,7 +170,7 @@ fn request_secret_in_redirect_host_is_not_leaked() {
         assert_eq!(about, subject, "{secret}");
         assert!(!text.contains(&*secret.to_ascii_lowercase()), "{text}");
     }
-    // If the request has no secret in it, the error names the address, which the operator needs.
+    // If the host matches no secret in the request, the error names the address, which the operator needs.
     let (about, _) = errs("stranger", Credential::token(CANARY_TOKEN), None);
     assert_eq!(about, "http://a.stranger.example:80");
 }

@@ -110,7 +110,7 @@ fn write_without_cas_is_not_retried_after_ambiguous_failure() {
 }
 
 #[test]
-fn known_phrase_inside_other_message_does_not_make_write_retryable() {
+fn write_is_not_retried_if_retryable_message_is_nested_in_other_error() {
     let texts = [
         "1 error occurred:\n\t* failed to persist entry: Vault is sealed\n\n",
         "1 error occurred:\n\t* local node not active but active cluster node not found\n\n",

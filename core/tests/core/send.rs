@@ -194,7 +194,7 @@ fn server_messages_are_available_only_through_accessor() {
     let error = world.run(client.request("POST", "auth/approle/role/app", None)).unwrap_err();
     assert_eq!(error.server_messages().expose(), &value!(["'token_ttl' cannot be greater than canary"]));
     assert!(!format!("{error} {error:?} {:?}", error.server_messages()).contains("canary"));
-    // The same for a typed operation, and after retries are exhausted.
+    // Server messages are also available for a typed operation that has exhausted its retries.
     let (world, client) = answering(|| errors(500, "canary"));
     let read = world.run(client.read("openbao+kv2://secret/app")).unwrap_err();
     assert_eq!(read.server_messages().expose(), &value!(["canary"]));
@@ -246,7 +246,7 @@ fn node_specific_requests_go_to_first_node() {
         let path = format!("sys/{path}");
         world.run(client.request(method, &path, None)).unwrap();
         world.run(client.send(&ApiRequest::new(method, format!("/v1/{path}")))).unwrap();
-        // Other requests stay with the node that works, even if their path begins the same way.
+        // Other requests stay on the working node, even if their path shares a prefix with a node-specific one.
         world.run(client.request("GET", "sys/sealwrap/rewrap", None)).unwrap();
         assert_eq!(world.node_indexes(), [1, 1, 2], "{method} {path}");
     }

@@ -98,7 +98,7 @@ fn follower_with_later_deadline_retries_throttled_login() {
     let results = world.run_all((0..2).map(|i| {
         let (client, world) = (&client, &world);
         async move {
-            // At 3 s, the leader is told to wait past its 5 s deadline. The follower started at 2 s.
+            // At 3 s, the task that is logging in is told to wait past its 5 s deadline. The follower started at 2 s.
             baokit_core::Host::sleep(world, i * 2 * SECOND).await;
             client.read(URI).await.map(drop)
         }

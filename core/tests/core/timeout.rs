@@ -38,7 +38,7 @@ fn timeout_covers_login_queueing_and_retries_without_changing_settings() {
     }
 }
 
-/// Runs two concurrent reads, the first with a timeout shorter than the server's latency.
+/// Runs two concurrent reads with timeouts of 300 ms and 1200 ms, and asserts that only the first times out.
 #[track_caller]
 fn only_the_first_fails(world: &World, client: &Client<World>) {
     let results = world.run_all([300 * MS, 1200 * MS].map(|timeout| read(client, timeout)));

@@ -248,7 +248,7 @@ fn interrupted_move_of_all_versions_keeps_source_and_reports_progress() {
     assert_eq!(held(&world, &client, TO), [Some(1), Some(4)]);
     assert_eq!(held(&world, &client, FROM), [Some(1), None, None, Some(4), Some(5)]);
 
-    // Older versions of a deleted secret aren't copied, which would resurrect it.
+    // Older versions of a deleted secret aren't copied, since that would resurrect it.
     world.run(client.delete(FROM)).unwrap();
     assert_eq!(code(world.run(client.copy_with(FROM, "openbao+kv2://secret/new", all))), Code::SecretDeleted);
     let pinned = format!("{FROM}?version=1");

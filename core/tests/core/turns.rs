@@ -122,7 +122,7 @@ fn queueing_counts_against_deadline_and_error_names_outage() {
     let client = world.client(World::settings(1).deadline(5 * SECOND));
     let results = world.run_all((0..4).map(|_| change(&client, 0, "app/api")));
     let codes: Vec<_> = results.iter().map(|result| result.as_ref().map_err(Error::code)).collect();
-    // The third was sent and timed out. The last was never sent.
+    // The third change was sent and timed out. The last was never sent.
     assert_eq!(codes, [Ok(&()), Ok(&()), Err(Code::Indeterminate), Err(Code::DeadlineExceeded)], "{results:?}");
     assert_eq!((world.elapsed(), sent(&world).len()), (5 * SECOND, 3));
 

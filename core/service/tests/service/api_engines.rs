@@ -227,7 +227,7 @@ fn lease_duration_is_capped_by_creating_token() {
 }
 
 #[test]
-fn renewing_foreign_lease_reports_zero_ttl_unless_openbao_caps_it() {
+fn renewing_foreign_lease_reports_zero_ttl_except_with_batch_token() {
     assert_eq!(Engines::with_token(|_| token("service", 7200, 0)).lease(true), (0, false));
     assert_eq!(Engines::with_token(|_| token("", 7200, 0)).lease(true), (3600, true), "a batch token");
 }

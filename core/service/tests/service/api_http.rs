@@ -437,7 +437,7 @@ fn openapi_description_is_complete() {
         assert_eq!(service.send(&TestRequest::post("/api/secrets/bulk", body)).status, 200);
     }
     check(document, &schema, &json!({"operations": []})).unwrap_err();
-    // In particular, a `destroy` without versions must not be treated as destroying all of them.
+    // Both the schema and the API reject these. In particular, a `destroy` without versions must not destroy them all.
     for operation in [
         json!({"op": "read", "uri": APP}),
         json!({"op": "set", "uri": APP}),
@@ -469,7 +469,7 @@ fn unauthenticated_bulk_request_fails_entirely() {
 }
 
 #[test]
-fn response_hides_failure_details_that_host_receives() {
+fn failure_details_reach_host_but_not_caller() {
     let service = Service::new(&[]);
     service.put("app", json!({"a": 1}));
     service.down(Upstream::Bao);
@@ -534,7 +534,8 @@ fn metadata_requests_are_authorized_and_audited_for_whole_secret() {
 
 #[test]
 fn failures_delay_bulk_request_by_at_most_one_operation_timeout() {
-    // Immediate failures don't use up the budget. An unreachable server takes 30 s, and a hung PDP 5 s per operation.
+    // Failed operations may take 30 s in total. A mount mismatch fails immediately, an unreachable server takes 30 s,
+    // and a hung PDP takes 5 s per operation.
     for (uri, down, hung, code, failures) in [
         ("openbao+kv2://other/app", None, None, "TENANT_MOUNT_MISMATCH", 100),
         (APP, Some(Upstream::Bao), None, "SERVER_UNREACHABLE", 1),

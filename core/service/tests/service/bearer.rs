@@ -272,7 +272,8 @@ fn other_token_types_are_rejected() {
             rejection(world.bearer(&bearer, &typed(json!("JWT"), &with(claims(), json!({name: value})))));
         assert!(code == Code::TokenInvalid && text.contains(name), "{name}: {text}");
     }
-    // Both access and ID tokens may have a login nonce. An ID token has its client as the audience, and no scope.
+    // Both access and ID tokens may have a nonce. A token with a nonce and no scope counts as an ID token if it names
+    // no client, or if its client is in the audience.
     let with_nonce = with(claims(), json!({"nonce": "n"}));
     assert!(world.bearer(&bearer, &typed(json!("JWT"), &with_nonce)).is_ok());
     let with_nonce = without(with_nonce, "client_id");

@@ -170,7 +170,7 @@ fn authorization_scheme_must_match_token_binding() {
     assert_eq!(rejection(authenticate(&service(), &token, &[&proof])).0, Code::SenderKeyMismatch);
 }
 
-/// Returns the shortest DER that passes for a certificate. `number` makes it unique.
+/// Returns a minimal DER sequence that is accepted as a certificate. `number` makes it unique.
 fn der(number: u8) -> Vec<u8> {
     vec![0x30, 3, 2, 1, number]
 }
@@ -226,7 +226,7 @@ fn auth_mode_determines_required_binding() {
     }
 }
 
-/// RFC 8705, appendix A.
+/// The example certificate from RFC 8705, appendix A.
 const CERTIFICATE: &str = "MIIBBjCBrAIBAjAKBggqhkjOPQQDAjAPMQ0wCwYDVQQDDARtdGxzMB4XDTE4MTAx\n\
     ODEyMzcwOVoXDTIyMDUwMjEyMzcwOVowDzENMAsGA1UEAwwEbXRsczBZMBMGByqG\n\
     SM49AgEGCCqGSM49AwEHA0IABNcnyxwqV6hY8QnhxxzFQ03C7HKW9OylMbnQZjjJ\n\

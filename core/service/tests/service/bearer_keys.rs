@@ -29,7 +29,7 @@ fn concurrent_first_requests_share_one_fetch() {
         if !wakes {
             world.isolate_tasks();
         }
-        // Use distinct tokens so that the token cache doesn't hide the effect, but only twenty, since signing is slow.
+        // Use distinct tokens so that the token cache can't hide extra fetches, but only twenty, since signing is slow.
         let token = |number: usize| Key::ec(1).token("k1", &with(claims(), json!({"jti": number.to_string()})));
         let tokens: Vec<_> = (0..20).map(token).collect();
         let callers = world.run_all((0..1000).map(|number| world.authenticate(&bearer, &tokens[number % 20])));
@@ -380,14 +380,15 @@ fn weak_and_oversized_rsa_keys_are_rejected() {
     assert!(text.contains("CVE-2017-15361"), "{text}");
 }
 
-/// The product of two primes of the form k × M + 65537^a mod M, where M is the product of all primes up to 701.
+/// A modulus with the ROCA weakness: the product of two primes of the form k × M + 65537^a mod M, where M is the
+/// product of all primes up to 701.
 const ROCA_MODULUS: &str = "yxCGRYKONXPGG7ppuZfcqmV_YeDlnNufqy1GEjg30cgMsg_0Zcs0vI4z_xn13OurkyDA1258sLi7EaJ6If7fGmHNtm8TwTTAEp\
      FXxPO9HYM-R6M5cL0Lgdn5WwCkzoHt2wat67ItswjBm_v5h4dkwsTBaONs2O7BqzINdoUpb-W7XXDZaXlGgrph71xniey7d8QOmlF42-Dz59xTWRHGJuvXzNmFS0\
      gjroPOGW0y6383_j4ZRF5GPD6B0nWzWEvWCijZ9bQkyiPE1NQcf6mw-8yi5jhLWkc6CSZykz78z_MSg4kt-x3wou_FIvVi6yKLywHLTYkSO-j8o-UW6nnS_Q";
 
 #[test]
 fn p384_key_is_accepted() {
-    // Signed by OpenSSL.
+    // The token was signed with OpenSSL.
     let jwk = json!({
         "kid": "k1", "kty": "EC", "crv": "P-384", "x": "ybxCp-VLP3ZeqLNF-ehMGSy5TpQ6f2winwAsf0qICaReILaeCr9APZqH7p6KmIqO",
         "y": "QIboMiqIcK9fMFK1NfmVej0vXZdnVd78ho_fOoxVUFSwp8jbQL59PHtHJ3svbvYh",
@@ -444,7 +445,7 @@ fn discovery_rejects_wrong_issuer_and_unsafe_jwks_uri() {
             world.requested_urls(),
             [format!("{issuer}/.well-known/openid-configuration"), format!("{issuer}/keys")]
         );
-        // A local issuer can't point to a remote plain-HTTP key set without that setting.
+        // A local issuer can't point to a remote plain-HTTP key set without `AUTH_ALLOW_HTTP`.
         let (world, bearer) = (World::new([jwk(1)]), bearer());
         world.state().document = json!({"issuer": issuer, "jwks_uri": "http://elsewhere.example/keys"});
         assert_eq!(world.bearer(&bearer, &token).is_ok(), more == "1");

@@ -29,7 +29,7 @@ fn service_is_ready_if_one_node_responds_while_another_hangs() {
 }
 
 #[test]
-fn cancelled_probes_do_not_extend_stale_result() {
+fn cancelled_readiness_probes_do_not_delay_recovery() {
     let service = with_two_nodes();
     service.state.borrow_mut().down.extend([Upstream::Bao, Upstream::Spare]);
     assert_eq!(service.send(&TestRequest::get("/readyz")).status, 503);

@@ -22,7 +22,7 @@ use proptest::prelude::*;
 const URI: &str = "openbao+kv2://secret/app/api#token";
 const EPOCH: u64 = 1_800_000_000;
 
-/// The memory store never waits.
+/// Polls `work` once and returns its result. The in-memory store's futures are always ready.
 fn now_or_never<T>(work: impl Future<Output = T>) -> T {
     work.now_or_never().unwrap()
 }

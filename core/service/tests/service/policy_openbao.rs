@@ -141,7 +141,7 @@ fn is_write(seen: &Seen) -> bool {
     seen.method == Method::Post && seen.target.contains("/data/")
 }
 
-/// Records the use of a proof that is valid for five minutes.
+/// Records the use of a proof that is valid for five minutes. Fails if `jti` was already used.
 fn prove(bao: &Bao, store: &OpenBaoStore<World>, jti: &str) -> Result<()> {
     let until = bao.now().wall + Duration::from_secs(300);
     bao.world.run(check_proof(store, &Caller::anonymous(), ("canary-jkt", jti), until, bao.now()))

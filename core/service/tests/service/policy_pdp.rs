@@ -1,5 +1,5 @@
-//! The PDP client on virtual time against a scripted PDP: requests, responses, discovery, credentials, and everything
-//! that must not result in a permit.
+//! The PDP client on virtual time against a scripted PDP: requests, responses, discovery, credentials, and failures
+//! that must never result in a permit.
 
 use crate::support::{APP, Service, TestRequest, caller, lookup, scenario};
 
@@ -524,7 +524,7 @@ fn client() -> Pdp {
     ])
 }
 
-/// Returns a token endpoint response.
+/// Returns a token endpoint response with the access token `t{number}`, valid for 300 s.
 fn token(number: u32) -> Reply {
     let token = format!("t{number}");
     json(200, value!({"access_token": token, "token_type": "Bearer", "expires_in": 300}).to_string())
@@ -540,7 +540,7 @@ fn client_credentials_token_is_cached_until_shortly_before_expiry() {
     let mut given = 0;
     let world = world(move |seen| {
         if seen.target == "/token" {
-            // pep+1:canary%3As%2Fcret
+            // Base64 of `pep+1:canary%3As%2Fcret`.
             assert_eq!(seen.header("authorization"), Some("Basic cGVwKzE6Y2FuYXJ5JTNBcyUyRmNyZXQ="));
             assert_eq!(seen.header("content-type"), Some("application/x-www-form-urlencoded"));
             assert_eq!(

@@ -39,7 +39,7 @@ fn body(seen: &Seen) -> Value {
     serde_json::from_str(&seen.body).unwrap()
 }
 
-/// Formats the subject or resource as `type:id`.
+/// Formats the question's subject or resource, as selected by `of`, as `type:id`.
 fn name(question: &Value, of: &str) -> String {
     format!("{}:{}", question[of]["type"].as_str().unwrap(), question[of]["id"].as_str().unwrap())
 }
@@ -102,7 +102,7 @@ fn keycloak_needs_service_account_token() {
             json(200, value!({"policy_decision_point": REALM, "access_evaluation_endpoint": endpoint}).to_string())
         }
         (Method::Post, "/realms/main/protocol/openid-connect/token") => {
-            // secrets-api:canary
+            // Base64 of `secrets-api:canary`.
             assert_eq!(seen.header("authorization"), Some("Basic c2VjcmV0cy1hcGk6Y2FuYXJ5"));
             assert_eq!(
                 seen.body,

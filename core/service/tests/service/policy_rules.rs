@@ -66,7 +66,7 @@ fn rule_permits_only_its_principal_prefix_and_purposes() {
 }
 
 #[test]
-fn denial_points_to_callers_rule_without_trailing_slash() {
+fn denial_hints_at_missing_trailing_slash_in_callers_rule() {
     let service = with_rules(NO_PDP, &json!([{"subject": "alice", "prefix": APP, "purposes": ["execute"]}]));
     let message = |subject: &str, uri: &str| {
         let denied = service.send(&TestRequest::value(uri).bearer(&service.token(json!({"sub": subject}))));

@@ -98,7 +98,7 @@ impl Host for ApiHost {
             let body = json!({"error": "x", "code": code, "message": code}).to_string().into_bytes();
             return Ok(Response::new(status, body.into()).header("retry-after", b"7"));
         }
-        // Unboxed, the service's future would be part of every future of the client, and nearly fill a test's stack.
+        // Box the service's future. Otherwise it is embedded in every client future and nearly fills the test's stack.
         let answer = Box::pin(self.service.api.handle(asked)).await;
         if fault.is_some() {
             return Err(Failure::new(FailureKind::AfterSend, "injected fault"));
@@ -325,7 +325,7 @@ fn list_continues_after_last_name_of_each_page() {
     let sent = web.sent();
     assert_eq!(sent.len(), 3);
     assert!(sent[1].contains("after=name%2009&"), "{sent:?}");
-    // A listing that ends without being complete.
+    // A 404 for a later page ends the listing and marks it as incomplete.
     let mut pages = client.list("openbao+kv2://secret/many/").unwrap().limit(10);
     assert_eq!(web.run(pages.next(&client)).unwrap().unwrap().len(), 10);
     web.faults.borrow_mut().push_back(Fault::Refused(404, "NOT_FOUND"));

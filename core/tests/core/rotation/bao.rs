@@ -45,7 +45,7 @@ pub fn code<T>(result: Result<T>) -> Code {
     result.map(drop).unwrap_err().code()
 }
 
-/// Calls `test` with increasing step counts until it returns `true`: the process finished before being killed.
+/// Calls `test` with increasing step counts until it returns `true`, meaning the process finished before being killed.
 pub fn after_each_step(test: impl FnMut(usize) -> bool) {
     assert!((1..100).any(test), "the process never finishes");
 }

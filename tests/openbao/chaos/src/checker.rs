@@ -41,7 +41,7 @@ pub enum Rule {
 pub struct Violation {
     /// The violated rule.
     pub rule: Rule,
-    /// What happened.
+    /// A description of the violation.
     pub text: String,
 }
 

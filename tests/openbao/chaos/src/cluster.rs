@@ -147,7 +147,7 @@ pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
     leader.ok_or_else(|| Error::new("the cluster has no leader", "see `status`"))
 }
 
-/// Restores every node that is down, paused or sealed, and waits until the cluster is healthy.
+/// Restores every node that is down, paused or sealed, waits until the cluster is healthy, and returns the leader.
 ///
 /// A leader that was paused during an election can claim leadership for minutes. It is restarted, as an operator would
 /// do.

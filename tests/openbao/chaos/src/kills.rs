@@ -18,7 +18,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// A write acknowledged this soon after the kill is ignored: its response was already buffered.
 const BUFFERED: Duration = Duration::from_millis(200);
 
-/// How much longer than the cluster baokit may take to recover, whether the leader is killed or hangs.
+/// The maximum write downtime that baokit may add to the cluster's own, whether the leader is killed or hangs.
 const MAX_EXTRA_DOWNTIME: Duration = Duration::from_secs(1);
 
 /// With fewer samples the median is unreliable, so it is printed but not checked.
@@ -110,7 +110,7 @@ pub(crate) async fn finish(
     Ok(report)
 }
 
-/// Checks a history against the cluster's state, and returns its statistics as a string.
+/// Checks a history against the cluster's state, adds any violations to `report`, and returns a statistics summary.
 pub(crate) async fn verify(
     plain: &PlainClient,
     leader: NodeId,

@@ -22,7 +22,7 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 /// The number of versions written to a secret before switching to the next.
 const VERSIONS_PER_SECRET: u64 = 150;
 
-/// A recorded rotation is cancelled within this many milliseconds. Most finish earlier.
+/// The upper bound on the delay before a recorded rotation is cancelled, in milliseconds. Most finish before then.
 const CANCEL_WITHIN_MS: u64 = 600;
 
 /// The pause between a writer's or reader's operations, since two cores must also run three nodes.
@@ -88,8 +88,8 @@ impl Actor {
         outcome
     }
 
-    /// Starts a rotation, cancels it by dropping the future, and resumes it by operation ID for up to half the
-    /// deadline. Returns `None` if the last attempt was also cancelled, leaving the outcome unknown.
+    /// Starts a rotation and cancels it after a pseudo-random delay. Unless it succeeded, resumes it by operation ID
+    /// until half the deadline has passed. Returns `None` if the last attempt timed out, leaving the outcome unknown.
     async fn rotate(&self, uri: &str, value: &str, start: Duration) -> Option<baokit::Result<Rotated>> {
         let new = self.client.rotation().value(value);
         let moment = value.bytes().fold(0_u64, |sum, byte| sum * 31 + u64::from(byte)) % CANCEL_WITHIN_MS;
@@ -99,7 +99,7 @@ impl Actor {
             tokio::time::sleep(WRITER_PAUSE).await;
             result = within_time(DEADLINE / 2, self.client.rotate_with(uri, &resumed)).await;
             if matches!(&result, Some(Err(error)) if error.code() == Code::RotationUnknown) {
-                // It was cancelled before its intent was stored, so restart it with the same ID.
+                // The rotation was cancelled before its intent was stored, so restart it with the same ID.
                 resumed = new.clone();
             }
         }

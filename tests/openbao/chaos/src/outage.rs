@@ -34,7 +34,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// How long the load continues after recovery.
 const LOAD_AFTER_RECOVERY: Duration = Duration::from_secs(3);
 
-/// The number of operations per write. The others are reads.
+/// One in this many operations is a write. The others are reads.
 const OPERATIONS_PER_WRITE: u64 = 10;
 
 /// The number of secrets that are read.

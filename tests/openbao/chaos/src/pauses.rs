@@ -1,5 +1,5 @@
-//! Pauses the leader until another is elected, then resumes it. While it may still believe that it leads, clients use
-//! it to read and update secrets that were written during the pause.
+//! Pauses the leader until another is elected, then resumes it. While the old leader may still claim leadership,
+//! clients use it to read and update secrets that were written during the pause.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,8 +19,8 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of secrets written while the old leader is paused, and checked once it resumes.
 const SECRETS: usize = 6;
 
-/// The deadline of the client that only knows the old leader, and the time limit for all probes, which may never
-/// succeed.
+/// The deadline of the client that only knows the old leader, and the overall time limit for the probes. Both are short
+/// because requests to a deposed leader may never succeed.
 const SINGLE_NODE_DEADLINE: Duration = Duration::from_secs(6);
 const PROBE_TIME: Duration = Duration::from_secs(12);
 

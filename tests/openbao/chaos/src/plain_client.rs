@@ -53,7 +53,8 @@ impl PlainClient {
         Some((status, serde_json::from_slice(&body).unwrap_or(Value::Null)))
     }
 
-    /// Tries a write on every node every 50 ms. Returns the time from `since` until the first one succeeds.
+    /// Tries a write on every node every 50 ms. Returns the time from `since` until the first one succeeds, or `None`
+    /// if none does within `limit`.
     pub(crate) async fn first_write(&self, since: Instant, limit: Duration) -> Option<Duration> {
         let mut polls = JoinSet::new();
         let mut ticks = tokio::time::interval(POLL);
@@ -88,7 +89,7 @@ impl PlainClient {
         matches!(self.send(Method::GET, url, None, POLL_LIMIT).await, Some((200, _)))
     }
 
-    /// Seals the leader.
+    /// Seals `node`, which must be the leader. Returns `true` if it reports being sealed within five attempts.
     pub(crate) async fn seal(&self, node: NodeId) -> bool {
         let sealed = async || {
             let status = self.send(Method::GET, format!("{}/v1/sys/seal-status", self.url(node)), None, LIMIT).await;

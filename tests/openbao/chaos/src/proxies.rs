@@ -39,7 +39,7 @@ struct Proxy {
     _process: Child,
 }
 
-/// Writes and reads `writes` times through each load balancer, in each degraded state that the cluster survives.
+/// Writes and reads `writes` times through each load balancer, in each degraded state that leaves the cluster a quorum.
 ///
 /// # Errors
 /// Fails if a load balancer doesn't start or route correctly, or if the cluster doesn't start or recover.

@@ -327,7 +327,7 @@ async fn limited_uses(server: AnyServer) {
         });
     }
     readers.join_all().await;
-    // One of these is the last use of a token.
+    // Tokens allow ten uses, so one of these lookups is a token's last use.
     for _ in 0..10 {
         assert!(client.lookup_self().await.unwrap().num_uses() > 0);
     }

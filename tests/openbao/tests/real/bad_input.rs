@@ -48,7 +48,7 @@ async fn too_large(version: Version) {
     let builder = Client::builder().url(server.url()).token(&unsealing.root_token);
     let client = builder.allowed_mounts(["secret"]).build().unwrap();
     client.sys().enable_mount("secret", &MountConfig::kv2()).await.unwrap();
-    // A new mount is briefly being upgraded. The first write waits for that.
+    // A new mount is unavailable while OpenBao upgrades it, so the first write waits briefly.
     let kv2 = client.kv2("secret");
     let names = ["secret/data/app", "1 MiB", "1000"];
     let large = data(&CANARY.repeat(100_000));

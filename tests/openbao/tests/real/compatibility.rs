@@ -212,7 +212,7 @@ async fn openbao_2_6_standbys_report_no_index() {
     with_a_standby(Version::V2_6_1, &Settings::new(), false).await;
 }
 
-/// Current servers emulate this with `disable_standby_reads`.
+/// Newer servers reproduce the behaviour of 2.4 standbys when `disable_standby_reads` is set.
 #[tokio::test]
 async fn openbao_2_4_standbys_forward_every_request() {
     let settings = json!({"disable_standby_reads": true});
@@ -263,7 +263,7 @@ async fn rate_limited_client_waits_long_enough() {
     assert!((1..=2).contains(&refused), "{refused}");
 }
 
-/// A comment in the page names the test for each server version and status code.
+/// An HTML comment in docs/compatibility.md names the test for each server version and status code.
 #[test]
 fn every_documented_server_and_status_has_test() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");

@@ -278,7 +278,7 @@ async fn odd_values(server: AnyServer) {
     });
     write(&kv2, "odd", value.clone(), 0).await;
     assert_eq!(kv2.read("odd").await.unwrap().expose(), &value);
-    // OpenBao would return a different number.
+    // OpenBao would round 2^53 + 1, so the client rejects it.
     let lost = json!({"numbers": [0, two_53 + 1]});
     assert_error(kv2.write("odd", lost.clone()).await, Code::InvalidValue, &["'/numbers/1'", "as a string"]);
     assert_error(kv2.patch("odd", lost).await, Code::InvalidValue, &["'/numbers/1'", "as a string"]);

@@ -159,7 +159,8 @@ async fn overlapping_mounts(server: AnyServer) {
 
     let guarded = server.builder("root").allowed_mounts(["team", "squad"]).build().unwrap();
     for mount in ["team", "squad"] {
-        // `team/data/data/x` is `x` in the other mount, unlike `team/metadata/…` and `team/delete/…`.
+        // For `data/x`, the URL `team/data/data/x` addresses the secret `x` in the mount `team/data`. The
+        // `team/metadata/…` and `team/delete/…` endpoints don't overlap with that mount.
         for path in ["data/x", "x"] {
             let uri = format!("openbao+kv2://{mount}/{path}");
             let uri = uri.as_str();

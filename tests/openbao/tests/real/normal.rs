@@ -103,7 +103,8 @@ fn number(key: &str, text: &str) -> String {
     let value: i64 = text.parse().unwrap_or(0);
     match key {
         "server_time_utc" | "creation_time" | "last_renewal_time" if value > 1_500_000_000 => "<seconds>".into(),
-        // The servers are a second or two apart. Every TTL in the scripts is a multiple of five, so round up.
+        // The servers' TTLs can differ by a second or two. Every TTL in the scripts is a multiple of five, so round
+        // up to the next one.
         "ttl" | "lease_duration" => ((value + 4) / 5 * 5).to_string(),
         _ => text.to_owned(),
     }

@@ -17,7 +17,6 @@ const Q: &str = "bc1e3f94e6c238261b1a3a97a2e47db9d327e0d51191829986e34cfa6ec24f7
                  6bc494643611 48d4b2e9a665c6b5128ee23ed68e04387ab7482efa6f6851e3682b1f876e097fc7973f1e6d3637184645d96b\
                  b82f8dc7cf68f57a1deb392b16223688f6986a5a441f1b9cdde75ea5";
 
-/// A private key.
 #[derive(Clone)]
 pub enum Key {
     Rsa(Box<PrivateKey>),

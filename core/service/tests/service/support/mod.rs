@@ -288,7 +288,7 @@ impl Service {
         })
     }
 
-    /// Issues a token. `claims` overrides the defaults.
+    /// Issues a token and adds it to the strings that must not leak. `claims` overrides the defaults.
     pub fn token(&self, claims: Value) -> String {
         let token = issuer_key().token("k1", &with(self.claims(), claims));
         self.secrets.borrow_mut().push(token.clone());
@@ -312,7 +312,7 @@ impl Service {
         proof
     }
 
-    /// Sends a request.
+    /// Sends a request, and checks the response against the OpenAPI description and for leaked secrets.
     pub fn send(&self, req: &TestRequest) -> TestResponse {
         self.validate(req, self.world.run(self.api.handle(req.request())))
     }

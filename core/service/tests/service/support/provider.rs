@@ -11,7 +11,8 @@ use serde_json::json;
 
 use super::scenario::CANARY_VALUE;
 
-/// A provider that returns a fixed value, counts its reads, and echoes the prefix when listing.
+/// A read-only provider that counts its reads. A read returns a fixed token along with the requested reference and
+/// version, and a list returns the prefix.
 #[derive(Clone, Default)]
 pub struct FakeProvider {
     reads: Arc<AtomicUsize>,

@@ -45,7 +45,7 @@ impl Signer {
     }
 }
 
-/// Converts a DER ECDSA signature to the der_to_fixed-width `r || s` form that JWTs use.
+/// Converts a DER ECDSA signature to the fixed-width `r || s` form that JWTs use.
 fn der_to_fixed(der: &[u8]) -> Vec<u8> {
     let (mut rest, mut out) = (&der[2..], Vec::new());
     for _ in 0..2 {

@@ -98,7 +98,7 @@ impl Runner {
                 .unwrap_or_else(|e| panic!("line {}: {} {}: {e}", step.line, step.method, step.target));
             let is_match = step.until.is_none_or(|status| status == response.status);
             reply = Some(response);
-            // OpenBao words the error differently at the instant a token expires, so use the second match.
+            // OpenBao words the error differently at the instant a token expires, so `@until` waits for a second match.
             if is_match && (step.until.is_none() || std::mem::replace(&mut has_matched, true)) {
                 break;
             }
@@ -119,7 +119,7 @@ impl Runner {
         let mut rest = text;
         while let Some((head, tail)) = rest.split_once("${") {
             let (name, after) = tail.split_once('}').expect("unclosed ${");
-            // A repeated closing brace would end the name too early.
+            // In `${repeat:}:count}`, the first closing brace is the text to repeat, not the end of the placeholder.
             let (name, after) = match name {
                 "repeat:" => {
                     let (count, after) = after.strip_prefix(':').unwrap().split_once('}').unwrap();
