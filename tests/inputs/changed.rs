@@ -1,4 +1,4 @@
-//! Feeds the parsers of untrusted input with the seeds of `tests/fuzz` and random mutations of them.
+//! Runs the parsers of untrusted input on the seeds in `tests/fuzz` and on random mutations of them.
 //!
 //! `tests/fuzz/run` runs the same targets with coverage guidance, for a configurable time.
 

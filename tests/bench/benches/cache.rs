@@ -69,7 +69,7 @@ fn row(name: &str, [few, many]: [f64; 2]) {
 
 fn main() {
     if !std::env::args().any(|argument| argument == "--bench") {
-        // Under `cargo test --all-targets`, it only needs to compile.
+        // Skip the benchmark under `cargo test --all-targets`, which doesn't pass `--bench`.
         return;
     }
     let few = Cached::new(FEW);

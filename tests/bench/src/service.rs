@@ -130,9 +130,9 @@ impl Permitted {
 pub struct Authenticator {
     host: MockHost,
     bearer: Bearer,
-    /// The header of a token that has been verified.
+    /// The `Authorization` header for a token that has already been verified.
     known: String,
-    /// The header of a token that hasn't been seen yet.
+    /// The `Authorization` header for a token that hasn't been seen yet.
     unseen: String,
 }
 
@@ -169,7 +169,7 @@ impl Authenticator {
         self.authenticate(&self.known)
     }
 
-    /// Authenticates a token that isn't cached until after the first call.
+    /// Authenticates a token that hasn't been seen before. Only the first call misses the cache.
     ///
     /// # Errors
     /// See [`Bearer::authenticate`].

@@ -93,7 +93,7 @@ impl Fixture {
     }
 }
 
-/// The input is a request line (`GET /api/secrets/value?uri=…`) followed by header lines (`name: value`).
+/// Runs one input: a request line (`GET /api/secrets/value?uri=…`) followed by header lines (`name: value`).
 pub fn query(data: &[u8]) -> Verdict {
     let Ok(text) = std::str::from_utf8(data) else { return Verdict::Reject };
     let mut lines = text.split('\n');
@@ -105,7 +105,7 @@ pub fn query(data: &[u8]) -> Verdict {
     Verdict::Keep
 }
 
-/// The input is a line with a path under `/api/secrets`, followed by the body of a POST.
+/// Runs one input: a line with a path under `/api/secrets`, followed by the body of a POST.
 pub fn body(data: &[u8]) -> Verdict {
     let Some(end) = data.iter().position(|byte| *byte == b'\n') else { return Verdict::Reject };
     let (path, body) = (&data[..end], &data[end + 1..]);

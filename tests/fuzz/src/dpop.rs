@@ -74,8 +74,8 @@ impl Fixture {
     }
 }
 
-/// The input format is that of [`jwt`](crate::jwt), with proofs instead of tokens. In signed content, `@jwk` expands to
-/// the signing key, `@holder` to the key that the token is bound to, and `@ath` to the token's hash.
+/// Runs one input in the format of [`jwt`](crate::jwt), with proofs instead of tokens. In signed content, `@jwk`
+/// expands to the signing key, `@holder` to the key that the token is bound to, and `@ath` to the token's hash.
 pub fn run(data: &[u8]) -> Verdict {
     let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
     FIXTURE.with(|cell| {
@@ -118,7 +118,7 @@ fn signed(fixture: &Fixture, data: &[u8], by_holder: bool) -> Verdict {
     let htu = claims["htu"].as_str().expect("htu is a string");
     // The query and fragment are ignored (RFC 9449, section 4.3).
     let htu = htu.split(['?', '#']).next().unwrap_or_default();
-    // Check these first: the WHATWG URL parser tolerates them.
+    // Check for illegal characters before parsing, because the WHATWG URL parser tolerates them.
     assert!(
         !htu.contains(|c: char| c.is_whitespace() || c.is_control() || c == '\\'),
         "htu contains illegal characters"

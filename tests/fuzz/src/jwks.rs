@@ -35,8 +35,8 @@ fn fixture() -> Fixture {
     }
 }
 
-/// The first byte selects what follows: a key set (0) or a discovery document (1). `@ed`, `@ec` and `@rsa` expand to
-/// keys.
+/// Runs one input. The rest of it is a key set if the first byte is even, and a discovery document if it is odd.
+/// In a key set, `@ed`, `@ec` and `@rsa` expand to JWKs.
 pub fn run(data: &[u8]) -> Verdict {
     let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
     FIXTURE.with(|cell| {

@@ -63,9 +63,9 @@ impl Fixture {
     }
 }
 
-/// The first byte selects what follows: a string (0), a string with one byte mutated (1), or a header line and a
-/// payload, signed by the issuer (2) or an untrusted key (3). In strings, `@0` expands to the first valid token, and
-/// `@h0`, `@p0` and `@s0` to its header, payload and signature.
+/// Runs one input. The first byte, modulo 4, selects what follows: a string (0), a string with one byte mutated (1),
+/// or a header line and a payload, signed by the issuer (2) or an untrusted key (3). In strings, `@0` expands to the
+/// first valid token, and `@h0`, `@p0` and `@s0` to its header, payload and signature.
 pub fn run(data: &[u8]) -> Verdict {
     let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
     FIXTURE.with(|cell| {
@@ -117,7 +117,8 @@ pub(crate) fn halves(data: &[u8]) -> Option<(&str, &str)> {
 }
 
 /// Expands the token placeholders in `data`. If `change` is set, also replaces one byte: the first three bytes of
-/// `data` give its position and new value.
+/// `data` give its position and new value. Returns `None` if the input is too short or the result can't be sent in a
+/// header.
 pub(crate) fn text(data: &[u8], change: bool, tokens: &[String]) -> Option<String> {
     let (edit, data) = if change { data.split_at_checked(3)? } else { data.split_at(0) };
     let mut text = std::str::from_utf8(data).ok()?.to_owned();

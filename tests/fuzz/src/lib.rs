@@ -6,8 +6,8 @@
 //! | [`jwt`] | access tokens | only unmodified tokens signed by the issuer, with valid claims, are accepted |
 //! | [`dpop`] | proofs of possession | the same, for the key that the token is bound to |
 //! | [`jwks`] | key sets and discovery documents | a token is accepted only if its key is in the set |
-//! | [`query`] | request lines and headers of the Secrets API | never a 500, always JSON, never cacheable |
-//! | [`body`] | request bodies of the Secrets API | the same, and no error echoes a value |
+//! | [`query`] | request lines and headers of the Secrets API | never a 500 or 502, well-formed JSON, never cacheable |
+//! | [`body`] | request bodies of the Secrets API | the same, and no response echoes a secret value |
 //! | [`pdp`] | PDP responses | access is permitted only if `decision` is `true` |
 //!
 //! The targets call the public API, using a host that responds immediately.

@@ -14,8 +14,8 @@ use crate::world::{World, json, poll_once, settings};
 
 thread_local!(static SETTINGS: OnceCell<Settings> = const { OnceCell::new() });
 
-/// The first byte selects the request that the rest responds to: a single evaluation (0), a batch of three (1), or
-/// endpoint discovery (2).
+/// Runs one input as a PDP response. The first byte, modulo 3, selects the request: a single evaluation (0), a batch
+/// of three (1), or endpoint discovery (2). The rest is the response body.
 pub fn run(data: &[u8]) -> Verdict {
     let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
     let (mode, body) = (mode % 3, data.to_vec());

@@ -6,8 +6,8 @@ use url::Url;
 
 use crate::Verdict;
 
-/// The first byte holds flags: accept legacy syntax (1), allow wildcards (2), pass the first line as a separate mount
-/// (4), and configure a two-segment mount (8).
+/// Runs one input. The first byte holds flags: accept legacy syntax (1), allow wildcards (2), pass the first line as a
+/// separate mount (4), and configure a two-segment mount (8). The rest is the string to parse.
 pub fn run(data: &[u8]) -> Verdict {
     let Some((flags, text)) = data.split_first() else { return Verdict::Reject };
     let Ok(text) = std::str::from_utf8(text) else { return Verdict::Reject };
@@ -120,7 +120,8 @@ fn wire(mount: &str, path: &str) {
     );
 }
 
-/// Errors are logged, so echoed input must not contain line breaks or terminal escapes.
+/// Checks that an error has no control characters. Errors are logged, so they must not echo line breaks or terminal
+/// escapes from the input.
 fn check_printable(error: &str) {
     assert!(!error.chars().any(char::is_control), "a control character in an error");
 }

@@ -277,7 +277,8 @@ fn freeze(world: &Rc<World>, node_id: usize, (least, most): (u64, u64)) {
     });
 }
 
-/// Resumes a frozen node. A leader that was replaced in the meantime may not notice.
+/// Resumes a frozen node. A leader that was replaced in the meantime may not notice. If `stubborn` is set, it
+/// notices only if there is already another deposed leader.
 fn resume(world: &World, node_id: usize, stubborn: bool) {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();

@@ -70,7 +70,7 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    /// Returns `true` if the operation creates a version.
+    /// Returns `true` if the operation creates a version. Excludes recorded rotations, which are checked separately.
     pub(crate) fn writes(&self) -> bool {
         matches!(self, Self::Write | Self::WriteFragment | Self::Put { .. } | Self::Rotate | Self::Transfer(_))
     }
@@ -125,7 +125,8 @@ pub(crate) struct Operation {
     pub(crate) end_length: usize,
     /// The maximum allowed duration.
     pub(crate) limit: Duration,
-    /// For an operation that runs after healing, the number of earlier such reads of the key.
+    /// For a final check after healing, the number of such checks that the client has already run on the key.
+    /// `None` for workload operations.
     pub(crate) fresh: Option<usize>,
     pub(crate) outcome: Outcome,
 }
@@ -147,7 +148,7 @@ pub(crate) struct Sent {
     pub(crate) cas: Option<u64>,
     /// Whether this is a token request, such as a login or renewal.
     pub(crate) of_token: bool,
-    /// The target node, or `None` for the load balancer.
+    /// The target node, or `None` if the request was sent to the load balancer.
     pub(crate) node: Option<usize>,
     /// The rotation record in the body, if any.
     pub(crate) record: Option<Record>,

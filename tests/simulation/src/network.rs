@@ -214,7 +214,7 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
 }
 
 /// Returns the token from a login response and the time until which it is certainly valid. The lease may have
-/// started when the login was sent, and a client may replace the token in the last third of it.
+/// started when the login was sent, and a client may replace the token during the last third of the lease.
 fn lease(sent: Duration, response: &model::Response) -> Option<(String, Duration)> {
     let body: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
     let (auth, lease) = (body.get("auth")?, body.pointer("/auth/lease_duration")?.as_u64()?);
@@ -282,7 +282,7 @@ async fn travel(world: &Rc<World>, node_id: usize, inbound: Rc<Inbound>) -> Resu
     mailbox.take().await
 }
 
-/// Delivers a request to a node and the reply to `mailbox`. Returns `false` if it was rejected unexecuted.
+/// Delivers a request to a node and the reply to `mailbox`. Returns `true` if the node may have executed it.
 async fn deliver(
     world: Rc<World>,
     node_id: usize,
@@ -326,7 +326,7 @@ async fn deliver(
 }
 
 /// Returns the node that receives a request: the one in its URL, or the one behind the client's load balancer
-/// connection. The load balancer assigns each new connection to a node that it considers up.
+/// connection. The load balancer assigns each new connection to a node that is up; if none is, returns `None`.
 fn choose(world: &World, client: ClientId, request: &Request) -> Option<usize> {
     let cluster = world.cluster.borrow();
     let named = request.node().as_str();

@@ -7,7 +7,7 @@ use crate::cluster::Era;
 use crate::random::Random;
 use crate::tally::Fault;
 
-/// Faults that are never injected, because core doesn't handle them yet. This is the only i where
+/// Faults that are never injected, because core doesn't handle them yet. This is the only place where
 /// faults are disabled.
 const DISABLED: &[Fault] = &[Fault::DuplicateAnswered];
 
@@ -82,7 +82,7 @@ impl Profile {
         }
     }
 
-    /// Returns the number of keys, including the last one for [`Profile::external`].
+    /// Returns the number of keys, including the extra key if [`Profile::external`] is set.
     pub(crate) fn all_keys(&self) -> usize {
         self.keys + usize::from(self.external)
     }
@@ -123,7 +123,7 @@ fn client(random: &mut Random) -> ClientProfile {
     }
 }
 
-/// Gives each fault `weight` with probability `share`, and 0 otherwise.
+/// Enables each fault with probability `share`, giving it `weight` times its emphasis. The others get 0.
 fn random_share(random: &mut Random, share: f64, weight: u32) -> Vec<u32> {
     let weigh = |fault: &Fault| if random.chance(share) { weight * emphasis(*fault) } else { 0 };
     Fault::ALL.iter().map(weigh).collect()

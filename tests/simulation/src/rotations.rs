@@ -35,7 +35,6 @@ pub(crate) struct Recorded {
 }
 
 impl Recorded {
-    /// Creates a new rotation.
     pub(crate) fn begin(client: &Client<SimulatedHost>, given: bool, whole: bool, applied: bool) -> Self {
         Self { rotation: client.rotation(), resumes: false, given, whole, applied }.with_value()
     }
@@ -88,8 +87,8 @@ impl PartialEq for Recorded {
 
 /// Picks a rotation of `key` to resume, usually an unfinished one.
 ///
-/// Resuming asserts that the previous caller is gone. If it isn't, it could undo the external change behind the
-/// new caller's back, so nothing is picked while a rotation that updates the external system is running.
+/// Returns `None` while a rotation that updates the external system is running. Resuming assumes that the previous
+/// caller is gone, and a live one could undo the external change without the new caller noticing.
 pub(crate) fn to_resume(history: &History, key: &str, random: &mut Random) -> Option<Recorded> {
     let mut calls: Vec<(&Recorded, &Outcome)> = Vec::new();
     for (recorded, outcome) in history.rotations(key) {
@@ -109,7 +108,7 @@ pub(crate) fn to_resume(history: &History, key: &str, random: &mut Random) -> Op
     random.pick(&calls).map(|(recorded, _)| (*recorded).clone())
 }
 
-/// The external system, which accepts one secret's value until that is rotated.
+/// A simulated external system, such as a database, that stores the current value of one secret.
 pub(crate) struct Database {
     world: Rc<World>,
     key: String,
@@ -120,7 +119,7 @@ impl Database {
         Self { world: world.clone(), key: key.to_owned() }
     }
 
-    /// Runs one step, which may fail before or after taking effect.
+    /// Runs one step, which stores `set` if given. An injected failure may occur before or after the value is stored.
     async fn step(&self, name: &str, set: Option<Value>) -> Result<(), ApplyError> {
         let world = &self.world;
         let is_slow = !world.healed.get() && world.draw(|random| random.chance(0.25));

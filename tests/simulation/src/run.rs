@@ -21,7 +21,7 @@ use crate::world::World;
 
 /// The maximum time for which faults are injected. The phase ends earlier if the clients finish.
 const FAULT_PHASE: Duration = Duration::from_secs(90);
-/// The time after the last fault by which no earlier request is still in flight.
+/// How long to wait after healing for all in-flight requests to finish.
 const SETTLING: Duration = Duration::from_secs(40);
 /// The longest client deadline, plus a margin.
 const LAST_READS: Duration = Duration::from_secs(35);

@@ -28,7 +28,7 @@ use crate::world::{ClientState, World};
 /// Longer than any run.
 const FOREVER: Duration = Duration::from_secs(1000);
 
-/// Parses the version that a failed move reports having created.
+/// Parses a failed move's error message for the version it created. Returns `None` if it reports no copy.
 pub(crate) fn copied(text: &str) -> Option<u64> {
     number_after(text, "it was copied to version ")
 }
@@ -169,7 +169,7 @@ impl User {
     fn rotation(&self, key: usize, applied: bool) -> Recorded {
         let random = &mut self.random.borrow_mut();
         let history = self.world.history.borrow();
-        // If leases expire, a new rotation of the same kind can also finish an abandoned one.
+        // With `lingers`, favour new rotations of one kind, so that they take over abandoned ones whose lease expired.
         let (resumes, given, whole) = if self.world.profile.lingers { (0.3, 0.15, 0.15) } else { (0.7, 0.4, 0.5) };
         let resumed = random.chance(resumes).then(|| rotations::to_resume(&history, &name_of(key), random)).flatten();
         match resumed {

@@ -22,7 +22,7 @@ pub(crate) struct ClientState {
     pub(crate) dead: bool,
     /// The number of logins in flight.
     pub(crate) logging_in: usize,
-    /// Its latest token, and the time until which that is certainly valid.
+    /// The client's latest token, and the time until which the token is certainly valid.
     pub(crate) token: Option<(String, Duration)>,
     /// The node behind its connection to the load balancer.
     pub(crate) connection: Option<usize>,
@@ -107,7 +107,7 @@ impl World {
         self.history.borrow_mut().violate(invariant, text);
     }
 
-    /// Draws random numbers for the network and the servers.
+    /// Calls `draw` with the random number generator that the network and the servers share.
     pub(crate) fn draw<T>(&self, draw: impl FnOnce(&mut Random) -> T) -> T {
         draw(&mut self.random.borrow_mut())
     }
@@ -144,7 +144,7 @@ impl World {
         self.history.borrow_mut().end(op, now, length, outcome);
     }
 
-    /// Calls `f` with a client's mutable state.
+    /// Calls `f` with a client's mutable state. Returns `None` if there is no such client.
     pub(crate) fn state_of<T>(&self, client: ClientId, f: impl FnOnce(&mut ClientState) -> T) -> Option<T> {
         self.client_states.borrow_mut().get_mut(client.0).map(f)
     }

@@ -189,7 +189,7 @@ fn path(case: &Value, env: &BTreeMap<String, String>) -> ParsedCase {
     Ok((Vec::new(), scenario.input(), Expected::Scenario(scenario)))
 }
 
-/// Builds a tenant case, which exercises the guard through a read with the case's allowed mounts.
+/// Builds a tenant case, which tests the tenant guard with a read or, for a prefix, an `admit_prefix` call.
 fn tenant(case: &Value, defaults: &BTreeMap<String, String>) -> ParsedCase {
     let tenant = text(case, "tenant")?;
     let mounts = case.get("mounts").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);

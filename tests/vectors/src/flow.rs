@@ -205,7 +205,7 @@ pub(crate) struct Exchange {
     pub method: String,
     /// `None` matches any target. Only the tenant cases use that.
     pub target: Option<String>,
-    /// If absent, the environment's token is expected. If null, no token is.
+    /// The expected token. Defaults to the environment's token; null means that the request must not have one.
     #[serde(default, deserialize_with = "present")]
     pub token: Option<Option<String>>,
     pub namespace: Option<String>,
@@ -214,7 +214,7 @@ pub(crate) struct Exchange {
     pub wrap: bool,
     /// The expected `X-Vault-Index` header.
     pub index: Option<String>,
-    /// Additional headers, or overrides for those implied by the fields above. Null means that it must be absent.
+    /// Additional headers, or overrides for those implied by the fields above. A null value forbids the header.
     #[serde(default)]
     pub headers: BTreeMap<String, Option<String>>,
     pub body: Option<Value>,

@@ -50,7 +50,7 @@ pub(crate) struct Connection {
 
 impl Connection {
     pub fn new(stream: TcpStream) -> Self {
-        // Best effort: without TCP_NODELAY, small responses are only slightly delayed.
+        // Ignore errors: without TCP_NODELAY, small responses are only slightly delayed.
         let _ = stream.set_nodelay(true);
         Self { stream, buffer: Vec::new() }
     }
@@ -113,7 +113,7 @@ impl Connection {
 
     /// Closes the connection with a TCP reset.
     pub fn reset(self) {
-        // If this fails, closing without a response is close enough.
+        // If this fails, the connection still closes without a response, which is enough for the tests.
         let _ = self.stream.set_zero_linger();
     }
 

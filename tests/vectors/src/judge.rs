@@ -120,7 +120,7 @@ fn check_step(step: &Step, result: &Value) -> Result<(), String> {
     if let [want] = step.wants.as_slice() {
         return results.iter().try_for_each(|result| check(want, result));
     }
-    // Match each expectation to a distinct result. Greedy matching works because they are mutually exclusive.
+    // Match each expectation to a distinct result. Greedy matching works because expectations are mutually exclusive.
     let mut left: Vec<&Value> = results.iter().collect();
     for want in &step.wants {
         let Some(place) = left.iter().position(|result| check(want, result).is_ok()) else {

@@ -138,7 +138,7 @@ async fn handle_connection(stream: TcpStream, node: Option<usize>, shared: Arc<S
                 .problem(format!("an unconfigured node received {} {}", request.method, request.target));
         };
         let Some(exchange) = shared.lock().arrive(node, &request) else {
-            // No operation treats a 400 as success or retries it.
+            // Respond with 400, which no operation retries or treats as success.
             let refusal = r#"{"errors":["an unexpected request"]}"#;
             let _ = connection.write_json(400, refusal).await;
             return connection.finish().await;

@@ -108,7 +108,7 @@ impl Script {
     }
 }
 
-/// Describes the first difference between `request` and the expected exchange.
+/// Describes the first difference between `request` and the expected exchange, or returns `None` if they match.
 fn difference(exchange: &Exchange, default: Option<&str>, node: usize, request: &Request) -> Option<String> {
     let unlike = |what: &str, want: &str, got: &str| (want != got).then(|| format!("{what} {want:?} expected"));
     if let Node::Index(index) = exchange.node

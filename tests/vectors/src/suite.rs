@@ -74,7 +74,7 @@ impl Suite {
     /// Starts a case's servers and returns the environment for its client.
     ///
     /// # Errors
-    /// [`Misuse`] for an unknown or already started case, or if no port could be bound.
+    /// Returns [`Misuse`] for an unknown or already started case, or if no port could be bound.
     pub fn start(&self, id: &str) -> Result<Value, Misuse> {
         let (index, case) = self.find(id)?;
         let mut states = self.lock();
@@ -99,7 +99,7 @@ impl Suite {
     /// Records a binding's outcome. Returns a description of the mismatch, if any.
     ///
     /// # Errors
-    /// [`Misuse`] for an unknown or finished case, or for a malformed outcome, which leaves the case open.
+    /// Returns [`Misuse`] for an unknown or finished case, or for a malformed outcome, which leaves the case open.
     pub fn finish(&self, id: &str, outcome: Value) -> Result<Option<String>, Misuse> {
         let (index, case) = self.find(id)?;
         let outcome = Outcome::parse(outcome).map_err(Misuse::Malformed)?;

@@ -99,7 +99,6 @@ impl ApiError {
         ApiError { status, text: text.into() }
     }
 
-    /// A 400 error.
     pub(crate) fn bad_request(text: impl Into<String>) -> ApiError {
         ApiError::new(400, text)
     }

@@ -262,7 +262,7 @@ impl Model {
         found(data)
     }
 
-    /// Looks up or destroys a secret ID, identified by value or by accessor.
+    /// Looks up a secret ID by value or by accessor, or destroys it if `look_up` is `false`.
     fn secret_id_by(&mut self, call: &Call, by_accessor: bool, look_up: bool) -> HandlerResult {
         let field = if by_accessor { "secret_id_accessor" } else { "secret_id" };
         let wanted = call.fields.non_empty(field).ok_or_else(|| ApiError::bad_request(format!("missing {field}")))?;

@@ -84,7 +84,7 @@ impl Model {
         let used = if self.needs_no_token(&call.path) { None } else { self.authorize(&call)? };
         let outcome = self.route(&mut call);
         if let Some(token) = used.filter(|token| self.tokens.get(token).is_some_and(|t| t.num_uses < 0)) {
-            // The token has no uses left.
+            // This request consumed the token's last use.
             self.revoke_tree(&token);
         }
         match outcome? {
@@ -109,7 +109,7 @@ impl Model {
             || login.is_some_and(|mount| matches!(mount.backend, Backend::AppRole(_)))
     }
 
-    /// Checks the token and its policies, and consumes one of its uses.
+    /// Checks the token and its policies, and returns its ID. Consumes one use, even if access is denied.
     fn authorize(&mut self, call: &Call) -> Result<Option<String>, ApiError> {
         let id = call.token.clone().ok_or_else(ApiError::no_token)?;
         let acl = self.acl_of(&id).ok_or_else(ApiError::no_token)?;
@@ -176,7 +176,7 @@ impl Model {
         Some((name.clone(), path.strip_prefix(name).unwrap_or_default()))
     }
 
-    /// Runs the existence check for a write. Returns `None` for paths where OpenBao has no such check.
+    /// Returns whether the target of a write exists, or `None` for paths where OpenBao has no existence check.
     fn exists(&self, call: &Call) -> Result<Option<bool>, ApiError> {
         let Some((name, rest)) = self.mount_of(&call.path) else { return Ok(None) };
         match self.mounts.get(&name).map(|mount| &mount.backend) {

@@ -239,7 +239,7 @@ impl Reader<'_> {
         self.tokens.get(self.at).map(|(token, ..)| token)
     }
 
-    /// Returns the line and column just past the last character.
+    /// Returns the line and column to report for an error at the end of the input.
     fn end(&self) -> (usize, usize) {
         (self.lines, self.source.lines().last().unwrap_or_default().chars().count() + 2)
     }

@@ -96,7 +96,7 @@ impl Key {
         ])
     }
 
-    /// Returns the automatic deletion time of a version created or undeleted at `now`.
+    /// Returns the automatic deletion time of a version created or undeleted at `now`, or `None` if it never expires.
     fn deletion_due(&self, now: Duration, config: &Config) -> Option<Duration> {
         let delete_after = match (config.delete_after, self.config.delete_after) {
             (mount, _) if mount < 0 => 0,
@@ -107,7 +107,7 @@ impl Key {
         (delete_after > 0).then(|| later(now, delete_after))
     }
 
-    /// Adds a version and prunes the oldest ones beyond `max_versions`.
+    /// Adds a version, prunes the oldest ones beyond `max_versions`, and returns the new version's metadata.
     fn add(&mut self, now: Duration, value: Json, config: &Config) -> Json {
         let deleted = self.deletion_due(now, config);
         let version = Version { created: now, deleted, destroyed: false, value };
@@ -128,7 +128,8 @@ impl Key {
 }
 
 impl Store {
-    /// The existence check for a write. This is also where OpenBao first validates parameter types.
+    /// Returns whether the key that a write targets exists, or `None` if the endpoint has no existence check.
+    /// This is also where OpenBao first validates parameter types.
     pub(crate) fn exists(&self, rest: &str, fields: &Fields) -> Result<Option<bool>, ApiError> {
         let (part, key) = rest.split_once('/').unwrap_or((rest, ""));
         let schema = match part {
@@ -205,8 +206,8 @@ impl Store {
         }
     }
 
-    /// Looks up a key, ignoring a trailing slash. The flag is `true` if its version data is also found at
-    /// `path`: OpenBao doesn't ignore the slash for that lookup.
+    /// Looks up a key, ignoring a trailing slash. The flag is `false` if there was one: OpenBao then finds the key's
+    /// metadata but not its version data.
     pub(crate) fn find(&self, path: &str) -> Option<(&Key, bool)> {
         let bare = path.strip_suffix('/').unwrap_or(path);
         self.keys.get(bare).map(|key| (key.as_ref(), bare == path))
@@ -406,7 +407,7 @@ fn not_found_with_warning(text: String) -> Reply {
     Body::data(Json::Null).status(404).warn([text]).into()
 }
 
-/// Returns the warning for a KVv1-style path on a KVv2 mount.
+/// Returns a 404 with the warning for a KVv1-style path on a KVv2 mount.
 fn invalid_path(op: Op) -> Reply {
     let command = match op {
         Op::List => "list",

@@ -239,12 +239,12 @@ impl Model {
         }
     }
 
-    /// Seals the server. All endpoints except the status endpoints return 503 until [`Model::unseal`].
+    /// Seals the server. Until [`Model::unseal`], all but the status, init and seal endpoints return 503.
     pub fn seal(&mut self) {
         self.sealed = true;
     }
 
-    /// Unseals the server. Its data is preserved.
+    /// Unseals the server, preserving its data. Does nothing if the server is uninitialised.
     pub fn unseal(&mut self) {
         if self.initialized {
             self.sealed = false;

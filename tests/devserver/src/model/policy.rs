@@ -77,7 +77,7 @@ impl Rule {
         if pattern.contains("+*") {
             return Err(format!("path {pattern:?}: path {pattern:?}: invalid use of wildcards ('+*' is forbidden)"));
         }
-        // Request paths never have a leading slash here.
+        // Request paths are matched without their leading slash.
         let path = pattern.strip_prefix('/').unwrap_or(pattern);
         let (path, prefix) = match path.strip_suffix('*') {
             Some(head) => (head, true),

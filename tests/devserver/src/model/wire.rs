@@ -91,7 +91,7 @@ fn finish(model: &mut Model, outcome: Result<Reply, ApiError>) -> Response {
             let (status, bare, id) = (body.status, body.unwrapped || body.status != 200, model.ids.uuid());
             let mut response = response(status, Some(&body.write(id)));
             if bare {
-                // OpenBao omits the trailing newline when the backend sets the status.
+                // OpenBao omits the trailing newline from unwrapped responses and when the backend sets the status.
                 response.body.pop();
             }
             response
@@ -161,7 +161,7 @@ fn moved(request: &Request, location: &str, query: &str) -> Response {
     moved
 }
 
-/// Handles the endpoints that bypass `dispatch` and are available while sealed.
+/// Handles the endpoints that bypass `dispatch` and are available while sealed. Returns `None` for any other path.
 fn seal_exempt_endpoint(
     model: &mut Model,
     now: Duration,

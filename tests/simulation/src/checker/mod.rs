@@ -24,12 +24,12 @@ use crate::world::World;
 pub(crate) use rotations::external;
 use timeline::Timeline;
 
-/// Each invariant, whether core is expected to uphold it yet, its name and its description. This is the only
-/// place where an invariant is disabled, so that the others can still be verified. `--all` checks them all.
+/// For each invariant: whether core is expected to uphold it yet, its name and its description. Invariants are
+/// disabled only here, so that a known violation doesn't mask the others. `--all` also checks the disabled ones.
 ///
-/// `false-refusal` is reported only with `--all`. If the other nodes are suspect, none can confirm a denial,
-/// and a suspect node must not override it, because a removed node keeps serving with policies that have
-/// since been withdrawn.
+/// `false-refusal` is reported only with `--all`, because a client can't confirm a denial if all other nodes are
+/// suspect. A suspect node must not override a denial: a removed node keeps serving with policies that have since
+/// been withdrawn.
 const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::AcknowledgedWriteLost, true, "acknowledged-write-lost", "every acknowledged write was committed"),
     (Invariant::DuplicateVersion, true, "duplicate-version", "an operation creates at most one version"),
@@ -107,7 +107,6 @@ impl<'a> Case<'a> {
         self.history.operations.iter().enumerate().map(|(id, op)| CheckedOp { case: self, id, op })
     }
 
-    /// Returns the operation with this ID.
     fn operation(&self, id: usize) -> Option<CheckedOp<'_, 'a>> {
         self.history.operations.get(id).map(|op| CheckedOp { case: self, id, op })
     }
@@ -180,7 +179,7 @@ impl<'c, 'a> CheckedOp<'c, 'a> {
     }
 }
 
-/// Checks a finished run.
+/// Checks a finished run and returns its violations. If `all` is set, includes those of disabled invariants.
 pub(crate) fn check(world: &World, all: bool) -> Vec<Violation> {
     let (cluster, history) = (world.cluster.borrow(), world.history.borrow());
     let case = Case::new(cluster.era, &cluster.log, &history);
@@ -208,9 +207,11 @@ pub(crate) fn check_history(case: &Case<'_>) {
     watches::shared_polls(case);
 }
 
-/// The policy and mount always exist, so a node that denies access is lagging. A client with several
-/// nodes must confirm the denial with a second one. That isn't possible behind a single address, and both
-/// standbys may be lagging.
+/// Checks for unconfirmed denials and internal errors.
+///
+/// The policy and mount always exist, so a node that denies access is lagging, and a client with several nodes must
+/// confirm the denial with a second one. A client behind a load balancer can't, so it is exempt. A denial from two
+/// nodes is accepted, because both may be lagging.
 fn refusals(it: &CheckedOp<'_, '_>) {
     let mut nodes: Vec<_> = it.requests().map(|sent| sent.node).collect();
     nodes.sort_unstable();
@@ -241,7 +242,7 @@ pub(crate) fn deadlines(case: &Case<'_>, is_alive: impl Fn(&Operation) -> bool) 
     }
 }
 
-/// Checks that reads after healing return the cluster's current state.
+/// Checks that reads after healing return the cluster's current state, and that a repeated read takes one request.
 fn agreement(it: &CheckedOp<'_, '_>) {
     // A static token may have been revoked, and the client can't replace it.
     let has_token = it.op.code() != Some("AUTHENTICATION_FAILED");

@@ -188,7 +188,7 @@ fn seen_of_source<'a>(it: &CheckedOp<'_, 'a>) -> Vec<(&'a str, usize, bool)> {
     let is_deletion = |entry: &crate::cluster::Entry| matches!(entry.effect, Effect::Deleted { .. });
     let deletion = it.entries().find(|(pos, _, entry)| *pos < it.op.end_length && is_deletion(entry));
     let request_line = format!("POST /v1/secret/delete/{from}");
-    // The same conditions as for other deletions in `seen`.
+    // As in `seen`, a deletion counts as observed only if the server sends an index and it was sent once.
     let is_observed =
         it.case.era == Era::Indexed && it.requests().filter(|sent| sent.request_line == request_line).count() == 1;
     let deleted = deletion.filter(|_| is_observed).map(|(pos, ..)| (from.as_str(), pos, true));

@@ -1,4 +1,4 @@
-//! Checks for recorded rotations: each operation ID creates one version, however often and by whichever client
+//! Checks for recorded rotations: each operation ID creates one version, no matter how often or by which client
 //! it is resumed, and its result and record are accurate.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,8 +15,8 @@ use crate::tally::{Fault, Tally};
 struct RotationVersions {
     /// The operation ID for each log entry that wrote such a version.
     ids: BTreeMap<usize, String>,
-    /// Rotations with a request that executed late, in a different epoch than its call started in. No guard can
-    /// prevent that.
+    /// The IDs of rotations with a request that executed after the key was deleted or restored from a snapshot,
+    /// although its call started earlier. Check-and-set can't prevent this, because version numbers are reused.
     late: BTreeSet<String>,
 }
 
@@ -51,8 +51,8 @@ fn is_late(case: &Case<'_>, pos: usize) -> bool {
     })
 }
 
-/// Returns the call that wrote this entry and the ID of the rotation it was for. That is the call's most recent
-/// intent, because a call may finish another rotation before its own.
+/// Returns the call that wrote the entry at `pos` and the ID of the rotation it was for. The ID comes from the call's
+/// most recent intent record, because a call may finish another rotation before its own.
 fn writer_of(case: &Case<'_>, pos: usize) -> Option<(usize, String)> {
     let ((key, ..), send) = (case.wrote(pos)?, case.log.get(pos)?.by?);
     let id = case.history.operation_of(send)?;
@@ -101,7 +101,8 @@ fn was_refused(it: &CheckedOp<'_, '_>) -> bool {
     it.requests().any(|sent| sent.refused)
 }
 
-/// Checks that a rotation's version is its only one, follows a recorded intent and has the supplied value.
+/// Checks that the version written at `pos` is its rotation's only one, follows a recorded intent, and has the value
+/// that the caller supplied.
 fn version(case: &Case<'_>, written: &RotationVersions, pos: usize) {
     let Some(((by, id), (key, _, value))) = writer_of(case, pos).zip(case.wrote(pos)) else { return };
     let Some(it) = case.operation(by) else { return };

@@ -124,7 +124,8 @@ impl<'a> TransferCheck<'_, 'a> {
         made.is_some_and(|made| self.sources(made.max(self.it.op.start_length)).any(|source| source == held))
     }
 
-    /// Returns `true` if the version was replaced after the final read before the delete. OpenBao deletes by number.
+    /// Returns `true` if the version was replaced between the move's final read and its delete. The client can't
+    /// prevent this race, because OpenBao deletes by version number.
     fn was_replaced(&self, version: u64, held: usize, send: usize, pos: usize) -> bool {
         let request_line = format!("GET /v1/secret/data/{}?version={version}", self.transfer.from);
         let is_source_read = |sent: &&crate::history::Sent| {

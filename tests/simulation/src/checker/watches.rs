@@ -22,7 +22,7 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
     for notified in &notified {
         since_seen(it, notified);
     }
-    // A watcher must retry after any other error.
+    // Only an authentication failure may end a watch; all other errors must be retried.
     if it.op.code().is_some_and(|code| code != "AUTHENTICATION_FAILED") {
         it.violate(Invariant::GaveUp, "the watch should have continued");
     }
@@ -78,7 +78,7 @@ fn lasts(op: &Operation) -> bool {
     matches!(op.kind, Kind::Watch { lasts: None, .. })
 }
 
-/// Returns the time after healing when the last operation ended, not counting full-run watchers.
+/// Returns when the last operation ended, not counting full-run watchers, or `None` if none ran after healing.
 fn rest(case: &Case<'_>) -> Option<Duration> {
     let has_healed = case.operations().any(|it| it.op.fresh.is_some());
     let ends = case.operations().filter(|it| !lasts(it.op)).filter_map(|it| it.op.end);

@@ -1,4 +1,4 @@
-//! Responses that only a cluster sends, not a single dev server. They match OpenBao's byte for byte.
+//! Responses that a cluster sends but a single dev server doesn't, with OpenBao's status codes and error messages.
 
 use std::time::Duration;
 

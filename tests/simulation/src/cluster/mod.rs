@@ -139,8 +139,8 @@ impl Cluster {
         }
     }
 
-    /// Elects one of the voting nodes, if they have a quorum. The winner gets every committed entry, as Raft
-    /// guarantees.
+    /// Elects one of the voting nodes and returns it, or returns `None` if there is already a leader or no node can
+    /// win. The winner gets every committed entry, as Raft guarantees.
     pub(crate) fn elect(&mut self, now: Duration) -> Option<usize> {
         if self.leader.is_some() || !self.has_quorum() {
             return None;

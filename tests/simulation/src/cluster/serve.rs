@@ -131,8 +131,8 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     }
 }
 
-/// Handles a write at a standby, which runs it against local state and forwards it only when it needs to
-/// write. A request that it rejects, or considers a no-op, never reaches the leader.
+/// Handles a write at a standby, which runs it against local state and forwards it only if storage must change.
+/// A request that the standby rejects, or considers a no-op, never reaches the leader.
 fn change_at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     if let Some(decision) = behind_index(world, node_id, inbound) {
         return decision;
@@ -193,7 +193,7 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         world.note(Event::WrappedReadRefused);
         return Decision::Respond(answers::lost_leadership());
     }
-    // It validates against its stale state before trying to write.
+    // A deposed leader validates the request against its stale state before trying to write.
     let refusal = cluster.dry_run(node_id, now, &inbound.request).filter(|response| response.status == 400);
     if let Some(response) = refusal {
         world.note(Event::FalseMismatch);
@@ -208,7 +208,7 @@ fn at_deposed(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     }
 }
 
-/// Forwards or rejects the request if the standby is behind the requested index.
+/// Forwards or rejects the request if the standby is behind the requested index. Otherwise returns `None`.
 fn behind_index(world: &World, node_id: usize, inbound: &Inbound) -> Option<Decision> {
     let (era, here) = (world.cluster.borrow().era, world.cluster.borrow().index(node_id));
     inbound.index.filter(|asked| era == Era::Indexed && *asked > here)?;
@@ -241,7 +241,7 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     }
     let mut cluster = world.cluster.borrow_mut();
     let response = cluster.read_local(node_id, now, &inbound.request);
-    // A newly issued token is valid on every node immediately.
+    // On a real cluster a new token is valid on every node immediately, so let the leader check it.
     if response.status == 403 && behind && !alone {
         drop(cluster);
         return to_leader(world, node_id, inbound);
@@ -252,7 +252,7 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     Decision::Respond(cluster.add_index(node_id, response))
 }
 
-/// Handles a request that needs the leader at a node that isn't the leader.
+/// Tries to forward a request from a standby to the leader. If that is impossible, fails, redirects or hangs.
 fn to_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     let cluster = world.cluster.borrow();
     let Some(node) = cluster.node(node_id) else { return Decision::Hang };
@@ -313,7 +313,7 @@ async fn forward_to_leader(world: &Rc<World>, leader: usize, inbound: Rc<Inbound
     }
 }
 
-/// Executes a request on the leader.
+/// Executes a request on the leader. If `dies_at_commit` is set, the node crashes after committing.
 fn execute(world: &Rc<World>, node_id: usize, inbound: &Inbound) -> Reply {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();

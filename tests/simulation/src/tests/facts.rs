@@ -175,7 +175,7 @@ fn deposed_leader_serves_stale_reads_and_rejects_valid_cas() {
         assert_eq!(send(&world, LEADER, get("secret/data/new")).status, 404);
         assert!(send(&world, LEADER, write("a", 2)).text().contains("check-and-set parameter did not match"));
         assert_eq!(send(&world, LEADER, get("sys/health")).status, 200, "it still reports itself as active");
-        // It can't commit a write that it accepts, so it redirects to itself or returns a 500.
+        // A deposed leader can't commit a write that it accepts, so it redirects to itself or returns a 500.
         let responses: Vec<_> = (0..30).map(|_| send(&world, LEADER, write("a", 1))).collect();
         let location = "https://node-1.test:8200/v1/secret/data/a";
         assert!(responses.iter().all(|response| match response.status {
@@ -188,7 +188,7 @@ fn deposed_leader_serves_stale_reads_and_rejects_valid_cas() {
     }
 }
 
-/// Freezes the leader during an election, then resumes it without it noticing.
+/// Freezes the leader, elects another, then resumes the old one, which still believes that it leads.
 fn depose(world: &Rc<World>) {
     let mut cluster = world.cluster.borrow_mut();
     cluster.nodes[LEADER].process = ProcessState::Frozen;

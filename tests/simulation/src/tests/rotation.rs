@@ -240,7 +240,7 @@ fn concurrent_rotators_with_lost_messages_create_at_most_one_version_each() {
                 for after in [1, 6] {
                     let end = play(Case { delivery: Some((request, delivery)), second_after: Some(after), ..case });
                     let second = end.second.unwrap();
-                    // `INDETERMINATE` means it can't tell whether the second rotator finished on its behalf.
+                    // `INDETERMINATE` means that a rotator can't tell whether the other one finished on its behalf.
                     let is_busy = |outcome: &Outcome| {
                         matches!(outcome, Outcome::Failed("ROTATION_IN_PROGRESS" | "INDETERMINATE", _))
                     };
