@@ -1,8 +1,8 @@
 //! HTTP requests as data. A call describes a request, whether it is safe to retry, and how to parse its response.
 //!
-//! A call with a single user is built in place with [`Call::get`], [`Call::post`], [`Call::list`] or [`Call::delete`].
-//! This module has the shared and internal ones: login, KVv2 and response wrapping. [`crate::request_loop`] handles
-//! retries, timeouts and, unless the operation pins a node, node selection.
+//! A call that only one operation uses is built in place with [`Call::get`], [`Call::post`], [`Call::list`] or
+//! [`Call::delete`]. This module has the shared and internal ones: login, KVv2 and response wrapping.
+//! [`crate::request_loop`] handles retries, timeouts and, unless the operation pins a node, node selection.
 
 pub(crate) mod answer;
 pub(crate) mod api;
@@ -80,7 +80,7 @@ pub(crate) struct RequestSpec {
     pub bearer: Bearer,
     /// Whether the client's namespace applies. Node and cluster endpoints have no namespace.
     pub namespaced: bool,
-    /// Whether it queries a node's current status. Each node is then tried once, without waiting.
+    /// Whether the request queries a node's current status. Each node is then tried once, without backoff.
     pub is_node_status: bool,
     /// Whether the request is slow to serve, so that one attempt may run until the deadline.
     pub is_expensive: bool,
@@ -271,8 +271,8 @@ impl<T> Call<T> {
 
     /// Parses the response.
     ///
-    /// If an earlier attempt at a change is in doubt, an error becomes `Indeterminate`: that attempt may have caused
-    /// the mismatch, or may have been applied before this one was rejected.
+    /// For a change, an error becomes `Indeterminate` if a successful response is malformed, or if an earlier attempt
+    /// may have been applied. That attempt may itself be the reason why this one was rejected.
     pub fn parse(&self, answer: ServerResponse) -> Result<T> {
         let (in_doubt, is_success) = (answer.in_doubt, answer.is_success());
         (self.parser)(&self.spec, answer).map_err(|error| {

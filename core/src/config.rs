@@ -198,7 +198,7 @@ impl Settings {
         self.values.deadline
     }
 
-    /// How long before its expiry a token is renewed. At most a third of its lease is used.
+    /// How long before its expiry a token is renewed. The client caps this at a third of the token's lease.
     #[must_use]
     pub fn renewal_threshold(&self) -> Duration {
         self.values.renewal_threshold

@@ -381,7 +381,7 @@ impl Error {
         self
     }
 
-    /// Drops the response, because a later request had none.
+    /// Removes the attached response, for use when a later attempt got no response.
     pub(crate) fn unanswered(mut self) -> Self {
         self.0.response = None;
         self

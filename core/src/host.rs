@@ -77,7 +77,7 @@ pub trait Host {
     /// The failure's reason is shown to users: pass the OS error, never the file's contents. A host without a file
     /// system can keep the default.
     ///
-    /// With [`Credential::HostToken`](crate::config::Credential::HostToken), it returns the token instead of a file.
+    /// With [`Credential::HostToken`](crate::config::Credential::HostToken), it must return the token and read no file.
     fn load(&self, path: &str) -> impl Future<Output = Result<SecretString, Failure>> {
         let _ = path;
         async { Err(Failure::new(FailureKind::Caller, "this host can't read files")) }

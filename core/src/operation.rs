@@ -122,7 +122,7 @@ impl<H: Host> Client<H> {
     }
 
     /// Omits secret names from this client's future [notices](crate::Notice), for logs that others can read. The
-    /// Secrets API's access checks enable this.
+    /// Secrets API service enables this on its clients.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -304,7 +304,7 @@ impl<H: Host> Client<H> {
         self.host.wakes_across_tasks().then(|| slots.queue())
     }
 
-    /// Waits until `slot` is acquired or `deadline` passes.
+    /// Waits until `slot` is acquired. Fails with `DeadlineExceeded` if `deadline` passes first.
     async fn take(&self, slot: Option<&Slot>, deadline: Duration) -> Result<()> {
         let Some(slot) = slot else { return Ok(()) };
         if slot.take(&self.host, deadline).await {
@@ -378,8 +378,8 @@ struct Operation<'a, H> {
 }
 
 impl<H: Host> Operation<'_, H> {
-    /// Waits for the operation's slot. The first request does this too, but code that reads session state in order to
-    /// validate the response must call it first.
+    /// Waits for the operation's slot. Sending a request does this implicitly. Call it explicitly before reading
+    /// session state that the response is validated against, because that state may change during the wait.
     async fn enter(&self) -> Result<()> {
         self.client.take(self.slot.as_ref(), self.deadline).await
     }
@@ -461,7 +461,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Returns a guard to hold while changing the secret at `at`.
+    /// Returns a guard that invalidates the cached secret at `at` when dropped. Hold it while changing the secret.
     fn changes(&self, at: Address<'_>) -> CacheInvalidation<'_> {
         CacheInvalidation { shared: &self.client.shared, key: Some(at.key()) }
     }

@@ -234,8 +234,8 @@ impl CallRun {
         self.call(session, now, progress)
     }
 
-    /// Continues or finishes the login or renewal that all calls share. If the old token is still valid, the call uses
-    /// it, unless there is a new one and the result is tied to the token.
+    /// Continues or finishes the login or renewal that all calls share. If the old token is still valid, this call
+    /// keeps using it, unless it was replaced and the request's result is tied to its token, such as a lease.
     fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<Login>, progress: LoginProgress) -> Step {
         let result = match progress {
             ControlFlow::Continue(step) => {

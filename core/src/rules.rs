@@ -25,9 +25,9 @@ macro_rules! rules {
 }
 
 rules! {
-    /// A write without check-and-set is never retried once any of it may have been sent.
+    /// A non-idempotent write without check-and-set is never retried once any of it may have been sent.
     NoBlindRetry = "no-blind-retry",
-    /// A write without check-and-set doesn't follow redirects.
+    /// A non-idempotent write without check-and-set doesn't follow redirects.
     NoRedirectForPlainWrites = "no-redirect-for-plain-writes",
     /// A response that is behind the requested index is rejected as stale.
     IndexIsJudged = "index-is-judged",

@@ -269,7 +269,7 @@ pub struct Secret {
     pub(crate) created_time: String,
     pub(crate) custom_metadata: BTreeMap<String, String>,
     pub(crate) value: SecretValue,
-    /// When the server deletes the version automatically, since the Unix epoch. The cache doesn't serve it after that.
+    /// The version's automatic deletion time, since the Unix epoch, or `Duration::MAX`. The cache won't serve it later.
     pub(crate) expires_at: Duration,
 }
 
@@ -366,7 +366,7 @@ impl fmt::Debug for Secret {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JsonError {
     pub what: &'static str,
-    /// The byte position of the error.
+    /// The column of the error, which is its byte position if the JSON is on one line.
     pub at: usize,
 }
 

@@ -79,7 +79,8 @@ impl Session {
 
     /// Returns the secret's last seen state and the table's revision, at the start of a read.
     ///
-    /// If the table has evicted the secret, it is restored from the cache, so that older data can't replace an entry.
+    /// If the table has evicted the secret, its state is restored from the cache, so that a stale response can't
+    /// replace a newer cache entry.
     pub fn last_seen(&mut self, key: &str) -> (LastSeen, u64) {
         if self.seen.get(key).is_none() {
             for observation in self.cache.observations(key) {
@@ -90,7 +91,8 @@ impl Session {
         (self.seen.get(key).cloned().unwrap_or_default(), self.seen.revision())
     }
 
-    /// Records the result of a regular read that started at `revision` and wasn't stale.
+    /// Records the result of a regular read that started at `revision` and wasn't stale. If it is newer than the last
+    /// seen state, older cache entries are dropped.
     pub fn note(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
         let before = self.seen.revision();
         self.seen.note(key, observation, revision);
@@ -99,8 +101,8 @@ impl Session {
         }
     }
 
-    /// Records the result of a leader read that started at `revision`. Returns the previously seen version if another
-    /// client deleted or recreated the secret.
+    /// Records the result of a leader read that started at `revision`, and purges the secret from the cache. Returns
+    /// the previously seen version if another client deleted or recreated the secret.
     pub fn confirm(
         &mut self,
         key: &str,
@@ -150,7 +152,7 @@ impl Session {
         self.finished.extend(self.watches.clear());
     }
 
-    /// Records that a node served a request with these `needs`.
+    /// Records that a node served a request with these `needs`, which closes the matching circuit breakers.
     pub fn served(&mut self, needs: Needs) {
         self.breaker.served(needs, &mut self.finished);
     }

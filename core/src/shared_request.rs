@@ -165,7 +165,8 @@ impl<T> Drop for Requester<T> {
 }
 
 impl<T: Clone> Waiter<T> {
-    /// Waits until the request completes or is abandoned, for at most `limit`.
+    /// Waits until the request completes or is abandoned, for at most `limit`. Returns early on hosts that can't wake
+    /// one task from another, so the caller must check again.
     pub async fn wait<H: Host>(&self, host: &H, limit: Duration) {
         self.0.over.wait(host, limit).await;
     }

@@ -78,7 +78,7 @@ impl ErrorResponse {
         if first == "permission denied" || first.contains("* invalid token") {
             return Self::TokenDead;
         }
-        // `sys/internal/ui/mounts` returns the second one if the token has no capabilities under the mount.
+        // `sys/internal/ui/mounts` returns the preflight message if the token has no capabilities under the mount.
         let refusals = ["permission denied", "preflight capability check"];
         if refusals.iter().any(|text| first.contains(text)) && !first.starts_with(INLINE_REFUSED) {
             return Self::MissingCapability;
@@ -224,7 +224,7 @@ impl ServerResponse {
         matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)
     }
 
-    /// Returns `true` if the response came from inside a wrapping token. OpenBao wraps successes and 404s with data.
+    /// Returns `true` if this can be the content of a wrapping token. OpenBao wraps successes and 404s with data.
     pub fn is_unwrapped(&self) -> bool {
         self.is_success()
             || self.is_deleted_version()
@@ -237,7 +237,8 @@ impl ServerResponse {
         error.answered(self.response)
     }
 
-    /// Fails if the response is an error or isn't from OpenBao. A deleted version or a node status isn't an error.
+    /// Returns the raw response, or fails if it is an error or isn't from OpenBao. A deleted version or a node status
+    /// isn't an error.
     pub fn checked(spec: &RequestSpec, answer: Self) -> Result<Response> {
         let (status, response) = (answer.response.status(), &answer.response);
         let is_document =

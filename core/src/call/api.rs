@@ -93,7 +93,7 @@ impl ApiRequest {
         self
     }
 
-    /// Uses `token` instead of the client's token. It isn't replaced if it has expired.
+    /// Uses `token` instead of the client's token. If the server rejects it, the client doesn't log in and retry.
     #[must_use]
     pub fn token(mut self, token: impl Into<SecretString>) -> Self {
         self.bearer = Bearer::Token(Arc::new(token.into()));
@@ -179,7 +179,7 @@ impl ApiRequest {
             headers.push(Header::custom("x-vault-namespace", namespace.into())?);
         }
         let is_status_path = method.is_read() && NODE_STATUS_PATHS.contains(&path.wire());
-        // The actual TTL is in the header.
+        // 0 only marks the request as wrapped: the caller's header supplies the actual TTL.
         spec.wrap_ttl = headers.iter().any(|header| header.name() == "x-vault-wrap-ttl").then_some(0);
         spec.headers = headers;
         spec.bearer = self.bearer.clone();

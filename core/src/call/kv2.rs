@@ -149,7 +149,7 @@ impl ReadResponse {
         }
     }
 
-    /// The version, if data was read.
+    /// Returns the version that was read, or [`VersionState::Nothing`] for a metadata read.
     pub fn version_state(self) -> VersionState {
         match self {
             Self::Version(held) => held,
@@ -370,11 +370,11 @@ pub(crate) fn delete_latest(at: Address<'_>) -> Call<()> {
 /// An operation on specific versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VersionChange {
-    /// A delayed duplicate deletes the version again, which can be undone.
+    /// Safe to retry: a delayed duplicate deletes the version again, which can be undone.
     Delete,
-    /// A delayed duplicate could restore a version that was deleted since.
+    /// Not retried: a delayed duplicate could restore a version that was deleted since.
     Undelete,
-    /// Idempotent.
+    /// Safe to retry: destroying a version is idempotent.
     Destroy,
 }
 

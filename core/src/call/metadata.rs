@@ -181,8 +181,8 @@ pub(crate) fn read(at: Address<'_>) -> Call<ReadResponse> {
     })
 }
 
-/// Parses a Go duration, such as `768h0m0s` or `-1s`, into nanoseconds. humantime's grammar differs: it has no sign, and more
-/// units.
+/// Parses a Go duration, such as `768h0m0s` or `-1s`, into nanoseconds. humantime isn't used because its grammar
+/// differs: it has more units and no sign.
 fn parse_go_duration(text: &str) -> Option<i64> {
     let (sign, mut rest) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
     let mut sum = 0_i64;
@@ -353,7 +353,8 @@ impl MetadataChange {
         Ok(())
     }
 
-    /// Merges the change with `held` into a full replacement, for servers and tokens that can't use `PATCH`.
+    /// Merges the change with the stored `custom_metadata` (`held`) into a full replacement, for servers and tokens
+    /// that can't use `PATCH`.
     pub(crate) fn onto(&self, held: &BTreeMap<String, String>) -> Self {
         let Some(custom) = &self.custom else { return self.clone() };
         let kept = held.iter().filter(|(key, _)| !custom.contains_key(*key));
@@ -409,7 +410,7 @@ impl MetadataChange {
         let replay = if cas.is_some() { Replay::Guarded } else { Replay::Unsafe };
         let method = if how == CustomMetadata::Merge { Method::Patch } else { Method::Post };
         Call::with_body(method, at.target("metadata"), replay, &body, |spec, response| {
-            // Only a patch requires an existing secret. Either it is missing or the node is behind.
+            // Only a patch requires an existing secret. A 404 means that the secret is missing or the node is behind.
             if spec.method == Method::Patch && (response.is_not_found() || response.is_deleted_version()) {
                 return Ok(MetadataResponse::Mismatch);
             }

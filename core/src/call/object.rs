@@ -1,7 +1,7 @@
 //! JSON objects in responses, which may contain secrets.
 //!
-//! The whole response is held in a [`SecretValue`], so it is wiped even if it has an unexpected shape. Move secrets out with
-//! [`Object::take`], and deserialize the other fields with [`Object::parse`] or [`Object::get`].
+//! The whole response is held in a [`SecretValue`], so it is wiped even if it has an unexpected shape. Move secrets out
+//! with [`Object::take`], and deserialize the other fields with [`Object::parse`] or [`Object::get`].
 
 use serde::{Deserialize, Deserializer};
 use serde_json::{Map, Value};
@@ -46,7 +46,7 @@ impl Object {
         SecretValue::from(self.0.expose_mut().get_mut(name).map(Value::take).unwrap_or_default())
     }
 
-    /// Moves a nested object out.
+    /// Moves a nested object out. Returns `None` if the field is missing or isn't an object.
     pub fn object(&mut self, name: &str) -> Option<Self> {
         Self::of(self.take(name))
     }

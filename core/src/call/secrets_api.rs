@@ -16,7 +16,7 @@ use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method, Response};
 use crate::secret::{Secret, SecretValue, from_json};
 
-/// The path prefix of all its endpoints. OpenBao's is `/v1/`.
+/// The path prefix of all Secrets API endpoints. OpenBao's is `/v1/`.
 const SECRETS: &str = "/api/secrets";
 
 impl RequestSpec {
@@ -25,7 +25,8 @@ impl RequestSpec {
         self.target.starts_with(SECRETS)
     }
 
-    /// Returns the headers for a Secrets API. OpenBao's are omitted, because a browser would need CORS to allow them.
+    /// Returns the headers for a Secrets API. OpenBao's headers are omitted: in a browser, CORS would have to allow
+    /// each of them.
     pub fn headers_for_secrets_api(&self, proof: Option<&Proof>) -> Vec<Header> {
         let mut headers = Vec::with_capacity(2);
         if let Some(token) = proof.and_then(Proof::token) {
@@ -147,7 +148,7 @@ fn to_openbao_format(mut document: SecretValue) -> Option<Object> {
     Object::of(document)
 }
 
-/// Appends a parameter value that must be sent even if it is empty.
+/// Appends the percent-encoded `text` to `endpoint`, for a parameter that must be sent even if it is empty.
 fn append_encoded(endpoint: &str, text: &str) -> String {
     let mut endpoint = endpoint.to_owned();
     endpoint.extend(utf8_percent_encode(text, NON_ALPHANUMERIC));

@@ -18,7 +18,7 @@ const ESCAPE_BYTES: usize = 6;
 /// The longest `float64` that OpenBao writes.
 const NUMBER_BYTES: usize = 25;
 
-/// Returns `true` if the value in a request body of `length` bytes needs [`require_readable`].
+/// Returns `true` if a request body of `length` bytes is large enough to need the [`require_readable`] check.
 pub(super) fn may_be_unreadable(length: usize) -> bool {
     length > MAX_VALUE_BYTES / ESCAPE_BYTES
 }

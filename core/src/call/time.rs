@@ -5,7 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
-/// Deserializes an RFC 3339 timestamp or an empty string. Errors and `Debug` show timestamps, so other strings are rejected.
+/// Deserializes an RFC 3339 timestamp or an empty string, checking only its length and characters. This keeps
+/// arbitrary server text out of errors and `Debug` output, which show timestamps.
 pub(super) fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = <&str>::deserialize(deserializer)?;
     let is_legal = text.len() <= 35 && text.bytes().all(|byte| byte.is_ascii_digit() || b"-:.+TZ".contains(&byte));

@@ -1,5 +1,5 @@
-//! The client's internal uses of response wrapping: finding the leader and logging in. A wrapped response can be
-//! retrieved once, with its wrapping token.
+//! Response wrapping calls for leader reads, logins with a wrapped secret ID, and `Sys::unwrap`. A wrapped response can
+//! be retrieved once, with its wrapping token.
 
 use std::sync::Arc;
 

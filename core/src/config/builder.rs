@@ -319,7 +319,7 @@ impl<T> Builder<T> {
     }
 
     /// Reads the token from a file that another process, such as OpenBao's agent, keeps up to date. The file is read on
-    /// the first operation and again when the token has expired. See [`Credential::token_file`].
+    /// the first operation and again when the server rejects the token. See [`Credential::token_file`].
     ///
     /// ```
     /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
@@ -438,7 +438,7 @@ impl Builder<Settings> {
 
 impl<T: FromSettings> Builder<T> {
     /// Reads the provider's settings from the environment: `OPENBAO_…` or `HASHICORP_…`, falling back to `BAO_…` and
-    /// `VAULT_…`. [`config`](crate::config) lists the variables.
+    /// `VAULT_…`. See [`config`](crate::config), and `docs/settings.md` in the repository for the variables.
     pub fn from_env(provider: Provider) -> Self {
         Self::from_lookup(provider, T::variable)
     }

@@ -13,7 +13,7 @@ const TTL_REASON: &str = "it must be 1 to 86400 seconds";
 const STALE_REASON: &str = "it must be at most 86400 seconds";
 const BYTES: RangeInclusive<usize> = 1024..=usize::MAX / 2;
 /// The TTL and size limits of a client's cache. See [`SettingsBuilder::cache`](super::SettingsBuilder::cache).
-/// [`SettingsBuilder::cache`](super::SettingsBuilder::cache).
+///
 /// A cached read may miss changes by *other* clients for up to `ttl`, plus `stale_if_error` while the cluster is
 /// unavailable (unreachable, timing out, sealed or without a leader). It never misses anything that this client has
 /// read, written or deleted. A secret is zeroized when it is replaced, purged, evicted or expired, and when the client
@@ -21,7 +21,6 @@ const BYTES: RangeInclusive<usize> = 1024..=usize::MAX / 2;
 ///
 /// If a value is out of range, creating the client fails with [`InvalidSetting`](crate::Code::InvalidSetting), which
 /// names the field, for example `cache.ttl`.
-/// about `cache.ttl` and so on.
 ///
 /// ```
 /// # use baokit_core as baokit;

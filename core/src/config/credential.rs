@@ -49,9 +49,9 @@ pub enum Credential {
     /// A token that was obtained elsewhere. The client can't replace it once it expires.
     ///
     /// While in use, the token is renewed halfway through its lease. To learn the lease, the client calls
-    /// `auth/token/lookup-self` (allowed by the default policy) once, as part of a later request: at least 2 s after
-    /// the first request, or 20 s for the first five requests. The lookup consumes one use of a limited-use token. A
-    /// [`renewal_threshold`](super::SettingsBuilder::renewal_threshold) of 0 disables it.
+    /// `auth/token/lookup-self` (allowed by the default policy) once, ahead of a later request. It does so once the
+    /// token has been in use for 20 s, or for 2 s if it has already been used five times. The lookup consumes one use
+    /// of a limited-use token. A [`renewal_threshold`](super::SettingsBuilder::renewal_threshold) of 0 disables it.
     Token(SecretString),
     /// A token file that another process, such as OpenBao's agent, keeps up to date. It is read when a token is first
     /// needed, and again when the server rejects that token.

@@ -32,7 +32,7 @@ pub(super) struct Draft {
     pub credential: Option<Credential>,
     /// Login settings from the environment or from a binding's options.
     pub log_in: Login,
-    /// A client certificate whose key isn't set yet. If it never is, the certificate's PEM text must contain it.
+    /// A client certificate whose key isn't set yet. If no key follows, the certificate's PEM text must contain one.
     pub certificate: Option<RawSetting>,
     warnings: Vec<Warning>,
     verify_key: String,

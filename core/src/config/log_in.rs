@@ -42,7 +42,7 @@ impl Login {
         }
     }
 
-    /// Returns `true` if a token or an AppRole is set, and the AppRole isn't missing one of its two IDs.
+    /// Returns `true` if both AppRole IDs are set, or if a token is set and neither ID is.
     pub fn has_credential(&self) -> bool {
         self.role_id.is_some() == self.secret_id.is_some() && (self.role_id.is_some() || self.token.is_some())
     }
@@ -51,8 +51,8 @@ impl Login {
         self.method.as_ref().is_some_and(|method| method.value.eq_ignore_ascii_case(name))
     }
 
-    /// Removes and returns the CLI's token file if the login has a JWT from another source. That file contains an OpenBao
-    /// token, which must not be sent as the JWT.
+    /// Removes and returns the CLI's token file if the login has a JWT from another source. That file contains an
+    /// OpenBao token, which must not be sent as the JWT.
     pub fn take_cli_token_file(&mut self) -> Option<RawSetting> {
         let has_jwt = self.has_method("kubernetes") || (self.has_method("jwt") && self.id_token.is_some());
         self.token_file.take_if(|file| has_jwt && matches!(file.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH"))
@@ -69,8 +69,8 @@ impl Login {
         Some(Warning::new(WarningCode::TokenIgnored, text))
     }
 
-    /// Returns the AppRole if set, and the token otherwise or if the method is `token`. An incomplete AppRole is an
-    /// error even if there is a token, because the user meant to use it.
+    /// Returns the AppRole if set, and the token otherwise or if the method is `token`. A secret ID without a role ID
+    /// is an error instead of a fallback to the token, because the user meant to use AppRole.
     fn app_role_or_token(&self) -> Result<Option<Credential>> {
         match (&self.role_id, &self.secret_id, &self.token) {
             (_, secret_id, Some(token)) if secret_id.is_none() || self.has_method("token") => {
@@ -90,8 +90,8 @@ impl Login {
         }
     }
 
-    /// Builds the credential, unless `explicit` is set in code. An agent needs none. `prefix` is used to name missing
-    /// variables.
+    /// Builds the credential from `explicit` (one set in code) or from the settings. Returns `None` if there is none,
+    /// unless the node is an agent, which adds its own token. `prefix` is used to name missing variables.
     pub fn credential(self, explicit: Option<Credential>, is_agent: bool, prefix: &str) -> Result<Option<Credential>> {
         let given = if explicit.is_some() { explicit } else { self.app_role_or_token()? };
         let only_in_code = [&self.username, &self.password, &self.wrapped_secret_id].into_iter().flatten().next();

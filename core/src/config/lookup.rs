@@ -80,8 +80,8 @@ pub(super) struct Variables<'a> {
 impl Variables<'_> {
     /// Returns the first of these variables that is set. See [`Setting::variables`] for their notation.
     ///
-    /// An empty variable counts as unset, except the first variable of a number or boolean, where it is an error. The
-    /// others belong to the official clients, which allow it.
+    /// An empty variable counts as unset, as in the official clients. The exception is the first name of a numeric or
+    /// boolean setting, which is baokit's own: its empty value is returned, and later fails to parse.
     fn first(&self, names: &[&str], kind: Kind) -> Option<RawSetting> {
         names.iter().enumerate().find_map(|(index, name)| {
             let keeps_empty = index == 0 && matches!(kind, Kind::Bool | Kind::Count | Kind::Seconds);
@@ -96,8 +96,9 @@ impl Variables<'_> {
 
     /// Returns the first non-empty variable `name` under any prefix.
     ///
-    /// As in the official client, an empty variable of its own masks the other product's. But an empty address or
-    /// credential is treated as unset, because Docker Compose expands an unset `${…}` to an empty string.
+    /// As in the official client, an empty variable with that client's prefix masks the other product's variable. But
+    /// an empty address or credential counts as unset, because Docker Compose expands an unset `${…}` to an empty
+    /// string.
     fn first_non_empty(&self, name: &str) -> Option<RawSetting> {
         let hides = !matches!(name, "URL" | "TOKEN" | "ROLE_ID" | "SECRET_ID");
         for (place, prefix) in self.prefixes.iter().enumerate() {

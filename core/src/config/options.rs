@@ -11,7 +11,7 @@ use crate::error::Result;
 use crate::uri::Provider;
 
 /// Client settings as passed by the language bindings. Unset fields fall back to the environment, then to their
-/// defaults. [`crate::config`] lists the limits; errors name the field.
+/// defaults. [`Builder`] documents the limits; errors name the field.
 ///
 /// Numbers are `f64`, the only numeric type that all languages share. `Debug` isn't implemented, because it would
 /// expose credentials.
@@ -55,8 +55,8 @@ pub struct Options {
     pub accept_legacy: Option<bool>,
 }
 
-/// The names that [`Builder::option`] accepted in version 0.2, besides the fields of [`Options`]. Like that struct, this
-/// list is frozen; `docs/settings.md` in the repository lists all options.
+/// The names that [`Builder::option`] accepted in version 0.2, besides the fields of [`Options`]. Like that struct,
+/// this list is frozen; `docs/settings.md` in the repository lists all options.
 pub const MORE_OPTIONS: &[&str] = &[
     "ca_path",
     "tls_server_name",

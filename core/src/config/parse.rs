@@ -79,8 +79,8 @@ fn plain_seconds(text: &str) -> Option<Duration> {
     Some(Duration::new(whole.parse().ok()?, format!("{decimals:0<9}").parse().ok()?))
 }
 
-/// Strips what files and shells leave around a value: a byte-order mark, trailing newlines, and a pair of quotes with
-/// any whitespace outside it.
+/// Strips what files and shells leave around a value: a byte-order mark, trailing newlines, and enclosing quotes along
+/// with any whitespace outside them.
 ///
 /// ```
 /// # use baokit_core as baokit;

@@ -231,7 +231,7 @@ pub struct Setting {
     pub(super) read: Read,
     /// Validates and stores a value. `None` for lists, and for options that a binding applies itself.
     pub(super) set: Option<Set>,
-    /// Returns the value for [`Settings::describe`]. `None` for credentials.
+    /// Returns the value for [`Settings::describe`]. `None` if it is omitted, as credentials are, or derived there.
     pub(super) get: Option<fn(&Settings) -> Value>,
 }
 

@@ -50,7 +50,8 @@ impl Signal {
         }
     }
 
-    /// Waits until the flag is set, for at most `limit`.
+    /// Waits until the flag is set, for at most `limit`. If the host can't wake one task from another, sleeps for at
+    /// most [`POLL`] instead, so the caller must check again.
     pub async fn wait<H: Host>(&self, host: &H, limit: Duration) {
         if host.wakes_across_tasks() {
             within(host, limit, self.wait_until_set()).await;

@@ -34,7 +34,7 @@ impl Response {
         Self { status, headers: String::new(), body }
     }
 
-    /// Adds a header. Hosts should pass all headers; values that aren't text are ignored.
+    /// Adds a header. Hosts should pass all headers; a value that isn't UTF-8 or contains a newline is ignored.
     #[must_use]
     pub fn header(mut self, name: &str, value: &[u8]) -> Self {
         let Ok(value) = std::str::from_utf8(value) else { return self };
@@ -48,7 +48,7 @@ impl Response {
         self
     }
 
-    /// Replaces the headers with `lines`, which has one `name:value` line per header.
+    /// Replaces the headers with `lines`, which has one `name:value` line per header, with the name in lower case.
     #[must_use]
     pub fn with_header_lines(mut self, lines: String) -> Self {
         self.headers = lines;

@@ -1,6 +1,7 @@
 //! The login state machine: loads credentials and sends login requests, each with its own retries.
 //!
-//! [`crate::session::log_in_step`] decides the next step. The parent module decides when to log in, and for whom.
+//! [`crate::session::log_in_step`] decides the next step. The parent module decides when to log in, and shares the
+//! result with other calls.
 
 use std::ops::ControlFlow;
 use std::time::Duration;

@@ -56,7 +56,8 @@ impl RetriedRequest {
         Progress::Next(Step::Send(request, left.min(ATTEMPT_TIMEOUT)))
     }
 
-    /// Handles the `sys/leader` response. If forwarding is disabled, the leader has no cluster address.
+    /// Handles the `sys/leader` response. If it has the leader's cluster address, forwarding is enabled, so the
+    /// redirect is reported as `NoLeader`. Otherwise the original error stands.
     pub(super) fn on_leader(
         &mut self,
         session: &mut Session,

@@ -157,7 +157,7 @@ impl RetriedRequest {
                 self.next_node(session, now)
             }
             Input::Elapsed => {
-                // Keep the list while a rejection is pending: a node can't confirm its own.
+                // Keep the list of tried nodes while a rejection is pending, so that a different node confirms it.
                 if self.refusal.is_none() {
                     self.asked.clear();
                 }
@@ -231,7 +231,7 @@ impl RetriedRequest {
         self.only.is_none() && !self.spec.is_node_status
     }
 
-    /// Sends the first attempt immediately, and retries as soon as the retry budget allows.
+    /// Sends a first attempt immediately. A retry is sent only when the retry budget allows it.
     fn send_within_budget(&mut self, session: &mut Session, now: Duration, node: NodeId) -> Progress {
         if self.tries > 0
             && let Err(wait) = session.retry_budget.take(now)
@@ -324,7 +324,7 @@ impl RetriedRequest {
         progress
     }
 
-    /// Returns the timeout for the current attempt.
+    /// Returns the timeout for the current attempt, and records whether it is a shortened one.
     fn limit(&mut self, session: &Session) -> Duration {
         let nodes = session.nodes.len();
         self.had_short_timeout = nodes > 1 && self.reflects_health() && self.spec.may_time_out_early();
@@ -422,7 +422,7 @@ impl RetriedRequest {
         }
         if let Some(node) = self.node.filter(|_| self.reflects_health()) {
             session.nodes.record_latency(now.saturating_sub(self.sent));
-            // Only a check-and-set write proves a node current: a stale one accepts other writes, even to unknown data.
+            // Only a check-and-set write proves that a node is current: a stale node accepts other writes too.
             if error_response.is_none() && self.spec.replay == Replay::Guarded {
                 session.nodes.acknowledged(node);
             } else {
@@ -464,7 +464,7 @@ impl RetriedRequest {
         self.handshake_failures = if is_handshake_failure { self.handshake_failures + 1 } else { 0 };
         self.in_doubt |= executed == Executed::Maybe;
         let timed_out = error.code() == Code::DeadlineExceeded;
-        // Standbys before OpenBao 2.6.2 fail like this: they can't forward a read that only the leader can wrap.
+        // Standbys before OpenBao 2.6.2 return a server error for a wrapped read instead of forwarding it.
         let wraps_nothing = error.code() == Code::ServerError
             && scope == Scope::Request
             && self.spec.method.is_read()

@@ -85,7 +85,8 @@ impl CircuitBreaker {
                 let untried = nodes.saturating_sub(1).max(1);
                 *outage = Some(Outage { end: SharedRequest::default(), untried, unanswered: 0, last });
                 if is_first {
-                    // Otherwise intermittent read failures would keep postponing the probe for the leader.
+                    // Only the first outage sets the time, or intermittent read failures would keep postponing the
+                    // probe for the leader.
                     self.next_probe = now.saturating_add(PROBE_INTERVAL);
                 }
             }

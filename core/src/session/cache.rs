@@ -300,7 +300,7 @@ impl Cache {
         was_present
     }
 
-    /// Empties the cache, when the client is closed or the cluster has been replaced.
+    /// Empties the cache and cancels its in-flight reads.
     pub fn clear(&mut self) {
         let mut store = Box::new(std::mem::take(&mut self.store));
         self.store = store.successor();

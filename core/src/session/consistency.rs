@@ -85,10 +85,10 @@ impl ClusterIndex {
 }
 
 impl Consistency {
-    /// Records a response's index, and compares it with `asked`, the index that the request required. It replaces the
-    /// stored index if it is newer, belongs to another cluster, or can't be compared.
+    /// Records a response's index, and compares it with `asked`, the index that the request required. The new index
+    /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
     ///
-    /// If `is_leaders` is set, the response must have come from the leader, and even a lower index is accepted.
+    /// Set `is_leaders` if the response is known to come from the leader. Even a lower index is then accepted.
     pub fn note(&mut self, text: &str, asked: Option<&ClusterIndex>, is_leaders: bool) -> Freshness {
         // The value is sent back verbatim in a header.
         if text.is_empty() || text.len() > MAX_INDEX_BYTES || !text.bytes().all(|byte| byte.is_ascii_graphic()) {

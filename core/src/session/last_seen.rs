@@ -22,7 +22,7 @@ const STATES: usize = 8;
 pub(crate) struct LastSeen {
     /// The newest version that was read or written; 0 if none was.
     pub version: u64,
-    /// That version's creation time. The same version with a different time means that the secret was recreated.
+    /// A hash of that version's creation time. If it changes for the same version, the secret was recreated.
     pub created: Option<u64>,
     /// The newest version before the secret was recreated, and the revision at which that was noticed.
     former: u64,
@@ -99,7 +99,7 @@ pub(crate) struct SeenVersions {
 }
 
 impl SeenVersions {
-    /// Returns the creation time of `version`, if it is the newest version seen.
+    /// Returns the hash of the creation time of `version`, if it is the newest version seen.
     pub fn created(&self, key: &str, version: u64) -> Option<u64> {
         self.get(key).filter(|last| last.version == version)?.created
     }
@@ -193,7 +193,8 @@ impl SeenVersions {
         Some(last)
     }
 
-    /// Returns the entry for `key`, if any. Readers should use [`super::Session::last_seen`], which has more sources.
+    /// Returns the entry for `key`, if any. Reads should use [`super::Session::last_seen`], which also restores an
+    /// evicted entry from the cache.
     pub fn get(&self, key: &str) -> Option<&LastSeen> {
         let row = self.rows.get(row_of(key))?;
         row.iter().find(|(known, _)| **known == *key).map(|(_, last)| last)

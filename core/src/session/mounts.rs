@@ -3,12 +3,13 @@
 /// The capacity of the cache. Most clients use one or two mounts.
 const MAX_MOUNTS: usize = 64;
 
-/// Whether each mount is known to be KVv2. If the lookup was inconclusive, responses to writes reveal it.
+/// The mounts that were looked up: `true` if known to be KVv2, and `false` if the lookup was inconclusive. In that
+/// case, the response to a write reveals the engine.
 #[derive(Debug, Default)]
 pub(crate) struct Mounts(Vec<(Box<str>, bool)>);
 
 impl Mounts {
-    /// Returns `None` if the mount hasn't been looked up.
+    /// Returns whether the mount is known to be KVv2, or `None` if it hasn't been looked up.
     pub fn is_kv2(&self, mount: &str) -> Option<bool> {
         self.0.iter().find(|(known, _)| **known == *mount).map(|(_, is_kv2)| *is_kv2)
     }

@@ -33,7 +33,7 @@ pub(crate) struct Nodes {
 struct Node {
     origin: Origin,
     suspect: bool,
-    /// Whether its last attempt failed. This ranks below suspect, because stale responses can be detected.
+    /// Whether its last attempt failed. Such a node is tried after suspect ones, whose stale responses can be detected.
     failed: bool,
 }
 

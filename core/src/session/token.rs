@@ -21,8 +21,9 @@ const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 /// The minimum delay before retrying a renewal that got no response.
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// How long after its first use a supplied token is looked up: during the first [`FEW_USES`] requests, and after them.
-/// The delay spares short-lived processes an extra request, and preserves the uses of a limited-use token.
+/// The delay between a supplied token's first use and its lookup: the first value applies during the first
+/// [`FEW_USES`] requests, and the second after that. The delay spares short-lived processes an extra request, and
+/// preserves the uses of a limited-use token.
 const LOOK_UP_AFTER: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(2));
 const FEW_USES: u32 = 5;
 
@@ -95,7 +96,8 @@ pub(crate) struct Tokens {
     threshold: Duration,
     /// Set while the lease of a supplied token is unknown.
     unknown: Option<UnknownLease>,
-    /// The last loaded token that a server rejected. The next load is compared with it once; later operations retry it.
+    /// The last loaded token that a server rejected. The next load fails if it returns the same token; later loads may
+    /// try that token again.
     dead: Option<Proof>,
     /// The number of unwrap requests without a response. If any, a spent wrapping token doesn't imply theft.
     pub unanswered_unwraps: u32,
@@ -190,8 +192,8 @@ impl Tokens {
         self.token.as_ref().is_some_and(|token| token.uses_left.is_some())
     }
 
-    /// Adds a hint to a denial if the token may be a wrapping token. OpenBao's response doesn't show that, and the denied
-    /// request spends the token, so it can't be looked up.
+    /// Adds a hint to a denial if the token may be a wrapping token. This can't be verified: OpenBao's response doesn't
+    /// say so, and the denied request spends the token.
     pub fn explain(&self, error: Error) -> Error {
         let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
         let is_supplied = matches!(self.credential, Some(Credential::Token(_) | Credential::TokenFile(..)));
@@ -201,7 +203,8 @@ impl Tokens {
         error
     }
 
-    /// Moves a token request to the login namespace. OpenBao doesn't renew a token from any other.
+    /// Directs a login or token call to the login namespace. OpenBao renews a token only in the namespace that issued
+    /// it.
     pub fn in_login_namespace<T>(&self, call: Call<T>) -> Call<T> {
         match &self.namespace {
             Some(namespace) => call.in_namespace(namespace),
@@ -362,7 +365,8 @@ impl Tokens {
         self.credential.as_ref().is_some_and(Credential::logs_in)
     }
 
-    /// Handles the rejection of the token `generation`. Returns `true` if a new one can be obtained or reloaded.
+    /// Drops the rejected token `generation` if it can be replaced. Returns `true` if a new token can be obtained by a
+    /// login or a reload.
     pub fn evict(&mut self, generation: Generation, rules: Rules) -> bool {
         let is_read = self.credential.as_ref().is_some_and(|credential| credential.source().is_some());
         let replaceable = is_read || self.logs_in();
@@ -382,7 +386,8 @@ impl Tokens {
         self.token.as_ref().and_then(|token| token.proof.token().cloned())
     }
 
-    /// Zeroizes the token and the credential, and cancels any in-flight login.
+    /// Zeroizes the token and the credential, and cancels any in-flight login. Drop the returned requester after
+    /// releasing the lock, to wake its waiters.
     pub fn forget(&mut self) -> Option<Requester> {
         (self.token, self.dead, self.credential) = (None, None, None);
         self.log_in.stop()

@@ -136,7 +136,7 @@ impl Watches {
         watched.poll.stop()
     }
 
-    /// Resets all secrets, and cancels their polls.
+    /// Forgets all watched secrets and cancels their polls. Dropping the returned requesters wakes their waiters.
     pub fn clear(&mut self) -> impl Iterator<Item = Requester> + use<> {
         std::mem::take(&mut self.secrets).into_values().filter_map(|mut watched| watched.poll.stop())
     }

@@ -72,7 +72,7 @@ fn prefix_of_parts(parts: &Parts<'_>, length: usize, allow_wildcard: bool) -> Re
     Ok(SecretPrefix { text: finish(out)?, mount_end, path_end, provider: parts.provider, wildcard })
 }
 
-/// Replaces an error that could leak a password. As in a database URL, the input may have one before the mount.
+/// Replaces `error` if it could quote a password, which the input may have before the mount, as in a database URL.
 fn without_password(text: &str, error: Error) -> Error {
     let names = text.split_once("://").map_or("", |(_, names)| names);
     if has_password(names) { password_error() } else { error }
@@ -114,7 +114,7 @@ pub(super) fn check_length(length: usize) -> Result<()> {
 }
 
 /// Returns the current length as an offset. Escaping at most triples an input of [`MAX_LENGTH`] bytes, so it fits in a
-/// `u16`. [`finish`] rejects anything longer, regardless of its offsets.
+/// `u16`. [`finish`] later rejects a canonical form that exceeds [`MAX_LENGTH`].
 fn offset(text: &str) -> u16 {
     u16::try_from(text.len()).unwrap_or(u16::MAX)
 }

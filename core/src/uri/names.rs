@@ -58,7 +58,7 @@ pub(super) enum Context {
     /// A standalone mount, outside a URI. The next two variants are standalone too.
     Mount,
     Secret,
-    /// The path of a raw request. Users often append a query, so its error explains what to do instead.
+    /// The path of a raw request. Users often append a query, so the error for `?` explains how to pass one.
     Api,
 }
 

@@ -325,7 +325,7 @@ impl World {
         self
     }
 
-    /// Passes mount lookups to the server. By default they take no time and report every mount as KVv2.
+    /// Passes mount lookups to the server. By default the host answers them instantly, reporting every mount as KVv2.
     pub fn with_mounts(self) -> Self {
         self.0.forwards_mount_lookups.set(true);
         self
@@ -410,7 +410,7 @@ impl World {
             .unwrap_or(0)
     }
 
-    /// The number of data writes sent.
+    /// The number of requests other than `GET` that were sent to a `/data/` path.
     pub fn writes(&self) -> usize {
         self.seen().iter().filter(|seen| seen.method != Method::Get && seen.target.contains("/data/")).count()
     }
@@ -435,7 +435,8 @@ impl World {
         self.0.clock.run_all(work)
     }
 
-    /// Polls a future once, so that it sends its first request. The test can then hold or drop it.
+    /// Polls a future once, so that it sends its first request. The test can then hold or drop it. Panics if the future
+    /// completes.
     pub fn poll_once<T>(&self, work: &mut Pin<Box<impl Future<Output = T>>>) {
         assert!(work.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
     }

@@ -11,7 +11,7 @@ pub(crate) struct Phrase {
     pub(super) code: Code,
     /// The reason that the error shows.
     pub(super) reason: Reason,
-    /// Whether OpenBao returns it before execution. If it is the only error, the request had no effect.
+    /// Whether OpenBao returns this error before executing the request. If it is the only error, nothing was changed.
     pub(super) before_execution: bool,
 }
 

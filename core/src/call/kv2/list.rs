@@ -52,7 +52,7 @@ impl Folder {
         Some((Mount::parse(&self.mount).ok()?, path))
     }
 
-    /// Returns the subfolder `names`.
+    /// Returns the subfolder `names`, or `None` if no request can address it.
     pub fn enter(&self, names: &str) -> Option<Self> {
         let (mount, path) = self.below(names)?;
         Some(Self { mount: mount.wire().into(), path: path.wire().into() })

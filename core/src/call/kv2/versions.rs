@@ -33,7 +33,7 @@ impl Version {
         &self.created_time
     }
 
-    /// When it was or will be deleted, in RFC 3339 format.
+    /// When it was or will be deleted, in RFC 3339 format; `None` if it is neither deleted nor scheduled for deletion.
     #[must_use]
     pub fn deletion_time(&self) -> Option<&str> {
         self.deletion_time.as_deref()
@@ -110,8 +110,8 @@ impl Versions {
         self.versions.iter().rev().find(|version| version.version == self.current_version)
     }
 
-    /// Summarises the latest version for staleness checks. It leaves open whether the version is deleted, because the
-    /// deletion time may be in the future by the server's clock.
+    /// Summarises the latest version for staleness checks. Unless it is destroyed, its deletion state is left unknown,
+    /// because the deletion time may be in the future by the server's clock.
     pub(crate) fn observation(&self) -> Observation {
         match self.newest() {
             Some(newest) => Observation::of(newest.version, &newest.created_time, newest.destroyed.then_some(true)),

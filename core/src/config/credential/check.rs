@@ -53,7 +53,8 @@ pub(crate) fn check_token(key: &str, token: &SecretString) -> Result<()> {
     Err(invalid(key, "a token must contain only visible ASCII characters, without white space"))
 }
 
-/// Validates a role ID or secret ID. It is sent in a JSON body, so any printable text is allowed.
+/// Validates a role ID, secret ID or JWT. It is sent in a JSON body, so any printable text without surrounding
+/// whitespace is allowed.
 pub(crate) fn check_secret(key: &str, secret: &SecretString) -> Result<()> {
     check_size(key, secret)?;
     let secret = secret.expose_secret();
