@@ -51,7 +51,7 @@ const AS_ARGUMENT: [(&str, &str); 8] = [
     ("next_change", "`watch`"),
 ];
 
-/// The operations or classes that some languages lack, and why. All others must exist in every language.
+/// The languages that lack an operation or class, its name, and the reason. All others must exist in every language.
 const LACKING: [(&str, &str, &str); 3] = [
     (
         "Python, JavaScript, Kotlin, Swift",
@@ -206,7 +206,7 @@ impl Operation {
             if let Some(other) = word.strip_prefix("Client::") {
                 found.extend(all.iter().filter(|it| it.method == other).flat_map(|it| it.endpoints(all)));
             } else if METHODS.contains(&method) {
-                // A method without a path uses that of the next endpoint, or else of the previous one.
+                // A method without a path takes the path of the next endpoint, or else of the previous one.
                 let (before, after) = words.split_at(place);
                 let path = after.iter().chain(before.iter().rev()).find_map(path_of).unwrap();
                 found.push(Endpoint { method: method.to_owned(), path: path.to_owned() });
@@ -289,7 +289,7 @@ struct Language {
 }
 
 impl Language {
-    /// Parses `text`. A class starts with `class`, its name and `end`; a method starts with `method`.
+    /// Parses a binding's API. A class header is `class`, the name and `end`; a method's line starts with `method`.
     fn new(name: &'static str, text: &str, [class, end, method]: [&str; 3]) -> Self {
         let methods_of = |name: &str| {
             let head = format!("{class}{name}{end}");

@@ -41,7 +41,7 @@ fn endpoints() -> String {
     table
 }
 
-/// Formats alternative sets of required names.
+/// Formats alternative sets of required scopes or purposes, as in "`a` and `b` or `c`".
 fn one_of<'a>(sets: impl Iterator<Item = &'a Value>) -> String {
     let names = |set: &Value| {
         let names: Vec<_> =

@@ -127,7 +127,7 @@ fn grouped(number: u64) -> String {
     groups.join(",")
 }
 
-/// Returns the parameters of Kotlin's constructor. It is written by hand, because compiled callers rely on its signature.
+/// Returns the parameters of Kotlin's constructor, which is handwritten because compiled callers rely on its signature.
 fn kotlin_parameters() -> Vec<String> {
     let text = read("bindings/uniffi/kotlin/src/main/kotlin/org/baokit/Client.kt");
     let block = text.split_once("public constructor(").unwrap().1.split_once(") : this(").unwrap().0;

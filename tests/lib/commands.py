@@ -50,7 +50,7 @@ PARTS = {
     "tests/fuzz/run": "fuzz",
     "tests/openbao/fetch": "openbao",
 }
-# Pages whose blocks a suite runs from first to last.
+# Pages whose code blocks a suite runs in order, from first to last.
 PAGES = {"docs/production.md": "production", "docs/guide/connect.md": "guide"}
 # Commands that need no suite: the test runner itself, and shell setup.
 PLAIN = ("tests/run", "cd ", "export ", "git clone ", ". target/venv/bin/activate")

@@ -37,8 +37,8 @@ class _Output(io.TextIOBase):
 
 
 def beside(waiting: list[str], working: list[str], run_part: Callable[[str], None]) -> None:
-    """Runs the mostly idle suites (`waiting`) alongside the CPU-bound ones (`working`), at a higher priority. When the first
-    lane finishes, it takes suites from the end of `working`."""
+    """Runs the mostly idle suites (`waiting`) in one thread, and the CPU-bound ones (`working`) in another at a lower
+    priority. When the first thread runs out of suites, it takes more from the end of `working`."""
     output, left = _Output(), deque(working)
 
     def rest(take: Callable[[], str]) -> Iterator[str]:

@@ -47,7 +47,7 @@ def deploy(part: Part) -> None:
         work = Path(name)
         if shutil.which("systemd-analyze"):
             _check_units(part, work)
-        # The first commands in README.md.
+        # README.md's first shell block creates the certificate.
         commands = (DEPLOY / "README.md").read_text().partition("```sh\n")[2].partition("```")[0]
         part.check("a certificate for all names", ["sh", "-ec", commands], cwd=work)
         values = (DEPLOY / "openbao-values.yaml").read_text().partition("      config: |\n")[2]

@@ -64,7 +64,7 @@ def _machine() -> str:
 
 
 def _npm_package() -> bool:
-    """Builds the npm package."""
+    """Builds the npm package. Returns whether the build succeeded."""
     tools.rust_target("wasm32-unknown-unknown")
     install = ["npm", "ci", "--prefix", part_wasm.FACE, "--ignore-scripts", "--no-audit", "--no-fund"]
     build = ["cargo", "run", "--locked", "-p", "baokit-wasm-build", "--", "--release"]

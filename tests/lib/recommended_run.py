@@ -55,7 +55,10 @@ class Shell:
         return self.query(f"read {path}")["data"]
 
     def fill(self, template: str, **values: str) -> str:
-        """Replaces `{name}` and `NAME` by the value of `name`, and `{}` by that of `value`."""
+        """Replaces `{name}` and `NAME` with the value of `name`, and `{}` with that of `value`.
+
+        Records the template as executed.
+        """
         self.executed.add(template)
         print(template, flush=True)
         command = template.replace("{}", "{value}")
@@ -243,7 +246,7 @@ def members(shell: Shell, leader: Node, other: Node, keys: list[str]) -> None:
     shell.follow("bao operator raft promote {id}", id=other.name)
     _until("the new node votes", lambda: votes().get(other.name))
 
-    # Doctor doesn't know which node BAO_ADDR names.
+    # Run this against a standby: doctor recommends it without knowing which node BAO_ADDR points to.
     shell.env["BAO_ADDR"] = other.url
     _until("the standby follows", lambda: shell.query("token lookup"))
     shell.follow("bao operator raft snapshot save {folder}/$(date -u +%Y%m%dT%H%M%SZ).snap", folder=".")
@@ -255,7 +258,7 @@ def leadership(shell: Shell, nodes: list[Node], keys: list[str]) -> None:
     shell.follow("bao operator step-down")
     _until("a new election", lambda: {_leads_since(node) for node in nodes} - before)
     standby = _find_standby(shell, nodes)
-    # A former leader forwards requests before its own token store is back, and sealing needs that store.
+    # A former leader forwards requests before it has reloaded its token store, which sealing needs, so retry.
     seal = shell.fill("bao operator seal -address={}", value=standby.url)
     _until("the standby accepts the seal command", lambda: shell.attempt(seal).returncode == 0)
     assert standby.status()["sealed"]

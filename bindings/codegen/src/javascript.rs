@@ -5,7 +5,8 @@ use heck::ToLowerCamelCase;
 use crate::model::{Record, Type};
 use crate::{Core, MODULES, NOTICE, block_comment, each};
 
-/// Returns the Rust source of the conversions, and of the import that lets wasm-bindgen's declarations name the types.
+/// Returns the Rust source of the conversions, plus a TypeScript import of the result types for wasm-bindgen's
+/// declarations.
 pub fn conversions(core: &Core) -> String {
     let names = each(&core.records, |record| format!("{}, ", record.name));
     let import = format!("import type {{ {names}}} from \"../sys.js\";");
@@ -35,7 +36,7 @@ pub fn declarations(core: &Core) -> impl Iterator<Item = (String, String)> {
 }
 
 fn interface(record: &Record) -> String {
-    // A result with `custom_metadata` is an instance of the `Versions` class.
+    // A result with `custom_metadata` is an instance of the `Versions` class, so its fields are read-only.
     let modifier = if record.custom_metadata().is_some() { "readonly " } else { "" };
     let fields = each(&record.fields, |field| {
         let (docs, name) = (block_comment(&field.docs, "  "), field.name.to_lower_camel_case());

@@ -24,7 +24,7 @@ pub struct Module {
     source: &'static str,
     python: &'static str,
     typescript: &'static str,
-    /// The structs. List a struct after those that it contains.
+    /// The names of the structs. List each struct after the structs that it contains.
     types: &'static [&'static str],
 }
 

@@ -41,7 +41,7 @@ pub(crate) enum Type {
     /// A `Duration`, in seconds.
     Duration,
     Secret,
-    /// An enum without data, as one of these strings.
+    /// A fieldless enum, represented by its variant names in snake case.
     Enum(Vec<String>),
     Record(&'static str),
     Option(Box<Type>),
@@ -157,7 +157,8 @@ impl Record {
         self.fields.iter().position(|field| field.name == "custom_metadata")
     }
 
-    /// Pairs each field with whether it has a default value. `defaults` names the first such field of each type.
+    /// Pairs each field with whether it has a default value. `defaults` holds `(type, field)` pairs: that field and all
+    /// later ones have defaults.
     pub fn with_defaults(&self, defaults: &[(&str, &str)]) -> impl Iterator<Item = (&Field, bool)> {
         let first = self.fields.iter().position(|field| defaults.contains(&(self.name, &field.name)));
         self.fields.iter().enumerate().map(move |(index, field)| (field, first.is_some_and(|first| index >= first)))
@@ -176,7 +177,7 @@ impl Type {
     }
 }
 
-/// Parses a Rust file, or all those below a folder.
+/// Parses a Rust file, or all Rust files below a folder. Returns each top-level item with the path of its file.
 pub(crate) fn items(path: &Path) -> Result<Vec<(PathBuf, Item)>> {
     let mut found = Vec::new();
     if path.is_dir() {

@@ -6,7 +6,8 @@ use crate::{Core, NOTICE, block_comment, each};
 /// The types that operations also take as arguments. Core's struct needs `Default` and public fields.
 const ARGUMENTS: [&str; 3] = ["AutopilotConfiguration", "Kv2Config", "Role"];
 
-/// The first field that a record's constructor may omit. A field that is added to a released record needs a default.
+/// `(type, field)` pairs: the record's constructor may omit this field and all later ones. A field that is added to a
+/// released record needs a default.
 const DEFAULTS: [(&str, &str); 4] =
     [("Change", "created"), ("Kv2Config", "max_versions"), ("Role", "token_ttl"), ("SealStatus", "recovery_seal_type")];
 

@@ -95,8 +95,8 @@ impl Client {
         Ok(Secret(self.0.with_timeout(timeout).read_with(uri, options).await?))
     }
 
-    /// Writes a new version. With a fragment, `value` replaces that key; without one, it is the whole secret, an
-    /// object.
+    /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise `value` is the whole
+    /// secret and must be an object.
     #[uniffi::method(default(timeout = None))]
     pub async fn write(&self, uri: String, value: Value, timeout: Option<Seconds>) -> Result<Change> {
         Ok(self.0.with_timeout(timeout).write(uri, value.into_secret()?).await?.into_ffi())

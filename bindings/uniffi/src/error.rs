@@ -21,8 +21,7 @@ pub struct Failure {
     pub node: Option<String>,
     /// How many requests were sent.
     pub tries: u32,
-    /// The list of OpenBao's own error messages. They may quote the request, so only show them to people who may see
-    /// it.
+    /// The list of OpenBao's own error messages. They may quote the request, so treat them as confidential.
     pub server_messages: Arc<SecretValue>,
     /// A one-line description that contains no secret values or tokens.
     pub message: String,
@@ -61,7 +60,7 @@ impl From<Error> for BaokitError {
             Family::Policy => Self::Policy { failure },
             Family::Server => Self::Server { failure },
             Family::Transport => Self::Transport { failure },
-            // Bugs in baokit. In case core adds a family, tests/crossing.rs checks these variants against its table.
+            // `Family::Bug`. If core adds a family, tests/crossing.rs fails until it has a variant here.
             _ => Self::Internal { failure },
         }
     }

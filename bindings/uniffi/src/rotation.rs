@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::timeout::{Seconds, WithTimeout};
 use crate::value::Value;
 
-/// The default of the argument `length`, which UniFFI needs as a literal.
+/// The default of the `length` argument. Keep it in sync with the attribute below, where UniFFI requires a literal.
 const DEFAULT_LENGTH: u32 = 32;
 
 /// A rotation that is recorded in the secret's `custom_metadata`, so that any process can resume it.

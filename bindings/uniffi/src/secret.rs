@@ -61,7 +61,7 @@ impl ApiResponse {
         self.0.headers().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
     }
 
-    /// Returns the JSON body. Other text, such as PEM, is a string; an empty body is null.
+    /// Returns the body parsed as JSON. Non-JSON text, such as PEM, is returned as a string, and an empty body as null.
     pub fn expose_value(&self) -> Result<Value> {
         Ok(self.0.value()?.expose().into())
     }

@@ -32,8 +32,8 @@ impl Client {
 
 #[uniffi::export]
 impl Sys {
-    /// Returns these operations for one node, `https://host:port`. They fail with `INVALID_NODE` if it isn't one of the
-    /// client's.
+    /// Restricts the operations to one node, `https://host:port`. They fail with `INVALID_NODE` if it isn't one of the
+    /// client's nodes.
     pub fn at(&self, node: String) -> Self {
         Self(self.0.clone().at(node))
     }
@@ -56,7 +56,7 @@ operations! {
     /// Reads the state of a node, even if it is sealed.
     health() -> Health = sys.health();
 
-    /// Reads whether a node is sealed, and how many unseal keys are missing.
+    /// Reads a node's seal status and unseal progress.
     seal_status() -> SealStatus = sys.seal_status();
 
     /// Reads which node is the leader, as one node sees it.
@@ -69,7 +69,7 @@ operations! {
     version_history() -> Vec<InstalledVersion> = sys.version_history();
 
     /// Initialises a new cluster on one node. Generates a root token and splits the unseal key into `shares`, of which
-    /// `threshold` are needed to unseal. Both are returned only once. Use a timeout above 10 s.
+    /// `threshold` are needed to unseal. The token and the shares are returned only once. Use a timeout above 10 s.
     init(shares: u8, threshold: u8) -> Initialization = sys.init(shares, threshold);
 
     /// Submits one unseal key share. The node unseals once it reaches the threshold.

@@ -25,7 +25,7 @@ uniffi::custom_type!(Seconds, f64, {
 
 /// Applies an optional per-call timeout to a client.
 pub(crate) trait WithTimeout {
-    /// `timeout` includes logins, waits and retries.
+    /// Returns a client with the given timeout, if any. It covers the whole call, including logins, waits and retries.
     fn with_timeout(&self, timeout: Option<Seconds>) -> Client;
 }
 

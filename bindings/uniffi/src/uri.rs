@@ -76,7 +76,7 @@ pub struct SecretPrefix(pub(crate) baokit::SecretPrefix);
 #[uniffi::export]
 impl SecretPrefix {
     /// Parses a prefix. With `wildcard`, it may end in a slash and a star.
-    // Spelled out, because Kotlin would parse the two characters as the start of a comment.
+    // The doc comment spells out "a slash and a star", because Kotlin would parse those characters as a nested comment.
     #[uniffi::constructor(default(accept_legacy = false, wildcard = false, mount = None, mounts = None))]
     pub fn parse(
         text: &str,

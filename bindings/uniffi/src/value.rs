@@ -53,8 +53,8 @@ pub fn require_depth(levels: u32) -> Result<()> {
     Err(Error::new(Code::InvalidValue).because(reason).into())
 }
 
-/// The content of an array or object, transparent to other languages. Reading it into Rust fails beyond core's nesting
-/// limit, because building, traversing and dropping a value are recursive and could overflow the stack.
+/// The content of an array or object. Other languages see a plain list or map. Lifting it into Rust fails beyond core's
+/// nesting limit, because building, traversing and dropping a value are recursive and could overflow the stack.
 #[derive(Clone)]
 pub struct Nested<T>(pub T);
 
@@ -63,7 +63,7 @@ thread_local! {
     static LEVELS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Increments the nesting depth until it is dropped.
+/// Counts one level of nesting for as long as it lives.
 struct LevelGuard;
 
 impl LevelGuard {
@@ -98,7 +98,7 @@ unsafe impl<T: Lower<UniFfiTag>> Lower<UniFfiTag> for Nested<T> {
     }
 }
 
-// Safety: as for `Lower`. If it doesn't delegate, it returns an error, and nothing more is read.
+// Safety: delegates to the `Lift` of `T`. Beyond the nesting limit, it returns an error without reading anything.
 unsafe impl<T: Lift<UniFfiTag>> Lift<UniFfiTag> for Nested<T> {
     type FfiType = T::FfiType;
 

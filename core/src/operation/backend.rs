@@ -54,7 +54,7 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// Runs operations on OpenBao itself. Each method takes its own concurrency slot, because a cache hit needs none.
+/// Runs operations on OpenBao itself. Each method begins its own operation, so a cache hit takes no concurrency slot.
 pub(super) struct Direct<'a, H>(pub &'a Client<H>);
 
 impl<H: Host> Direct<'_, H> {

@@ -144,7 +144,8 @@ impl<H: Host> Client<H> {
         }
     }
 
-    /// Runs on the first read, so that a system without randomness fails the read and not the client's construction.
+    /// Seeds and enables the cache. This runs on the first read, so that a failing random number generator fails that
+    /// read instead of the client's construction.
     fn enable_cache(&self) -> Result<()> {
         let Some(config) = self.settings.cache() else {
             return Err(Error::new(Code::Internal).because("a read went through a cache that is off"));
@@ -155,7 +156,8 @@ impl<H: Host> Client<H> {
         Ok(())
     }
 
-    /// Performs the read that concurrent callers share, and caches its result.
+    /// Performs the read that concurrent callers share, and caches its result. On an error, returns a stale entry
+    /// instead if the cache allows that.
     async fn read_shared(
         &self,
         uri: &SecretUri,

@@ -62,7 +62,7 @@ pub enum Created {
 }
 
 impl Created {
-    /// Returns what a write to `uri` would create, given the newest version `held`.
+    /// Returns what a write to `uri` would create, given the newest version `held`, or `None` if it replaces a value.
     pub(super) fn by(uri: &SecretUri, held: &VersionState) -> Option<Self> {
         let VersionState::Data(secret) = held else { return Some(Self::Secret) };
         let fragment = uri.fragment()?;
@@ -97,7 +97,7 @@ impl<H: Host> Client<H> {
     }
 }
 
-/// Fails if the secret or key doesn't exist. For a missing key, the error suggests the most similar one.
+/// Returns `held` if the secret and key that `uri` names exist. For a missing key, the error suggests a similar one.
 pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
     let secret = require_data(held, Address::of(uri), uri, None)?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };

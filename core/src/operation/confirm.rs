@@ -61,7 +61,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Writes the version after `base`, or writes unconditionally if `base` is `None`.
+    /// Writes the version after `base`, or writes unconditionally if `base` is `None`. Falls back to a patch if the
+    /// data has too many strings for one request.
     pub(super) async fn write(
         &self,
         at: Address<'_>,
@@ -174,8 +175,9 @@ impl<H: Host> Operation<'_, H> {
         self.with_node(run, Error::new(Code::Indeterminate).about(path.to_owned()).because(reason))
     }
 
-    /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded. Returns `None`
-    /// if nothing was written since `base`, which means that the mismatch was spurious.
+    /// After a version mismatch, checks at the leader whether an earlier attempt of the write succeeded, and returns
+    /// its version if so. Returns `None` if nothing was written since `base`, which means that the mismatch was
+    /// spurious. Fails if another writer won or the outcome is unknown.
     async fn find_written(
         &self,
         at: Address<'_>,
@@ -215,8 +217,8 @@ impl<H: Host> Operation<'_, H> {
             if is_stored_as(data.expose(), secret.value.expose()) {
                 return Ok(Some(Written::new(secret.version, secret.created_time.clone())));
             }
-            // The version after `cas` has a different value. The creation time of version `cas` shows whether this is
-            // still the same secret. That version doesn't exist for a new secret, and may have been pruned.
+            // The version after `cas` has a different value. Compare the creation time of version `cas` to tell whether
+            // the secret was recreated. That is impossible if `cas` is 0 or the version has been pruned.
             let mut created = None;
             if base.created.is_some() {
                 let held = self.version_at_leader(at, Some(cas)).await.map_err(Error::into_indeterminate)?;
@@ -277,7 +279,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Deletes, undeletes or destroys `versions`, or deletes the newest version if the list is empty. `created` is the
-    /// hash of the last version's creation time, if known. A different time means that the secret was recreated.
+    /// hash of the creation time of the last of `versions`, if known. It detects a secret that was recreated.
     ///
     /// A lagging node acknowledges a change to a version that it doesn't have, without applying it. If the server
     /// doesn't report its index, a leader read verifies the change.
@@ -341,8 +343,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Returns one of `versions` (or the newest version, if the list is empty) that the change hasn't been applied to.
-    /// Destroyed and missing versions need no change.
+    /// Returns the state of one of `versions` (or of the newest version, if the list is empty) that still needs the
+    /// change, or `None` if it is fully applied. Destroyed and missing versions need no change.
     async fn find_unapplied(
         &self,
         at: Address<'_>,

@@ -1,5 +1,5 @@
 //! KVv2 operations that take a mount and a path instead of a URI. They skip the tenant guard: URIs may come from
-//! untrusted input, but a mount named in the application's code is its own choice.
+//! untrusted input, but a mount that the application names in its own code is trusted.
 
 use super::list::{Pages, Scan};
 use super::read::require_data;

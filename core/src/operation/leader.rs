@@ -20,7 +20,7 @@ use crate::session::nodes::NodeId;
 /// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately.
 const WRAP_SECONDS: u64 = 60;
 
-/// The time limit of a read at the leader, and the longest limit of a probe.
+/// The time limit of a read at the leader, and the upper bound on a probe's time limit.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);
 
 /// After this many rounds, nodes that respond but can't write are treated as standbys cut off from the leader.
@@ -29,7 +29,7 @@ const STANDBY_ROUNDS: u32 = 30;
 /// After this many rounds, [`NextRound::PlainRead`] ends the search.
 const PLAIN_READ_ROUNDS: u32 = 10;
 
-/// How the search treats the client's addresses.
+/// The parameters of the leader search, which depend on whether the client has one address or several.
 #[derive(Clone, Copy)]
 struct Strategy {
     /// The time limit of a probe in the first round. Each round adds the same amount.
@@ -46,14 +46,14 @@ struct Strategy {
 enum NextRound {
     /// Probe every node again.
     Probe,
-    /// Close the connection, since another node may be behind the next one.
+    /// Close the connection, since a load balancer may route the next one to another node.
     Reconnect,
     /// Probe again, but settle for a plain read after [`PLAIN_READ_ROUNDS`].
     PlainRead,
 }
 
 impl Strategy {
-    /// A single address may be a load balancer, so any two requests to it may reach different nodes.
+    /// Chooses the strategy. A single address may be a load balancer, so two requests to it may reach different nodes.
     fn of<H: Host>(client: &Client<H>) -> Self {
         if client.settings.nodes().len() == 1 {
             let next_round = if client.host.closes_connections() { NextRound::Reconnect } else { NextRound::PlainRead };
@@ -71,7 +71,7 @@ enum SearchOutcome {
     Read((ServerResponse, CallSummary)),
     /// No node is the leader or knows of one.
     NoLeader,
-    /// Nodes respond, but none could store anything.
+    /// Nodes respond, but none accepts the probe's write.
     StandbysOnly,
 }
 
@@ -109,7 +109,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             return operation.send_spec(spec.clone()).await.map(Some);
         }
         let wrapped = Arc::new(spec.wrapped(WRAP_SECONDS));
-        // OpenBao issues no wrapping token for such a path: its lease manager rejects it as a parent reference.
+        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path.
         let can_wrap = !spec.path().contains("..");
         let (mut last, mut repeats) = (no_leader_read(spec), 0);
         loop {
@@ -117,9 +117,9 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             let (response, run) = match read {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
-                // There was nothing to wrap, so a stale node may have responded; or no node could wrap it.
+                // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
                 _ => match self.search(&mut last).await? {
-                    // Once any node has returned something to wrap, a wrapped read can confirm it.
+                    // Once any node has found the data, repeat the wrapped read to confirm the result.
                     SearchOutcome::Read((response, _))
                         if can_wrap
                             && repeats < self.strategy.confirmations
@@ -134,7 +134,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                     SearchOutcome::NoLeader => continue,
                 },
             };
-            // A deleted version should have been wrapped too.
+            // Pass errors on. A deleted version is the exception: its response should have been wrapped.
             if !response.is_success() && !response.is_deleted_version() {
                 return Ok(Some((response, run)));
             }
@@ -156,7 +156,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
     }
 
     /// Probes each node with a write, and reads from the one that accepts it. That node is the leader at that moment,
-    /// so its next response is current. `last` holds the latest failure.
+    /// so its next response is current. Stores each failure in `last`.
     async fn search(&mut self, last: &mut Error) -> Result<SearchOutcome> {
         let (operation, spec, strategy) = (self.operation, self.spec, self.strategy);
         loop {

@@ -90,7 +90,7 @@ impl<T> Pages<T> {
         }
     }
 
-    /// Starts after `name`, which need not exist: `app`, or `app/` for a folder. It is escaped as in a path.
+    /// Starts after `name`, which need not exist: `app`, or `app/` for a folder. `%XX` in it is an escape, as in paths.
     #[must_use]
     pub fn after(mut self, name: impl Into<String>) -> Self {
         self.after = Some(unescape(&name.into()).into_owned());
@@ -182,7 +182,7 @@ impl<T> Pages<T> {
         Ok(())
     }
 
-    /// Fetches the next names, unescaped, unless there are none left.
+    /// Refills the buffer with the next names, unescaped. It stays empty at the end of the list.
     async fn fetch<H: Host>(&mut self, operation: &Operation<'_, H>) -> Result<()> {
         let mut was_too_large = false;
         while self.buffered.len() == 0
@@ -292,7 +292,8 @@ impl<H: Host> Operation<'_, H> {
         Ok(scan)
     }
 
-    /// Scans a folder with one request. Returns `None` if the token or the server doesn't allow that.
+    /// Scans a folder with one request. Returns `None` if the token or the server doesn't allow scans, or if the scan
+    /// finds nothing.
     pub(super) async fn scan_in_one_request(&self, folder: &Folder, part: Part) -> Result<Items> {
         let found = unless_unavailable(self.send_list(folder, list::scan(folder, part)).await)?;
         // An older server treats the scan as a read, and finds nothing.
@@ -310,7 +311,8 @@ impl<H: Host> Operation<'_, H> {
         Ok(Scan { keys, is_complete })
     }
 
-    /// Lists `root` and its subfolders breadth first. `should_stop` is called after each folder.
+    /// Lists `root` and its subfolders breadth first. If `should_stop` returns `true` after a folder, the walk ends and
+    /// is marked incomplete.
     pub(super) async fn walk(&self, root: &Folder, part: Part, should_stop: fn(WalkProgress) -> bool) -> Result<Walk> {
         let mut walk = Walk { secrets: Vec::new(), is_complete: true };
         let (mut pending, mut visited, mut listed) = (VecDeque::from([String::new()]), 0, 0);
@@ -363,7 +365,7 @@ pub(super) struct WalkProgress {
     pub secrets: usize,
 }
 
-/// Returns `None` if the error means that the token or the server doesn't support this way of listing.
+/// Turns an error into `None` if it means that this kind of listing is denied, unsupported or too large.
 pub(super) fn unless_unavailable<T>(result: Result<T>) -> Result<Option<T>> {
     result.map(Some).or_else(|error| match error.code() {
         Code::PermissionDenied

@@ -93,7 +93,7 @@ impl<H: Host> Operation<'_, H> {
             if matches!(changed, MetadataResponse::Done) {
                 return Ok(());
             }
-            // Without `cas`, this can only be a patch of a missing secret.
+            // Without `cas`, a rejection can only mean that a patch found no secret.
             let Some(cas) = cas else { return Err(self.with_node(&run, not_found(at))) };
             let doubtful = |error: Error| if in_doubt { error.into_indeterminate() } else { error };
             let (held, looked) = match self.metadata(at, AT_LEADER).await {

@@ -25,14 +25,14 @@ impl<H: Host> Operation<'_, H> {
         if is_seen || self.is_kv2(at).await? {
             return Ok(());
         }
-        // The engine is unknown, and a change could destroy a KVv1 secret. A read would detect one.
+        // The engine is unknown, and the change could destroy a KVv1 secret. Read first: that fails if there is one.
         match self.send(&kv2::read_call(at, None)).await {
             Err(error) if error.code() != Code::PermissionDenied => Err(error),
             _ => Ok(()),
         }
     }
 
-    /// Fails unless the mount is confirmed as KVv2. For requests that could reach a secret of another mount.
+    /// Fails unless the mount is confirmed as KVv2. Used for requests that could reach a secret of another mount.
     pub(super) async fn require_kv2(&self, at: Address<'_>) -> Result<()> {
         if self.is_kv2(at).await? {
             return Ok(());
@@ -75,7 +75,8 @@ impl<H: Host> Operation<'_, H> {
         Ok(is_kv2.is_some())
     }
 
-    /// OpenBao rejects inline authentication for mount lookups. If the credential is invalid, the next request fails.
+    /// Returns `true` if OpenBao rejected a mount lookup because it doesn't accept inline authentication there. An
+    /// invalid credential looks the same, but then the next request fails too.
     fn is_inline_refused(&self, error: &Error) -> bool {
         error.code() == Code::AuthenticationFailed && self.session(|session| session.tokens.is_inline())
     }
@@ -106,7 +107,7 @@ impl<H: Host> Operation<'_, H> {
     /// two without side effects.
     async fn explain_denied_lookup(&self, at: Address<'_>) -> Error {
         if at.is_ambiguous() {
-            // Such a read could reach another mount.
+            // Don't probe with a read: this path could address a secret of another mount.
             let reason = format!("nothing is mounted at exactly {}, or no policy allows access to it", at.parts().0);
             return Error::new(Code::MountNotFound).about(at.key()).because(reason);
         }
@@ -137,7 +138,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Cleans up after a write that a KVv1 mount stored at the wrong path.
+    /// If `error` shows that a KVv1 mount stored the write at the wrong path, deletes the stray value and adds the
+    /// outcome to the error. Returns other errors unchanged.
     pub(super) async fn remove_from_kv1(&self, at: Address<'_>, error: Error) -> Error {
         if error.code() != Code::UnsupportedEngine {
             return error;
@@ -156,7 +158,7 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// Returns `true` if the response didn't come from OpenBao's own endpoint.
+/// Returns `true` if the error suggests that the endpoint is missing or that a proxy blocks it.
 fn is_endpoint_unavailable(error: &Error) -> bool {
     matches!(error.code(), Code::NotFound | Code::NotSupported | Code::MalformedAnswer | Code::RequestRejected)
 }

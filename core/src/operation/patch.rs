@@ -104,7 +104,7 @@ impl<H: Host> Operation<'_, H> {
     }
 
     /// Writes the version after `base` as a patch. OpenBao accepts at most 1000 strings per request, and a patch of a
-    /// large secret contains only the changes.
+    /// large secret contains only the changes. Fails with `refusal`, the plain write's error, if a patch is impossible.
     pub(super) async fn write_as_patch(
         &self,
         at: Address<'_>,

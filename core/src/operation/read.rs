@@ -239,7 +239,7 @@ impl<H: Host> Operation<'_, H> {
         (pin.is_some() || seen.version >= options.min_version) && (!is_checked || known.admits(seen, pin))
     }
 
-    /// Warns if a secret's version is lower than one seen earlier.
+    /// Warns if `found` is lower than `fell`, the version of the secret that was seen earlier.
     pub(super) fn report_regression(&self, key: &str, fell: Option<u64>, found: u64) {
         if let Some(seen) = fell.filter(|seen| *seen > found) {
             let secret = self.client.shared.name(key);
@@ -247,7 +247,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Marks the responding node as suspect, so that later requests avoid it. Returns it unless it already was.
+    /// Marks the responding node as suspect, so that later requests avoid it. Returns the node if it was newly marked.
     pub(super) fn suspect(&self, run: &CallSummary) -> Option<NodeId> {
         run.node.filter(|node| self.session(|session| session.nodes.suspect(*node)))
     }

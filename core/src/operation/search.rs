@@ -19,7 +19,7 @@ const MAX_READS: usize = 1000;
 /// How many folders a search lists before it estimates the rest.
 const SAMPLE_FOLDERS: usize = 20;
 
-/// More folders than this are "many", and fewer secrets per folder than this make them "small".
+/// A search switches to one scan if there are over `MANY_FOLDERS` folders that average under `SMALL_FOLDER` secrets.
 const MANY_FOLDERS: usize = 100;
 const SMALL_FOLDER: usize = 20;
 
@@ -124,7 +124,7 @@ impl<H: Host> Operation<'_, H> {
                 continue;
             };
             reads += 1;
-            // Don't record these versions: a large search would evict those of the secrets in use.
+            // Bypass version tracking: a large search would evict the entries of the secrets that are in use.
             match self.run(metadata::read(Address::new(&mount, &path))).await {
                 Ok(ReadResponse::Metadata(Some(metadata))) => {
                     if metadata.custom_metadata().get(OWNER).is_some_and(|owner| has_text(owner)) {

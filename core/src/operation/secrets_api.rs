@@ -36,7 +36,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     }
 
     /// Reads a secret, or the key that the URI names. Several service instances may share the address, and each tracks
-    /// only the versions that it has seen, so the request carries the version that this client last record_version.
+    /// only the versions that it has seen, so the request carries the newest version that this client has seen.
     pub async fn read(&self, uri: TenantUriRef<'_>, options: ReadOptions) -> Result<Secret> {
         let uri = uri.uri();
         let text = uri.as_str();
@@ -59,7 +59,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
 
     /// Writes, merges or rotates a value, depending on `endpoint`.
     async fn write(&self, endpoint: &str, uri: &SecretUri, value: SecretValue) -> Result<Change> {
-        // Otherwise the service would treat an object value as the whole secret.
+        // Nest the value under its key, or the service would treat an object value as the whole secret.
         let value = under_fragment(uri, value).take();
         let revision = self.0.session(|session| session.seen.revision());
         let (old_version, new_version) = self.send(uri.as_str(), api::write(endpoint, uri.as_str(), value)?).await?;
@@ -67,7 +67,6 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         Ok(Change { old_version, new_version, created: (old_version == 0).then_some(Created::Secret) })
     }
 
-    /// Writes or rotates a value.
     pub async fn change(&self, purpose: Purpose, uri: &SecretUri, value: SecretValue) -> Result<Change> {
         let endpoint = match purpose {
             Purpose::Write => "",
@@ -77,7 +76,6 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         self.write(endpoint, uri, value).await
     }
 
-    /// Merges a value into the newest version.
     pub async fn patch(&self, uri: &SecretUri, changes: SecretValue) -> Result<Change> {
         self.write("/patch", uri, changes).await
     }
@@ -87,17 +85,14 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         self.send(uri.as_str(), api::delete(uri.as_str(), uri.version().is_some())).await
     }
 
-    /// Restores deleted versions.
     pub async fn undelete(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
         self.send(uri.as_str(), api::undelete(uri.as_str(), versions)?).await
     }
 
-    /// Destroys versions permanently.
     pub async fn destroy(&self, uri: &SecretUri, versions: &[u64]) -> Result<()> {
         self.send(uri.as_str(), api::destroy(uri.as_str(), versions)?).await
     }
 
-    /// Reads the metadata of a secret.
     pub async fn metadata(&self, uri: &SecretUri, options: ReadOptions) -> Result<Metadata> {
         if options != ReadOptions::new() {
             return Err(not_offered("a metadata read with read options"));
@@ -105,12 +100,11 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         self.send(uri.as_str(), api::metadata(uri.as_str())).await
     }
 
-    /// Sets the owner of a secret.
     pub async fn set_owner(&self, uri: &SecretUri, owner: &str) -> Result<()> {
         self.send(uri.as_str(), api::set_owner(uri.as_str(), owner)?).await
     }
 
-    /// Searches the secrets below a prefix.
+    /// Searches the secrets below a prefix, and fetches all pages of the result.
     pub async fn search(&self, prefix: &SecretPrefix, text: &str) -> Result<Search> {
         let prefix = prefix.as_str();
         let (mut uris, mut seen, mut all_parsed) = (Vec::new(), 0, true);
@@ -154,7 +148,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
     /// Returns up to `limit` names below `prefix` that sort after `after`, and whether this is the last page.
     pub async fn names(&self, prefix: &str, after: &str, limit: usize) -> Result<(Vec<String>, bool)> {
         match self.send(prefix, api::names(prefix, after, limit)).await {
-            // This is how the service ends a list that OpenBao partly hides.
+            // The service responds with `NotFound` if a policy in OpenBao hides the rest of the list.
             Err(error) if error.code() == Code::NotFound && !after.is_empty() => Ok((Vec::new(), false)),
             names => names,
         }

@@ -42,8 +42,8 @@ impl<H: Host> Client<H> {
     /// deleted version, it returns the document, with `data` set to null. Only reads are retried after an attempt that
     /// may have been executed. Use [`Client::send`] for the status, the headers and more request options.
     ///
-    /// A request that creates a credential or a certificate, such as `GET database/creds/app` or `POST pki/issue/web`, is
-    /// sent once and may take until the deadline. If its response is lost, the error is
+    /// A request that creates a credential or a certificate, such as `GET database/creds/app` or `POST pki/issue/web`,
+    /// is sent once and may take until the deadline. If its response is lost, the error is
     /// [`Indeterminate`](crate::Code::Indeterminate). The repository's `docs/consistency.md` lists these paths.
     ///
     /// Requests about one node, such as `sys/health`, `sys/init`, `sys/unseal`, `sys/seal` and `sys/storage/raft/join`,
@@ -116,7 +116,8 @@ impl<H: Host> Client<H> {
         {
             call = call.unauthenticated();
         }
-        // Both can outlast the limit of one attempt, and the response to `sys/init` has the only copy of the keys.
+        // Snapshots and `sys/init` can outlast an attempt's time limit, and the response to `sys/init` has the only
+        // copy of the keys.
         if destination == Destination::Leader || (call.spec.path() == "sys/init" && !is_read) {
             call = call.expensive();
         }

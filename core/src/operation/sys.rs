@@ -2,9 +2,9 @@
 //!
 //! Each operation is one method that defines its endpoint, replay safety and request body.
 //!
-//! Requests go to any of the client's nodes, like reads and writes, unless [`Sys::at`] selects one. A node-specific
-//! operation, such as unsealing, requires that if the client has several nodes. Requests to a selected node don't fail
-//! over or follow redirects.
+//! Requests go to any of the client's nodes, like reads and writes, unless [`Sys::at`] selects one. If the client has
+//! several nodes, a node-specific operation such as unsealing requires a selected node. Requests to a selected node
+//! don't fail over or follow redirects.
 
 mod app_role;
 mod cluster;
@@ -94,7 +94,7 @@ impl<H: Host> Client<H> {
 
 impl<'a, H: Host> Sys<'a, H> {
     /// Restricts the operations to `node` (`https://host:port`). It must be one of the client's nodes, so that tokens
-    /// and unseal keys are never sent to an invalid_node host.
+    /// and unseal keys are never sent to an unknown host.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};

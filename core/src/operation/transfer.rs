@@ -238,8 +238,8 @@ impl<H: Host> Operation<'_, H> {
         match &held {
             // Another client deleted it.
             VersionState::Deleted { .. } | VersionState::Destroyed { .. } if copied.older.is_empty() => Ok(()),
-            // Behind a load balancer, a lagging standby may report nothing. Deleting a missing version is harmless, but
-            // the older version numbers may belong to a recreated secret.
+            // Behind a load balancer, a lagging standby may report the version as missing. Deleting it anyway is
+            // harmless, but not with older versions, whose numbers may belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
                 let mut versions = copied.older.clone();
                 if self.session(|session| session.rules.is_active(Rule::MoveNamesItsVersion)) {

@@ -33,12 +33,12 @@ const GRACE: Duration = Duration::from_secs(1);
 /// A secret that is being watched. [`Client::watch`] creates one.
 #[derive(Debug)]
 pub struct Watch {
-    /// The client that created the watch. The tenant check and the poll numbers are valid only for that client.
+    /// The client that created the watch. The tenant check and the polls' sequence numbers apply only to that client.
     client: Weak<SharedSession>,
     uri: TenantUri,
     key: Arc<str>,
     interval: Duration,
-    /// The number of the first poll that this watcher hasn't seen, or `None` for a new watcher.
+    /// The sequence number of the first poll that this watcher hasn't seen, or `None` for a new watcher.
     awaits: Option<u64>,
     /// The version last reported, or `None` if there is none yet or the secret doesn't exist.
     reported: Option<Version>,
@@ -64,7 +64,7 @@ impl Watch {
         self
     }
 
-    /// Returns the polled version if it hasn't been reported yet.
+    /// Returns the polled version if it hasn't been reported yet, and records it as reported.
     fn new_version(&mut self, newest: Newest) -> Option<Version> {
         let is_reported = match (&newest, &self.reported) {
             (Some(new), Some(old)) => (new.version(), new.created_time()) == (old.version(), old.created_time()),
@@ -99,8 +99,8 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// Those of the URI and the tenant guard; [`Code::VersionNotAllowed`] if the URI pins a version, which never
-    /// changes; [`Code::FragmentNotAllowed`], because versions belong to the whole secret.
+    /// Those of an invalid URI or a mount that the tenant may not use; [`Code::VersionNotAllowed`] if the URI pins a
+    /// version, which never changes; [`Code::FragmentNotAllowed`], because versions belong to the whole secret.
     pub fn watch(&self, uri: impl AsRef<str>) -> Result<Watch> {
         let uri = self.admit_without_fragment(uri.as_ref())?;
         if uri.uri().version().is_some() {

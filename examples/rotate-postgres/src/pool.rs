@@ -39,7 +39,7 @@ struct Shared {
 pub struct Counts {
     /// The number of connections that succeeded and ran their statement.
     pub made: u64,
-    /// The number of connections that were refused or whose statement failed.
+    /// The number of failures: refused connections, failed statements, and failed reads of the secret.
     pub refused: u64,
     /// The reason for the first failure.
     pub first_refusal: Option<String>,

@@ -36,8 +36,8 @@ pub struct Postgres {
 }
 
 impl Postgres {
-    /// Creates a database cluster and starts it. PostgreSQL refuses to run as root, so for root it runs as `postgres`
-    /// or `nobody`.
+    /// Creates a database cluster and starts it. PostgreSQL refuses to run as root, so if the current user is root, the
+    /// server runs as `postgres` or `nobody`.
     ///
     /// # Errors
     /// Fails if PostgreSQL is not installed or doesn't start.

@@ -193,7 +193,7 @@ async fn failed_step_is_undone_and_secret_is_unchanged() {
     fixture.execute("GRANT app_owner TO app_b").await;
     assert_eq!((fixture.rotate().await.unwrap().new_version, fixture.user().await.as_str()), (4, "app_b"));
 
-    // The administrator can't connect at all.
+    // The administrator can't log in.
     let mut nowhere = fixture.postgres.admin().clone();
     nowhere.password("wrong");
     let nowhere = TwoRoles::new(nowhere);

@@ -4,7 +4,7 @@
 const MAX_LENGTH: usize = 64;
 const MAX_KEYS: usize = 1000;
 
-/// Returns the key most similar to `name`.
+/// Returns the key most similar to `name`, or `None` if there are no keys to compare or `name` is too long.
 pub(super) fn nearest<'a>(name: &str, keys: impl Iterator<Item = &'a String>) -> Option<&'a str> {
     let is_short = |text: &str| text.len() <= MAX_LENGTH;
     let keys = keys.map(String::as_str).take(MAX_KEYS).filter(|key| is_short(key) && is_short(name));

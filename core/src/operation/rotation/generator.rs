@@ -14,7 +14,8 @@ const LETTERS_AND_DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrst
 /// The maximum length of a generated value.
 const MAX_LENGTH: usize = 4096;
 
-/// Values need 80 bits of entropy to stay unguessable, because the rotation record reveals a 16-bit mark.
+/// The minimum number of possible values. The rotation record reveals a 16-bit hash of the value, so it needs 80 bits
+/// of entropy to stay unguessable.
 const MIN_VALUES: f64 = (1_u128 << 80) as f64;
 
 /// Generates random strings for rotations.
@@ -87,7 +88,6 @@ impl Generator {
         Ok(())
     }
 
-    /// Generates a value.
     pub(super) fn generate<H: Host>(&self, host: &H) -> Result<SecretValue> {
         self.check()?;
         let size = u32::try_from(self.alphabet.len()).map_err(|_| Self::invalid("its alphabet is too large"))?;

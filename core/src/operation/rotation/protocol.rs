@@ -7,7 +7,7 @@
 //!
 //! Each step uses check-and-set, and the next step depends only on the server's state ([`super::record`]). So a
 //! rotation creates exactly one version even if it is interrupted or races with another: the process that resumes it
-//! finds either that the base is still the newest version, or that the next version exists.
+//! finds either that the base (the newest version at the start) is still the newest, or that the next version exists.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -87,7 +87,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     }
 
     pub async fn run(&self) -> Result<Rotated> {
-        // The last intent if its write is in doubt, with the metadata version that it was based on and the error.
+        // The last intent whose write had an unknown outcome, the metadata version it was based on, and the error.
         let mut tried: Option<(Intent, u64, Error)> = None;
         // The metadata from before the first write that may have recorded this rotation.
         let mut before: Option<SeenMetadata> = None;
@@ -107,14 +107,14 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
             };
             let record = self.record_in(&found)?;
             let intent = match tried.take() {
-                // The write in doubt succeeded.
+                // The write whose outcome was unknown did succeed.
                 Some((intent, ..)) if record.as_ref() == Some(&intent.record) => {
                     match self.complete(found, intent).await? {
                         Some(rotated) => return Ok(rotated),
                         None => continue,
                     }
                 }
-                // The metadata is unchanged. The response may have come from a proxy, so a retry would fail too.
+                // The metadata is unchanged. Don't retry: a proxy may have caused the error, and would do so again.
                 Some((_, version, error)) if version == found.version => return Err(error),
                 _ => match self.decide(record, is_first)? {
                     Next::Finished(record) => return Ok(rotated(&record)),
@@ -178,8 +178,8 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         Error::new(code).about(self.at.key()).because(reason)
     }
 
-    /// Reads the metadata from the leader. Its version doesn't change on data writes, so it can't reveal that a lagging
-    /// node has an old data version.
+    /// Reads the metadata from the leader, or with a plain read if the token may not do that. The leader is needed
+    /// because data writes don't change the metadata version, so check-and-set wouldn't catch a stale data version.
     pub async fn metadata(&self) -> Result<SeenMetadata> {
         let metadata = match self.operation.metadata(self.at, ReadOptions::new().strong()).await {
             // A leader read of a missing secret needs a capability that only the default policy grants.
@@ -208,8 +208,9 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         found.custom.get(KEY).map(|text| Record::read(text, &self.at.key())).transpose()
     }
 
-    /// Prepares the new value and the record with this call's lease. A generated value gets a mark in the record, so
-    /// that a later call can recognise it. A caller-supplied value doesn't, because a mark could help to guess it.
+    /// Prepares the new value and the record with this call's lease. `left` is the record of an unfinished rotation to
+    /// take over. A generated value gets a mark in the record, so that a later call can recognise it. A caller-supplied
+    /// value doesn't, because a mark could help to guess it.
     async fn prepare_intent(&self, found: &SeenMetadata, left: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
         let (mut held, mut run) = self.operation.read_version(self.at, None, ReadOptions::new()).await?;
@@ -313,7 +314,8 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
         }
     }
 
-    /// Rotates without a record, because the token may not write one or the server doesn't version metadata.
+    /// Rotates without a record, because the token may not write one or the server doesn't version metadata. Fails with
+    /// `denied` if the rotation needs a record, because it is being resumed or changes an external system.
     async fn unrecorded(&self, denied: Error) -> Result<Rotated> {
         let Self { operation, uri, rotation, .. } = self;
         if self.outside.is_some() || rotation.resumes {

@@ -73,7 +73,7 @@ pub(super) struct Rotator<'a> {
     pub op: &'a str,
     /// Whether the call resumes a rotation, possibly one that another process started.
     pub resumes: bool,
-    /// Whether the call has yet to request the lease. If so, an existing lease is from the same owner's earlier call.
+    /// Whether the call has yet to request the lease. If so, a lease on this rotation is left from an earlier call.
     pub is_first: bool,
     /// The random ID that identifies this call as a lease holder.
     pub by: &'a str,
@@ -129,7 +129,7 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
         // This call ran the rotation but couldn't record its outcome.
         record if now.as_secs() < record.until && record.by == rotator.by => Ok(Next::TakeOver(record)),
         record if now.as_secs() < record.until => busy(&record),
-        // The external system may already use its value, and only the stage has that value.
+        // The external system may already use the expired rotation's value, which exists only in its stage.
         record if record.applied && !(is_same_key && rotator.applies) => {
             let reason = format!(
                 "rotation {} stopped midway, and may have changed something outside OpenBao; resume it the way it was \
@@ -139,12 +139,12 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
             refused(Code::RotationInProgress, reason)
         }
         record if record.applied => Ok(Next::TakeOver(record)),
-        // Any generated value can finish it. A caller-supplied value can't be substituted, because its caller would be
-        // told that it was written.
+        // Any generated value can finish the expired rotation. A caller-supplied value can't be replaced by another,
+        // because its caller would be told that the supplied value was written.
         record if is_same_key && !rotator.applies && !rotator.has_value && !record.marks.is_empty() => {
             Ok(Next::TakeOver(record))
         }
-        // It has either changed nothing or already written its version.
+        // The expired rotation has either changed nothing or already written its version, so it can be ignored.
         _ => Ok(Next::Begin),
     }
 }

@@ -86,8 +86,8 @@ impl Rotation {
         Self { given: None, generator, ..self }
     }
 
-    /// Rotates a whole secret, which `make` builds from the previous secret (`None` if it is unreadable) and a
-    /// generated value. `make` must be deterministic.
+    /// Rotates a whole secret, which `make` builds from the previous secret (`None` if it is missing, deleted or
+    /// destroyed) and a generated value. `make` must be deterministic.
     ///
     /// ```
     /// # let client = baokit_core_testing::server();

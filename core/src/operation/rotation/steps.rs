@@ -27,9 +27,9 @@ pub(super) enum Outcome {
 enum Writer {
     ThisRotation,
     Another(Error),
-    /// It can't be determined, possibly ever.
+    /// The writer can't be identified, and retrying is unlikely to help.
     Unknown(Error),
-    /// It can't be determined right now, or another process has taken over the rotation.
+    /// The writer can't be identified right now, or another process has taken over the rotation.
     Unclear(Error),
 }
 
@@ -49,7 +49,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 Ok(None) => {
                     return Outcome::Abandoned(self.error(Code::CasConflict, "it stopped before it changed anything"));
                 }
-                // Nothing was changed, and nothing will be.
+                // A new rotation has changed nothing yet, and a retry would fail too.
                 Err(error) if is_new && is_final_refusal(&error) && error.code() != Code::RotationInProgress => {
                     return Outcome::Abandoned(error);
                 }
@@ -115,7 +115,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             Writer::Another(error) => (error, false),
             Writer::Unknown(error) => (error, true),
         };
-        // The staged value may have been applied.
+        // Without a staged value, nothing was applied. With one, the external change may have to be undone.
         let Some(staged) = staged else { return Outcome::Abandoned(error) };
         let base = match record.base {
             0 => VersionState::Nothing,

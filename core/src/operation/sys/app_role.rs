@@ -193,7 +193,7 @@ impl<H: Host> AppRole<'_, H> {
         self.sys.run(self.new_secret_id(name, ServerResponse::data)?).await
     }
 
-    /// Never retried, because an orphaned secret ID may never expire.
+    /// Builds the call that creates a secret ID. It is never retried, because an orphaned secret ID may never expire.
     fn new_secret_id<T>(&self, role: &str, read: Parser<T>) -> Result<Call<T>> {
         Call::post(&(self.path(role)? + "/secret-id"), Replay::Unsafe, json!({}), read)
     }

@@ -216,7 +216,7 @@ impl<H: Host> Sys<'_, H> {
         self.post_unseal(json!({ "reset": true })).await
     }
 
-    /// Safe to retry, because the server ignores a duplicate share.
+    /// Sends an unseal request. It is safe to retry, because the server ignores a duplicate share.
     async fn post_unseal(self, body: Value) -> Result<SealStatus> {
         let call = Call::post("sys/unseal", Replay::Harmless, body, ServerResponse::document)?;
         self.at_one_node()?.run(call.without_namespace().unauthenticated()).await

@@ -171,7 +171,7 @@ impl<'a, H: Host> Sys<'a, H> {
         leader.run(Call::delete(&format!("{path}/init"))?.without_namespace()).await
     }
 
-    /// Returns the node and path for rekey requests. It must be the leader: a standby would track separate progress.
+    /// Returns the node and path for rekey requests. The node is the leader, because a standby tracks its own progress.
     async fn rekey_target(self) -> Result<RekeyTarget<'a, H>> {
         let leader = self.at_leader().await?;
         let is_recovery = leader.seal_status().await?.recovery_seal;
@@ -185,7 +185,7 @@ struct RekeyTarget<'a, H> {
 }
 
 impl<H: Host> RekeyTarget<'_, H> {
-    /// Never retried, because the server rejects a duplicate share or a second start.
+    /// Sends a rekey step. It is never retried, because the server rejects a duplicate share or a second start.
     async fn post(&self, endpoint: &str, body: Value) -> Result<RekeyResponse> {
         let call = Call::post(&format!("{}/{endpoint}", self.path), Replay::Unsafe, body, ServerResponse::data)?;
         self.leader.run(call.without_namespace()).await

@@ -393,7 +393,7 @@ impl Join {
         Self { leader_api_addr: url.into(), leader_ca_cert: None, non_voter: false, retry: false }
     }
 
-    /// Sets the PEM-encoded CA certificate that verifies that node. The system's CAs are used by default.
+    /// Sets the PEM-encoded CA certificate for verifying the node to join through. The default is the system's CAs.
     pub fn ca_pem(mut self, pem: impl Into<String>) -> Self {
         self.leader_ca_cert = Some(pem.into());
         self

@@ -119,8 +119,8 @@ impl<H: Host> Sys<'_, H> {
     /// ```
     ///
     /// # Errors
-    /// As [`Sys::wrapping_lookup`]: another party may have unwrapped it. [`Code::Indeterminate`] if the response was
-    /// lost, and the wrapped data with it.
+    /// As [`Sys::wrapping_lookup`]; a spent token may mean that another party unwrapped it. [`Code::Indeterminate`] if
+    /// the response was lost, in which case the wrapped data is lost too.
     pub async fn unwrap(self, token: impl Into<SecretValue>) -> Result<SecretValue> {
         self.run(wrapping::unwrap(&token.into())?).await
     }

@@ -53,7 +53,8 @@ pub struct SnapshotInfo {
 }
 
 impl SnapshotVerifier {
-    /// Creates a verifier. Write the snapshot to it, then call [`finish`](Self::finish), which reports all defects.
+    /// Creates a verifier. Write the snapshot to it, then call [`finish`](Self::finish). Writes never fail: only
+    /// `finish` reports a defect.
     #[must_use]
     pub fn new() -> Self {
         Self { gzip: GzDecoder::new(Archive::default()), is_gzip_invalid: false }
@@ -99,7 +100,7 @@ impl SnapshotVerifier {
     fn feed(&mut self, input: &[u8]) {
         if !self.is_gzip_invalid {
             let written = self.update(input);
-            // The decoder buffers its output, which `starts_like_snapshot` needs even after an error.
+            // Flush even after an error: the decoder buffers output that `starts_like_snapshot` needs.
             self.is_gzip_invalid = written.and(self.gzip.flush()).is_err();
         }
     }

@@ -43,7 +43,7 @@ class ThreadsTest {
     fun `blocking after call does not stall other callers`() = withServer("dev server") { url ->
         runBlocking {
             val client = root(url)
-            // More callers than any thread pool has threads, all blocking at once.
+            // More callers than a default thread pool has threads, all blocking at the same time.
             val barrier = CyclicBarrier(100)
             val programs = List(barrier.parties) {
                 GlobalScope.async(Dispatchers.Unconfined) {

@@ -58,7 +58,7 @@ impl Parser {
         matches!(self.state, State::Trailer { left: 0 })
     }
 
-    /// Parses the next piece of the archive. Stops at the first error, its own or that of `emit`.
+    /// Parses the next piece of the archive. Stops at the first parse error, or the first error that `emit` returns.
     pub fn feed(
         &mut self,
         mut input: &[u8],
@@ -125,7 +125,7 @@ fn take<'a>(input: &mut &'a [u8], limit: u64) -> &'a [u8] {
     taken
 }
 
-/// Returns the number of bytes that fill the last block of a file.
+/// Returns the number of padding bytes that follow a file of `size` bytes.
 fn padding(size: u64) -> u64 {
     size.wrapping_neg() % BLOCK as u64
 }
@@ -138,7 +138,7 @@ fn octal(field: &[u8]) -> Option<u64> {
     u64::from_str_radix(str::from_utf8(until_nul(field)).ok()?.trim(), 8).ok()
 }
 
-/// Returns the value of the record `size`. Each record is `LENGTH KEY=VALUE` and a newline.
+/// Returns the value of the PAX record `size`, if there is one. Each record is `LENGTH KEY=VALUE` and a newline.
 fn pax_size(records: &[u8]) -> Result<Option<u64>, &'static str> {
     let records = String::from_utf8_lossy(records);
     let size = records.lines().find_map(|record| record.split_once(' ')?.1.strip_prefix("size="));

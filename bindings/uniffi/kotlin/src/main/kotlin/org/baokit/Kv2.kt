@@ -11,8 +11,8 @@ public typealias MetadataChange = org.baokit.ffi.MetadataChange
 /** The KVv2 engine at one mount. */
 public class Kv2 internal constructor(private val native: NativeKv2) {
     /**
-     * Reads the given [version] of a secret, by default the latest. Fails with `STALE_READ` if the latest version is older than
-     * [minVersion].
+     * Reads the given [version] of a secret, by default the latest. Fails with `STALE_READ` if the latest version is
+     * older than [minVersion].
      */
     public suspend fun read(
         path: String,

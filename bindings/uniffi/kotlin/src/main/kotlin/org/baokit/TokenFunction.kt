@@ -11,21 +11,21 @@ internal fun tokenSource(function: suspend () -> String): TokenSource =
             try {
                 settingText(function())
             } catch (error: Throwable) {
-                // Catch errors too: UniFFI would leave the call without a result.
+                // Catch `Error` as well as `Exception`: otherwise UniFFI would never complete the call.
                 throw TokenException.Failed(TokenFailures.register(error))
             }
     }
 
 /**
- * The latest exceptions of token functions. Only a string passes through the native library, and several calls can share one
- * failure, so each exception gets a number by which the calls look it up.
+ * The most recent exceptions thrown by token functions. Only a string passes through the native library, and several
+ * calls can share one failure, so each exception gets a number that the calls use to look it up.
  */
 internal object TokenFailures {
     private const val CAPACITY = 32
     private val exceptions = LinkedHashMap<String, Throwable>()
     private var count = 0L
 
-    /** Stores [exception] and returns the reason to report. It omits the exception's message, which could quote the token. */
+    /** Stores [exception] and returns the reason to report, without the message, which could quote the token. */
     @Synchronized
     fun register(exception: Throwable): String {
         val reason = "${exception.javaClass.name} (failure ${++count})"

@@ -20,8 +20,8 @@ private val threads: CoroutineDispatcher = Dispatchers.IO.limitedParallelism(Int
  * specific type.
  *
  * The result arrives on the native library's only thread, which all calls share. A caller with a dispatcher leaves that
- * thread immediately. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers don't: they would resume on it,
- * and a blocking call would then deadlock. They resume on [threads] instead.
+ * thread immediately. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers would keep running on it,
+ * where a blocking call deadlocks, so they resume on [threads] instead.
  */
 internal suspend fun <T, F> uniffiRustCallAsync(
     rustFuture: Long,
@@ -31,7 +31,8 @@ internal suspend fun <T, F> uniffiRustCallAsync(
     liftFunc: (F) -> T,
     errorHandler: BaokitException.ErrorHandler,
 ): T {
-    // UniFFI's overload has three type parameters. We free the future, because an already cancelled coroutine never calls it.
+    // Three type arguments select UniFFI's overload. Free the future in `finally` instead of in that overload, which
+    // never runs if the coroutine is already cancelled.
     suspend fun call() =
         uniffiRustCallAsync<T, F, BaokitException>(rustFuture, pollFunc, completeFunc, {}, liftFunc, errorHandler)
     val caller = Throwable()
