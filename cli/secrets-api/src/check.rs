@@ -65,7 +65,7 @@ async fn probe(settings: ServerSettings) -> Vec<String> {
         note(&error);
     }
     match TcpListener::bind(settings.bind).await {
-        // The service itself may be running.
+        // Ignore `AddrInUse`, since a running instance of the service may hold the port.
         Err(error) if error.kind() != ErrorKind::AddrInUse => note(&format!("BIND {}: {error}", settings.bind)),
         _ => {}
     }

@@ -14,7 +14,8 @@ use crate::shutdown::Shutdown;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 
-/// Assigns a request ID unless the caller sent one, and adds it to the response and the log.
+/// Adds a request ID to the request, the response and the log. The caller's `X-Request-ID` is used if it has 1 to 128
+/// bytes; otherwise a random ID is generated.
 pub async fn request_id(mut request: Request, next: Next) -> Response {
     let named = request.headers().get(&REQUEST_ID).filter(|name| !name.is_empty() && name.len() <= 128).cloned();
     let name = named.unwrap_or_else(random_id);

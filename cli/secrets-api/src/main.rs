@@ -206,8 +206,8 @@ async fn connect(cache: Option<CacheConfig>) -> Result<(Client, Option<DevServer
     Ok((client.build()?, Some(server)))
 }
 
-/// Returns the startup banner: the address, the mode, and the guide's example calls verbatim. As written, curl sends
-/// the `+` unencoded and drops everything from the `#` on.
+/// Returns the startup banner: the address, the mode, and the guide's example calls verbatim. In the first GET example,
+/// curl sends the `+` unencoded and drops everything from the `#` on.
 fn banner(scheme: &str, address: SocketAddr, mode: &str) -> String {
     let api = format!("{scheme}://{address}/api/secrets");
     format!(

@@ -35,7 +35,8 @@ impl Audit {
     }
 }
 
-/// Reloads all files on each signal. If a file is invalid, its previous version stays in use.
+/// Reloads all files on each signal, then verifies the rules again. If a file is invalid, its previous version stays in
+/// use.
 ///
 /// The client's CA files aren't handled here, because the client checks them before each new connection.
 pub fn on_sighup(mut signals: Signal, tls: Option<Tls>, audit: Audit, enforcer: Enforcer) {

@@ -25,7 +25,8 @@ pub struct Shutdown {
     limit: Duration,
 }
 
-/// Listens for SIGINT and SIGTERM. Shutdown starts `delay` after the first signal.
+/// Listens for SIGINT and SIGTERM. Shutdown starts `delay` after the first signal, and in-flight requests then have
+/// `limit` to finish. A second signal exits the process with status 130.
 pub fn signal(delay: Duration, limit: Duration, audit: AuditQueue) -> std::io::Result<Shutdown> {
     let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
     let (sender, stage) = watch::channel(Stage::Serving);

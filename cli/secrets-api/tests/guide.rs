@@ -256,7 +256,8 @@ async fn cerbos_decides_by_subject_purpose_uri_and_owner() {
         (&nobody, Purpose::Execute, Some("team-billing"), false),
     ];
     let names: Vec<_> = (0..cases.len()).map(|number| format!("openbao+kv2://secret/app/{number}")).collect();
-    // Different secrets share a batch. For one secret with different owners, Cerbos would apply the first owner to all.
+    // The first round names different secrets, which are batched. The second gives one secret different owners, so its
+    // requests are sent individually: in a batch, Cerbos would apply the first owner to all of them.
     for is_one_secret in [false, true] {
         let questions = cases.iter().zip(&names).map(|((caller, purpose, owner, _), name)| Question {
             tenant_id: "dev",

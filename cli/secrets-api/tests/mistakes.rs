@@ -9,7 +9,7 @@ use serde_json::json;
 use support::issuer::Issuer;
 use support::{Service, TempDir};
 
-/// Rules meant to let `billing` read `secret/app/api`, each paired with its incorrect field.
+/// Faulty rules meant to let `billing` read `secret/app/api`, each paired with the name of the field that is wrong.
 const USELESS: [(&str, &str); 13] = [
     ("client", "client: '*', prefix: openbao+kv2://secret/app/, purposes: [execute]"),
     ("client", "client: 'billing, web', prefix: openbao+kv2://secret/app/, purposes: [execute]"),

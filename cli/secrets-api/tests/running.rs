@@ -489,7 +489,7 @@ fn log_shows_expected_and_actual_audience_and_scope() {
 fn service_is_live_but_not_ready_when_server_is_down() {
     // An address that no longer has a listener.
     let url = HttpServer::serve(axum::Router::new()).url();
-    // An agent adds its own token.
+    // The second configuration needs no token, because an agent adds its own.
     for environment in [&[("OPENBAO_URL", url.as_str()), ("OPENBAO_TOKEN", CANARY)][..], &[("VAULT_AGENT_ADDR", &url)]]
     {
         let service = Service::start(environment);

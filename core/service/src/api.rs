@@ -8,7 +8,7 @@
 //! | header | accepted from |
 //! |---|---|
 //! | `X-Correlation-Id` or else `X-Request-Id`; `traceparent` | any caller |
-//! | `X-Workflow-Run-Id`, `X-Node-Id`, `X-System-Id` | the proxies in `TRUSTED_PROXY_CIDRS`, which must set or remove them |
+//! | `X-Workflow-Run-Id`, `X-Node-Id`, `X-System-Id` | `TRUSTED_PROXY_CIDRS` proxies, which must set or remove them |
 
 mod answer;
 mod body;

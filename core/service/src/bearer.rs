@@ -1,6 +1,7 @@
 //! Authenticates requests with access tokens (RFC 9068), DPoP proofs (RFC 9449) and client certificates (RFC 8705).
 //!
-//! See `docs/access.md` in the repository for what a token and a proof must contain. Audience, scopes and
+//! See `docs/access.md` in the repository for what a token and a proof must contain. Audience, scopes and replay are
+//! checked later, by [`policy`](crate::policy).
 
 pub mod certificate;
 
@@ -154,10 +155,11 @@ impl Bearer {
     ///
     /// # Errors
     /// - [`Code::TokenMissing`]: the request has no token, and `SECRETS_API_REQUIRE_AUTH` is on.
-    /// - [`Code::TokenInvalid`]: the token is malformed, not signed by the issuer, not an access token, not valid yet, not
-    ///   bound as `INBOUND_AUTH_MODE` requires, or sent as `DPoP` although it is not bound to a key.
+    /// - [`Code::TokenInvalid`]: the token is malformed, not signed by the issuer, not an access token, not valid yet,
+    ///   not bound as `INBOUND_AUTH_MODE` requires, or sent as `DPoP` although it is not bound to a key.
     /// - [`Code::TokenExpired`]: the token has expired.
-    /// - [`Code::ProofInvalid`]: the token is bound to a key, and the proof is missing or wrong (RFC 9449, section 4.3).
+    /// - [`Code::ProofInvalid`]: the token is bound to a key, and the proof is missing or invalid (RFC 9449, section
+    ///   4.3).
     /// - [`Code::SenderKeyMismatch`]: the token is bound to a different key or client certificate.
     /// - [`Code::KeysUnreachable`]: the issuer's keys can't be fetched. The error includes a retry delay.
     pub async fn authenticate<H: Host>(&self, host: &H, presented: &Presented<'_>) -> Result<Authenticated> {
@@ -393,7 +395,8 @@ fn certificate_of(claims: &Claims, presented: Option<&SenderKey>) -> Result<Opti
     }
 }
 
-/// Formats a key ID or issuer for an error, if it is short and has only unreserved characters or those in `more`.
+/// Formats a key ID or issuer as ` (text)` for an error. Returns an empty string if it is too long, or has characters
+/// that are neither URL-unreserved nor in `more`.
 fn displayable(text: &str, more: &[u8]) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) || more.contains(&byte);
     if (1..=MAX_SHOWN).contains(&text.len()) && text.bytes().all(plain) { format!(" ({text})") } else { String::new() }

@@ -97,6 +97,8 @@ pub struct Permit {
 
 impl<H: Host> Enforcer<H> {
     /// Creates an enforcer for the secrets of `client`. `host` sends the requests to the issuer and the PDP.
+    ///
+    /// This calls [`Client::hide_names`], so the client's notices no longer name secrets.
     pub fn new(client: Arc<Client<H>>, host: H, settings: Settings) -> Self {
         Self::with_store(client, host, settings, MemoryStore::new())
     }
@@ -111,8 +113,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Self::with_key(client, host, settings, store, key)
     }
 
-    /// Like [`with_store`](Self::with_store), but fails if the system has no randomness source, or if single-use tokens
-    /// could be replayed against another process.
+    /// Like [`with_store`](Self::with_store), but fails if the system has no randomness source. Outside development, it
+    /// also fails if tokens are single-use and `store` isn't shared, since another process would accept them again.
     ///
     /// # Errors
     /// [`baokit_core::Code::LocalIo`]; [`baokit_core::Code::MissingSetting`] for `SECRETS_STORE`.
@@ -389,7 +391,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         progress.identified(&caller);
         policy::check_audience(&self.settings, &caller)?;
         policy::check_scope(&self.settings, &caller, purpose)?;
-        // This rejection is audited too, which detects when the sink has recovered.
+        // This rejection is audited too, and recording it reveals whether the sink has recovered.
         if self.settings.audit_required && self.audit.is_failing() {
             return Err(Error::new(Code::AuditFailed));
         }

@@ -133,7 +133,7 @@ impl EngineOperation {
         body.iter().all(|(name, value)| is_known(name) && value.is_string()) && self.fields.iter().all(is_present)
     }
 
-    /// Extracts the caller's response from OpenBao's.
+    /// Builds the response for the caller by taking the `answer` fields from OpenBao's response.
     fn extract_response(&self, mut document: SecretValue) -> SecretValue {
         let document = document.expose_mut();
         let mut data = document.get_mut("data").map(Value::take).unwrap_or_default();

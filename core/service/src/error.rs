@@ -217,7 +217,7 @@ impl Error {
         self
     }
 
-    /// Sets how long to wait before retrying.
+    /// Sets how long to wait before retrying. Has no effect on an error from the OpenBao client.
     #[must_use]
     pub fn with_retry_after(mut self, time: Duration) -> Self {
         if let Inner::Own { retry_after, .. } = &mut *self.inner {

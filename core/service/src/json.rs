@@ -1,4 +1,4 @@
-//! Helpers for JSON objects that omit unknown values.
+//! A helper for building JSON objects with optional members.
 
 use serde_json::Value;
 

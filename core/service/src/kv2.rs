@@ -25,7 +25,7 @@ use crate::providers::{Changed, Found, VersionEntry, VersionList};
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
-/// The stamping errors after which the secret is written anyway.
+/// Errors from stamping that don't prevent the secret from being written.
 const IGNORED_STAMP_ERRORS: [CoreCode; 3] = [CoreCode::CasConflict, CoreCode::PermissionDenied, CoreCode::NotSupported];
 
 const CREATED_BY: &str = "created_by";

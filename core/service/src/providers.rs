@@ -1,7 +1,7 @@
 //! Providers other than OpenBao, such as `azure`, `db`, `yaml` and files. A host registers each as a [`Strategy`]. The
 //! enforcer applies the same checks to them.
 //!
-//! Callers see the errors of a strategy, so they must contain neither a value nor a credential.
+//! A strategy's errors are shown to callers, so they must not contain secret values or credentials.
 
 mod allowed_files;
 
@@ -131,7 +131,7 @@ impl Listed {
 ///
 /// `reference` is the canonical URI without the version. `version` is the requested version in the provider's own
 /// syntax, which the strategy must validate; only reads have one. Only reads, writes and rotations can have a `#key`.
-/// A `reference` of `yaml://` may end in `?version=N`.
+/// As an exception, a `yaml://` reference may end in `?version=N`.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -183,7 +183,7 @@ pub trait Strategy: Shared {
         unsupported()
     }
 
-    /// Deletes the newest version, so that it can be undeleted.
+    /// Soft-deletes the latest version.
     fn delete<'a>(&'a self, _reference: &'a str) -> BoxFuture<'a, Result<()>> {
         unsupported()
     }

@@ -35,8 +35,8 @@ pub enum Resource {
 }
 
 impl Resource {
-    /// Returns the whole secret if the URI names only part of it but `operation` lists versions or reads metadata.
-    /// Those belong to the whole secret, so access to all of it must be authorised.
+    /// Returns the whole secret if the URI names only part of it but `operation` lists versions or reads metadata, and
+    /// `None` otherwise. Versions and metadata describe the whole secret, so access to all of it must be authorised.
     pub(crate) fn widened_for(&self, operation: &Operation) -> Option<Self> {
         if !matches!(operation, Operation::Versions | Operation::Metadata) {
             return None;

@@ -61,7 +61,7 @@ pub struct Settings {
     pub inbound: InboundAuth,
     /// The header in which a proxy forwards the client's certificate, in lower case.
     pub certificate_header: Option<String>,
-    /// The proxies from which this header is accepted.
+    /// The proxies that are trusted to forward client certificates and the workflow run, node and system IDs.
     pub trusted_proxies: Vec<Network>,
     /// The service's external URL, which DPoP proofs must match.
     pub public_url: Option<Endpoint>,
@@ -82,7 +82,7 @@ pub struct Settings {
     pub negative_ttl: Duration,
     /// How long a used access token is blocked from reuse. Zero allows reuse.
     pub anti_replay_ttl: Duration,
-    /// Only one in this many uses of stored permits is audited.
+    /// The audit sampling rate for reads that use a stored permit: one event in this many is recorded.
     pub sample_cache_hits: u32,
     /// Whether requests are rejected while an audit sink is failing.
     pub audit_required: bool,
@@ -102,7 +102,7 @@ pub struct Settings {
 pub struct PdpSettings {
     /// The PDP's base URL.
     pub url: Endpoint,
-    /// The credential.
+    /// The credential that the service presents to the PDP, if any.
     pub credential: Option<PdpCredential>,
     /// The scope to request in the client credentials grant.
     pub token_scope: Option<String>,

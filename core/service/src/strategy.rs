@@ -13,7 +13,7 @@ pub(crate) async fn carry_out(strategy: &dyn Strategy, resource: &Resource, oper
     let (reference, version) = resource.reference();
     let is_read = matches!(operation, Operation::Read | Operation::ReadAtLeast { .. });
     if version.is_some() && !is_read {
-        // Only reads pass the version to the strategy. Anything else would act on the latest version instead.
+        // Only reads pass the version to the strategy. Other operations would silently act on the latest version.
         return Err(CoreError::new(CoreCode::VersionNotAllowed).about(resource.as_str().to_owned()).into());
     }
     let takes_fragment = is_read || matches!(operation, Operation::Write(_) | Operation::Rotate(_));

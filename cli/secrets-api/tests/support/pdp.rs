@@ -83,7 +83,7 @@ impl State {
 pub struct ExternalPdp {
     child: Child,
     port: u16,
-    /// The path of the PDP's URL.
+    /// The base path to append to the PDP's address.
     path: &'static str,
 }
 

@@ -31,7 +31,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         let now = || self.enforcer.now();
         for (name, uri, operation) in operations {
             if !results.is_empty() {
-                // Only an authenticated caller may see a list of results.
+                // If the first URI was invalid, the caller hasn't been authenticated yet and must not see any results.
                 self.enforcer.authenticate(who, operation.purpose()).await?;
             }
             if stopped {

@@ -178,7 +178,7 @@ fn string_fields(fields: &[&str]) -> Value {
     json!({"type": "object", "required": required, "properties": properties, "additionalProperties": false})
 }
 
-/// Builds the schema of an audit event. Unknown fields are omitted from events.
+/// Builds the schema of an audit event. Most fields are optional, since events omit those without a value.
 fn event() -> Value {
     let (text, version) = (json!({"type": "string"}), json!({"type": "integer", "minimum": 1}));
     let replaced = json!({"type": "object", "required": ["old", "new"], "properties": {

@@ -38,7 +38,7 @@ pub(crate) enum Guarded {
     Change(&'static str, Purpose),
     /// An operation on a non-KV engine.
     Engine(&'static EngineOperation),
-    /// Several changes.
+    /// Several mutations in one request.
     Bulk,
     Copy,
     Move,

@@ -41,6 +41,7 @@ named_enum! {
 
 impl Kind {
     /// Returns the event type for a successful operation with `purpose`. Destroying a whole secret uses
+    /// [`Kind::Destroyed`] instead.
     #[must_use]
     pub const fn of(purpose: Purpose) -> Self {
         match purpose {
@@ -85,7 +86,7 @@ pub enum KvVersion {
     },
 }
 
-/// An audit event. It serialises to a JSON object with the same field names, omitting unknown values.
+/// An audit event. It serialises to a JSON object with the same field names, omitting fields that are `None`.
 ///
 /// It never contains a secret value, a token or a URI. Before an event reaches a sink, its strings are truncated to
 /// [`MAX_TEXT`] bytes, and control characters and line breaks are replaced.

@@ -65,7 +65,7 @@ impl Recent {
         format!("{}-{sequence}", self.origin)
     }
 
-    /// Parses the sequence number from an event ID. Returns `None` if the ID is from another process.
+    /// Parses the sequence number from an event ID. Returns `None` if this process didn't issue the ID.
     fn number(&self, id: &str) -> Option<u64> {
         let number = id.strip_prefix(self.origin.as_str())?.strip_prefix('-')?.parse().ok()?;
         (number <= self.last()).then_some(number)

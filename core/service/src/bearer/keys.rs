@@ -50,7 +50,7 @@ pub(super) struct KeySet {
     keys: Arc<[KeyEntry]>,
     /// The sequence number of the fetch.
     generation: u64,
-    /// The start time of this fetch, or of a later one that failed.
+    /// The time from which the keys' age is measured: the start of their fetch. Failed refreshes move it forward.
     pub fetched: Duration,
     /// The upper bound for `fetched`, which limits how long failed fetches can extend the keys' lifetime.
     latest: Duration,
@@ -89,7 +89,8 @@ pub(super) struct Keys {
 }
 
 impl Keys {
-    /// `outage` is how long keys stay valid, from the start of their fetch, while refreshes fail.
+    /// Creates an empty cache. `outage` is how long keys stay valid, from the start of their fetch, while refreshes
+    /// fail.
     pub fn new(source: Source, outage: Duration) -> Self {
         Self { source, outage, waiting: Arc::default(), state: Mutex::default() }
     }

@@ -58,7 +58,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         all.insert(uri.uri().whole().as_str().to_owned(), (at, attributes.clone()));
     }
 
-    /// Returns the maximum age of a secret served from the cache.
+    /// Returns the maximum age of a secret served from the cache. Returns `None` unless `access` is a read, there is
+    /// only one client, and it has a cache.
     fn max_cache_age(&self, access: &Access) -> Option<Duration> {
         // With several clusters, `ready` doesn't report which one is down.
         let client = self.client_of(&access.resource).filter(|_| self.clients.len() == 1)?;

@@ -33,10 +33,10 @@ pub(super) const KV2: &str = "KVv2";
 pub(super) struct Mounts(Mutex<BTreeSet<(Provider, String, String)>>);
 
 impl Mounts {
-    /// Checks that `mount` uses `engine`.
+    /// Checks that `mount` uses `engine`. A successful check is cached for the lifetime of the enforcer.
     ///
-    /// The check passes if the token may not look up the mount: then either it has no access below the mount either,
-    /// or the request fails later on KVv1.
+    /// The check also passes if the token may not look up the mount. Such a token usually has no access below the mount
+    /// either; if it does, a request to a KVv1 mount fails later.
     pub async fn verify<H: Host>(&self, client: &Client<H>, mount: &str, engine: &str) -> Result<()> {
         let seen = (client.settings().provider(), mount.to_owned(), engine.to_owned());
         if self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&seen) {
@@ -157,7 +157,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         }
     }
 
-    /// Applies the client's operation timeout to a call to a host-registered provider.
+    /// Applies the client's operation timeout to a call to a host-registered provider. A timeout fails with `late`.
     async fn with_deadline<T>(&self, late: CoreCode, work: impl Future<Output = Result<T>>) -> Result<T> {
         let late = || Err(CoreError::new(late).because("the provider did not respond in time").into());
         within(&self.host, self.deadline(), work).await.unwrap_or_else(late)

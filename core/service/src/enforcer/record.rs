@@ -56,7 +56,7 @@ impl Completion {
         Self { code: Some(error.code()), ..Self::default() }
     }
 
-    /// Converts `result`. `named` holds the versions that the request targeted.
+    /// Builds the completion for `result`. `named` holds the versions that the request targeted.
     pub fn of(result: &Result<Outcome>, named: Option<KvVersion>) -> Self {
         match result {
             Ok(outcome) => {

@@ -19,7 +19,7 @@ const MAX_LEASES: usize = 20_000;
 #[derive(Clone, Debug)]
 pub(crate) struct ParentToken {
     accessor: String,
-    /// On the host's monotonic clock. `None` if OpenBao's `lease_duration` needs no correction.
+    /// The token's monotonic expiry time, or `None` if OpenBao's `lease_duration` needs no correction.
     expires_at: Option<Duration>,
 }
 
@@ -67,12 +67,15 @@ impl Leases {
         self.limit(response, now, |parent| match parent {
             Some(parent) if parent.accessor != token.accessor => Some(parent),
             Some(_) => Some(token),
-            // Another process created it. Its token is presumably of the same kind, but may expire at any moment.
+            // Another process created the lease. Assume that its token is like ours: if ours expires, that one could
+            // expire at any moment, so the parent is unknown.
             None => token.expires_at.is_none().then_some(token),
         });
     }
 
-    /// `find_parent` receives the recorded parent and returns the current one, or `None` if it is unknown.
+    /// Caps `lease_duration` in `response` at the parent's remaining lifetime, and records the lease. `find_parent`
+    /// maps the recorded parent to the current one. If it returns `None`, the lease is reported as non-renewable, with
+    /// a duration of 0.
     fn limit(
         &self,
         response: &mut SecretValue,

@@ -59,7 +59,7 @@ pub(crate) async fn finish_move<H: Host>(
 /// Copies the stamp from `from` to `to`. An unowned secret stays unowned.
 async fn copy_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUri) -> baokit_core::Result<()> {
     let source = match client.metadata(from.as_str()).await {
-        // The PDP can't see the owner in this case either.
+        // If the source's metadata is unreadable, the PDP never saw its owner either, so skip the stamp.
         Err(error) if error.code() == CoreCode::PermissionDenied => return Ok(()),
         source => source?,
     };

@@ -42,7 +42,7 @@ pub async fn check_proof<S: Store>(
     if store.insert_if_absent(&key, &quota_key(caller), until, now).await? {
         Ok(())
     } else {
-        // The in-memory store can't distinguish these two cases.
+        // The in-memory store rejects all proofs issued before startup, so this may not be a real replay.
         Err(Error::new(Code::ProofReplayed).because("it was used before, or issued before this process started"))
     }
 }

@@ -59,8 +59,8 @@ pub enum Taken {
 /// A store of grants, denials, and used proofs and tokens.
 ///
 /// Times are `Duration`s since the Unix epoch. Every method must fail with
-/// [`Code::StoreUnreachable`](crate::Code::StoreUnreachable) if its outcome is not known. There are no `Send` bounds: the
-/// compiler infers them from the store.
+/// [`Code::StoreUnreachable`](crate::Code::StoreUnreachable) if its outcome is unknown. The returned futures have no
+/// `Send` bound; the compiler infers it from the concrete store type.
 pub trait Store {
     /// Called when an enforcer starts using the store. Returns whether entries from earlier processes persist. If they
     /// don't, the store must reject proofs issued before `now`, since they may have been used.
@@ -87,8 +87,8 @@ pub trait Store {
         async move { self.insert_if_absent(key, by, now.wall.saturating_add(time), now).await }
     }
 
-    /// Replaces the decision under this key. Returns false, and changes nothing, if there is an unexpired grant with
-    /// another sender key.
+    /// Stores the decision under `key`, replacing any previous one. Returns `false`, and changes nothing, if there is
+    /// an unexpired grant for a different sender key.
     fn put(&self, key: &Key, new: Remembered, now: Now) -> impl Future<Output = Result<bool>>;
 
     /// Consumes one use of a grant bound to `sender`. Concurrent calls must never consume more uses than remain.

@@ -114,8 +114,8 @@ impl ForeignUri {
     }
 }
 
-/// Splits the URI of a registered provider into scheme, mount and path, and the rest. Excludes `yaml`, which uses the
-/// built-in syntax, and `file`, because a file URI would bypass the allowlist of pointers.
+/// Splits the URI of a registered provider into its scheme, its mount and path, and the rest. Returns `None` for any
+/// other scheme, for `yaml`, which uses the built-in syntax, and for `file`, which would bypass the file allowlist.
 fn split<'a>(text: &'a str, providers: &[String]) -> Result<Option<(String, &'a str, &'a str)>> {
     let Some((scheme, rest)) = text.split_once("://") else { return Ok(None) };
     let scheme = scheme.to_ascii_lowercase();
@@ -147,7 +147,8 @@ fn one_version<'a>(query: Option<&'a str>, parameter: Option<&'a str>) -> Result
     }
 }
 
-/// Rejects escapes, which would give a secret two names in a provider that decodes them.
+/// Returns `true` if `text` is non-empty visible ASCII without `#`, `?` or `%`. Escapes would give a secret two names
+/// in a provider that decodes them.
 fn is_plain(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'#' | b'?' | b'%'))
 }

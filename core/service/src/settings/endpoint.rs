@@ -5,7 +5,7 @@ use std::fmt;
 use baokit_core::config::{Origin, Scheme};
 use baokit_core::{Code, Error, Result};
 
-/// An HTTPS or loopback HTTP URL, without user info, query or fragment.
+/// An HTTP(S) URL without user info or a fragment. [`Endpoint::parse`] also rejects queries and non-loopback HTTP.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }

@@ -10,9 +10,10 @@ use super::Settings;
 
 /// Variables of other software that resemble a setting.
 const UNRELATED: [&str; 3] = ["BAO_UI", "VAULT_UI", "OPENBAO_UI"];
-/// The maximum length of a name in which two edits make a different name rather than a typo.
+/// Settings up to this length match typos of only one edit, since two edits would likely give an unrelated name.
 const SHORT_NAME: usize = 7;
-/// The same limit for one edit in the first word: `PHP_URL` is not a typo of `PDP_URL`, nor `KIND` of `BIND`.
+/// If a setting's first word is at most this long, a typo must have the same letters in that word. So `PHP_URL` is not
+/// a typo of `PDP_URL`. The same applies to all short names, so `KIND` is not a typo of `BIND`.
 const SHORT_WORD: usize = 3;
 
 /// Returns a warning for each variable that is not a setting, but is one or two edits from one. `host_settings` are the

@@ -22,8 +22,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.current_rules().iter().flat_map(|rule| self.describe(rule, rule.suspicious_path())).collect()
     }
 
-    /// Like [`rule_warnings`](Self::rule_warnings), but also looks up doubtful prefixes in OpenBao: only the server knows
-    /// whether a prefix without a final slash is a secret, or whether a mount has a folder named `data`.
+    /// Like [`rule_warnings`](Self::rule_warnings), but also looks up ambiguous prefixes in OpenBao: only the server
+    /// knows whether a prefix without a final slash is a secret, or whether a mount has a folder named `data`.
     pub async fn verify_rules(&self) -> Vec<String> {
         let rules = self.current_rules();
         let prefixes = join_all(rules.iter().map(|rule| self.verify_prefix(rule))).await;
@@ -73,7 +73,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 }
 
 impl Rule {
-    /// Checks for a path that is written as in an OpenBao policy.
+    /// Returns a warning if the prefix uses OpenBao policy syntax: a leading `data/` or `metadata/`, or a `+` wildcard.
     fn suspicious_path(&self) -> Option<&'static str> {
         let path = match &self.prefix {
             Resource::Secret(uri) if uri.provider() != Provider::Yaml => uri.path_wire(),
@@ -93,7 +93,8 @@ impl Rule {
     }
 }
 
-/// Checks a subject, client, role or issuer for patterns that don't work in an exact comparison.
+/// Returns a warning if a subject, client, role or issuer looks like a pattern, a list or a variable, or has
+/// surrounding whitespace. Names are compared exactly.
 fn name_mistake(name: &str) -> Option<&'static str> {
     let is_distinguished_name = name.split(',').all(|part| part.contains('='));
     if name.contains('*') {

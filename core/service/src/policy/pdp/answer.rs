@@ -31,7 +31,8 @@ const MAX_NAME: usize = 256;
 /// ```json
 /// {"decision": true, "context": {"ttl_seconds": 60, "max_uses": 3}}
 /// {"decision": true, "context": {"obligations": {"ttl_seconds": 60, "max_uses": 3}}}
-/// {"decision": true, "context": {"obligations": [{"id": "ttl_seconds", "value": 60}, {"type": "grant", "max_uses": 3}]}}
+/// {"decision": true, "context": {"obligations": [{"id": "ttl_seconds", "value": 60},
+///                                                {"type": "grant", "max_uses": 3}]}}
 /// {"decision": true, "context": {"obligations": [{"id": "1", "type": "custom", "properties": {"ttl_seconds": 60}}]}}
 /// ```
 ///
@@ -45,9 +46,9 @@ pub struct Decision {
     pub ttl: Option<Duration>,
     /// How many times the permit can be used, if the PDP sets a limit.
     pub max_uses: Option<u32>,
-    /// The decision ID: `context.decision_id`, or else `context.id`, up to 256 bytes.
+    /// The decision ID: `context.decision_id`, or else `context.id`. Values longer than 256 bytes are ignored.
     pub decision_id: Option<String>,
-    /// The policy version: `context.policy_version`, up to 256 bytes.
+    /// The policy version: `context.policy_version`. Values longer than 256 bytes are ignored.
     pub policy_version: Option<String>,
 }
 

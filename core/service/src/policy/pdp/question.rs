@@ -23,7 +23,8 @@ use crate::purpose::Purpose;
 ///   "subject": {"type": "user", "id": "svc-billing", "properties": {"department": "billing"}},
 ///   "action": {"name": "execute"},
 ///   "resource": {
-///     "type": "secret", "id": "openbao+kv2://secret/app/api", "properties": {"key": "token", "version": 3, "owner": "team-a", …}
+///     "type": "secret", "id": "openbao+kv2://secret/app/api",
+///     "properties": {"key": "token", "version": 3, "owner": "team-a", …}
 ///   },
 ///   "context": {
 ///     "tenant_id": "dev",
@@ -35,7 +36,7 @@ use crate::purpose::Purpose;
 /// }
 /// ```
 ///
-/// Unknown values are omitted, never null. The secret's attributes appear both in `context` and in the resource's
+/// Missing values are omitted, never null. The secret's attributes appear both in `context` and in the resource's
 /// `properties` (section 5.2.1), since Cerbos does not expose `context` to its conditions.
 ///
 /// `resource.id` identifies the whole secret, so that a denial covers all its keys and versions. With
@@ -48,8 +49,8 @@ pub struct Question<'a> {
     pub caller: &'a Caller,
     /// The purpose: `action.name`.
     pub purpose: Purpose,
-    /// The canonical URI, with the `#key` and the `?version=N` of the request. For lists and searches it is a prefix that ends
-    /// in `/`, and for events `tenant:ID`.
+    /// The canonical URI, including any `#key` and `?version=N`. For lists and searches, it is a prefix that ends in
+    /// `/`. For audit events, it is `tenant:ID`.
     pub resource: &'a str,
     /// The attributes of the secret: `context.resource_attributes` and `resource.properties`.
     pub attributes: ResourceAttributes,
@@ -83,7 +84,7 @@ pub(crate) fn parts(uri: &str) -> (&str, Option<&str>, Option<&str>) {
     uri.split_once('#').map_or((uri, None, version), |(whole, key)| (whole, Some(key), version))
 }
 
-/// Encodes an AuthZEN evaluation, omitting unknown values.
+/// Encodes an AuthZEN evaluation, omitting missing values. If `has_opaque_id` is set, the resource ID is hashed.
 fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
     let Question { tenant_id, caller, purpose, resource, attributes } = question;
     let ResourceAttributes { owner, created_by, created_at } = attributes;

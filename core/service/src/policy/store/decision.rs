@@ -24,7 +24,7 @@ pub(super) fn take(stored: Option<&Remembered>, sender: Option<&Key>, wall: Dura
     }
 }
 
-/// Returns `true` if `new` may replace the stored decision.
+/// Returns `true` unless the stored decision is an unexpired grant for a different sender key than `new`.
 pub(super) fn may_replace(stored: Option<&Remembered>, new: &Remembered, wall: Duration) -> bool {
     unexpired(stored, wall).is_none_or(|stored| stored.uses.is_none() || stored.sender == new.sender)
 }

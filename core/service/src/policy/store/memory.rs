@@ -111,6 +111,7 @@ impl<T> Table<T> {
 
 impl Uses {
     /// Evicts entries that have expired on both clocks. If the wall clock was set back, an entry stays until it has
+    /// expired on that clock too.
     fn sweep(&mut self, now: Now) {
         while let Some((end, key)) = self.table.ends.first().copied().filter(|(end, _)| *end <= now.monotonic) {
             self.table.ends.remove(&(end, key));
@@ -187,7 +188,7 @@ impl Default for MemoryStore {
 impl Store for MemoryStore {
     fn begin(&self, now: Now) -> bool {
         let forgotten = &mut self.tables().proofs.forgotten;
-        // A store that is already in use knows which proofs it has seen.
+        // Set the cutoff only once: a store that is already in use knows which proofs it has seen since.
         if forgotten.is_zero() {
             // A proof expires `LEEWAY` after its `iat`, which is in whole seconds. Accept proofs from this second on.
             let second = Duration::from_secs(now.wall.as_secs());

@@ -194,7 +194,8 @@ impl<H: Host> OpenBaoStore<H> {
         (mount, path.get(mount.len().saturating_sub(self.mount.wire().len())..).unwrap_or_default())
     }
 
-    /// Looks for a longer mount path after `mount` wasn't found, since a URI doesn't show where its mount ends.
+    /// Looks for a longer mount path after `mount` wasn't found, since a URI doesn't show where its mount ends. Caches
+    /// it in `found`. Returns `true` if a mount other than `mount` is now known, so the request should be retried.
     async fn finds_other_mount(&self, mount: &str) -> bool {
         if self.locate("").0 != mount {
             return true;

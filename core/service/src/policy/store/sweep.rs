@@ -12,12 +12,12 @@ use base16ct::lower;
 
 use crate::policy::Key;
 
-/// The number of windows after which no process uses a window, even with clock skew.
+/// How far a window must be behind the current one before no process uses it, even with clock skew.
 const EXPIRED_AFTER_WINDOWS: u64 = 3;
 const DELETES_PER_WRITE: usize = 2;
 /// The number of names fetched when the deletion queue is empty.
 const PAGE_SIZE: usize = 64;
-/// The number of windows listed, oldest first.
+/// The maximum number of windows listed, oldest first.
 const MAX_WINDOWS: usize = 16;
 /// The maximum delay that a sweep adds to a request.
 const TIMEOUT: Duration = Duration::from_secs(1);
