@@ -2,75 +2,75 @@
 
 /** The options that all languages share. */
 export interface SharedOptions {
-  /** `hashicorp+kv2` for a client of Vault. Default: `openbao+kv2`. */
+  /** `hashicorp+kv2` for Vault. Default: `openbao+kv2`. */
   provider?: string | null;
-  /** The address of a node or load balancer: `https://host:port`, with a path if a reverse proxy serves OpenBao below one, or `unix:///path`. */
+  /** The address of a node or load balancer: `https://host:port`, with a path prefix behind a reverse proxy, or `unix:///path`. */
   url?: string | null;
-  /** The addresses of all nodes of one cluster, 64 at most, instead of `url`. */
+  /** The addresses of up to 64 nodes of one cluster, instead of `url`. */
   urls?: readonly string[] | null;
-  /** The token. If an AppRole is set too, the AppRole is used.
+  /** The token. An AppRole takes precedence.
    * A function replaces every other login. It is called when a token is first needed, and again when a server doesn't know the token.
    * It may take until the call's deadline, and an exception from it is the `cause` of the call's error. The client neither renews nor revokes its token. */
   token?: string | (() => string | Promise<string>) | null;
-  /** AppRole: the role id. */
+  /** The AppRole role ID. */
   roleId?: string | null;
-  /** AppRole: the secret id. */
+  /** The AppRole secret ID. */
   secretId?: string | null;
-  /** How to log in: `approle` (also without a secret id), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent that adds its own token. Default: inferred from the other settings. */
+  /** `approle` (secret ID optional), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent that adds its own token. Default: inferred from the other settings. */
   authMethod?: "approle" | "cert" | "jwt" | "kubernetes" | "token" | "userpass" | "none" | null;
-  /** The role of `cert`, `jwt` and `kubernetes`; with `wrappedSecretId`, the role that it must have been issued for. */
+  /** The role for `cert`, `jwt` and `kubernetes`, or the role that `wrappedSecretId` must belong to. */
   authRole?: string | null;
-  /** Where the auth method is mounted, with or without `auth/`. Default: the method's name. */
+  /** The auth method's mount path, with or without `auth/`. Default: the method's name. */
   authMount?: string | null;
-  /** The namespace of the login. Default: the client's namespace. */
+  /** The namespace to log in to. Default: the client's namespace. */
   authNamespace?: string | null;
-  /** A file with the JWT of `jwt` and `kubernetes`; without a method, a file with a token that an agent keeps fresh. Default: for `kubernetes` the pod's service account. Only in Node, Deno and Bun. */
+  /** The JWT file for `jwt` and `kubernetes`; without a method, a token file that an agent keeps up to date. Default: for `kubernetes`, the pod's service account. Only in Node, Deno and Bun. */
   tokenFile?: string | null;
-  /** The JWT of `jwt`. It needs `authRole`. */
+  /** The JWT for `jwt`. Requires `authRole`. */
   idToken?: string | null;
-  /** The user's name for `userpass`. */
+  /** The username for `userpass`. */
   username?: string | null;
-  /** The user's password. */
+  /** The password for `userpass`. */
   password?: string | null;
-  /** AppRole: the wrapping token of the secret id, together with `roleId`. */
+  /** The token that wraps an AppRole secret ID. Requires `roleId`. */
   wrappedSecretId?: string | null;
-  /** Whether the credential is sent with every request, so that the server stores no token. Default: false. */
+  /** Sends the credential with every request, so the server stores no token. Default: false. */
   inline?: boolean | null;
-  /** Whether closing the client revokes the token of its login. A token that was passed in stays valid. Default: false. It applies to `close`, `using` and `await using`. */
+  /** Revokes the login's token when the client is closed. A token that you supply stays valid. Default: false. It applies to `close`, `using` and `await using`. */
   revokeOnClose?: boolean | null;
-  /** The namespace: ASCII names, separated by slashes. Default: the root namespace. */
+  /** The namespace: ASCII names separated by slashes. Default: the root namespace. */
   namespace?: string | null;
-  /** The name in the nodes' certificates. Default: the host of the URL. Only in Node: other runtimes refuse it for `https` addresses. */
+  /** The name to expect in the nodes' certificates. Default: the URL's host. Only in Node: other runtimes refuse it for `https` addresses. */
   tlsServerName?: string | null;
-  /** An HTTP proxy on the way to the nodes: `http://host:port` or `http://user:password@host:port`. Refused in JavaScript: `fetch` uses the runtime's proxy settings. */
+  /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. Refused in JavaScript: `fetch` uses the runtime's proxy settings. */
   proxy?: string | null;
   /** The private CA as PEM text, instead of `caPath`. Only in Node: other runtimes refuse it for `https` addresses. */
   caPem?: string | null;
-  /** The private CA: a file or folder. Default: the system's CAs. Only in Node: other runtimes refuse it for `https` addresses. */
+  /** The private CA: a file or directory. Default: the system's CAs. Only in Node: other runtimes refuse it for `https` addresses. */
   caPath?: string | null;
-  /** The client certificate. It may contain the key too, before or after the certificate. Only in Node: other runtimes refuse it for `https` addresses. */
+  /** The client certificate, optionally with its key before or after it. Only in Node: other runtimes refuse it for `https` addresses. */
   clientCertificatePem?: string | null;
-  /** The key of the client certificate. Default: the key in the certificate's file or text. Only in Node: other runtimes refuse it for `https` addresses. */
+  /** The client certificate's key. Default: the key in the certificate's PEM. Only in Node: other runtimes refuse it for `https` addresses. */
   clientKeyPem?: string | null;
-  /** Whether certificates are verified. Default: true. Only in Node: other runtimes refuse it for `https` addresses. */
+  /** Verifies the nodes' certificates. Default: true. Only in Node: other runtimes refuse it for `https` addresses. */
   verifyTls?: boolean | null;
-  /** The deadline of a whole operation, with login, retries and waiting. In seconds. Default: 30s. */
+  /** The deadline for a whole operation, including login, retries and queueing. In seconds. Default: 30s. */
   timeout?: number | null;
-  /** How many idle connections are kept for each node. JavaScript ignores it. Default: the value of `maxConcurrent`. */
+  /** The number of idle connections kept per node. Ignored in JavaScript. Default: the value of `maxConcurrent`. */
   poolSize?: number | null;
-  /** How long before its expiry a token from a login is renewed; at most a third of its lease. A token that was passed in is renewed in the middle of its lease, and never with 0. In seconds. Default: 600s. */
+  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. In seconds. Default: 600s. */
   renewalThreshold?: number | null;
-  /** How many operations run concurrently. Others wait, within their deadline. Default: 50. */
+  /** The maximum number of concurrent operations. Others queue until their deadline. Default: 50. */
   maxConcurrent?: number | null;
-  /** The tenant that errors name, 1 to 128 bytes. Default: dev. */
+  /** The tenant ID shown in errors, 1 to 128 bytes. Default: dev. */
   tenantId?: string | null;
-  /** The mounts that URIs may name. A mount may have several segments, such as `team/kv`; `*`, `sys`, `auth`, `identity` and `cubbyhole` are refused. Default: none, so all URIs are refused. */
+  /** The mounts that URIs may use, including nested ones such as `team/kv`. `*`, `sys`, `auth`, `identity` and `cubbyhole` are rejected. Default: none, so all URIs are rejected. */
   allowedMounts?: readonly string[] | null;
-  /** Whether URIs with double slashes or surrounding white space are accepted. Default: false. */
+  /** Accepts URIs with double slashes or surrounding whitespace. Default: false. */
   acceptLegacy?: boolean | null;
   /** How long a secret is cached: 1 s to a day. A cached read may miss changes by other clients. In seconds. Default: no cache. */
   cacheTtl?: number | null;
-  /** How much longer a cached secret is served while the cluster can't be reached, is sealed or has no leader: up to a day. In seconds. Default: 0. */
+  /** How long past its TTL a secret is served while the cluster is unreachable, sealed or without a leader: up to a day. In seconds. Default: 0. */
   cacheStaleIfError?: number | null;
 }
 
@@ -79,53 +79,53 @@ type Variable = string | number | boolean;
 
 /** The variables that a client reads. `OPENBAO_…` takes precedence over the same name with `BAO_…` or `VAULT_…`. */
 export interface Variables {
-  /** The address of a node or load balancer: `https://host:port`, with a path if a reverse proxy serves OpenBao below one, or `unix:///path`. A variable may list all nodes of one cluster, separated by commas. `OPENBAO_AGENT_ADDR` is the address of an agent or proxy that adds its own token; it takes precedence over all addresses except `OPENBAO_URL`. */
+  /** The address of a node or load balancer: `https://host:port`, with a path prefix behind a reverse proxy, or `unix:///path`. A variable may list a cluster's nodes, comma-separated. `OPENBAO_AGENT_ADDR` is an agent or proxy that adds its own token; it overrides all addresses except `OPENBAO_URL`. */
   OPENBAO_URL?: Variable;
-  /** The token. If an AppRole is set too, the AppRole is used. */
+  /** The token. An AppRole takes precedence. */
   OPENBAO_TOKEN?: Variable;
-  /** AppRole: the role id. */
+  /** The AppRole role ID. */
   OPENBAO_ROLE_ID?: Variable;
-  /** AppRole: the secret id. */
+  /** The AppRole secret ID. */
   OPENBAO_SECRET_ID?: Variable;
-  /** How to log in: `approle` (also without a secret id), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent that adds its own token. */
+  /** `approle` (secret ID optional), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent that adds its own token. */
   OPENBAO_AUTH_METHOD?: Variable;
-  /** The role of `cert`, `jwt` and `kubernetes`; with `wrapped_secret_id`, the role that it must have been issued for. */
+  /** The role for `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to. */
   OPENBAO_AUTH_ROLE?: Variable;
-  /** Where the auth method is mounted, with or without `auth/`. */
+  /** The auth method's mount path, with or without `auth/`. */
   OPENBAO_AUTH_MOUNT?: Variable;
-  /** The namespace of the login. */
+  /** The namespace to log in to. */
   OPENBAO_AUTH_NAMESPACE?: Variable;
-  /** A file with the JWT of `jwt` and `kubernetes`; without a method, a file with a token that an agent keeps fresh. `BAO_TOKEN_PATH` and `VAULT_TOKEN_PATH` are the CLI's token file: `kubernetes` ignores them with a warning, and so does `jwt` if `OPENBAO_ID_TOKEN` is set. */
+  /** The JWT file for `jwt` and `kubernetes`; without a method, a token file that an agent keeps up to date. `BAO_TOKEN_PATH` and `VAULT_TOKEN_PATH` are the CLI's token file: `kubernetes` ignores them with a warning, and so does `jwt` if `OPENBAO_ID_TOKEN` is set. */
   OPENBAO_TOKEN_FILE?: Variable;
-  /** The JWT of `jwt`. It needs `auth_role`. */
+  /** The JWT for `jwt`. Requires `auth_role`. */
   OPENBAO_ID_TOKEN?: Variable;
-  /** The namespace: ASCII names, separated by slashes. */
+  /** The namespace: ASCII names separated by slashes. */
   OPENBAO_NAMESPACE?: Variable;
-  /** The name in the nodes' certificates. */
+  /** The name to expect in the nodes' certificates. */
   OPENBAO_TLS_SERVER_NAME?: Variable;
-  /** An HTTP proxy on the way to the nodes: `http://host:port` or `http://user:password@host:port`. `HTTP_PROXY` and `HTTPS_PROXY` are ignored. */
+  /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. `HTTP_PROXY` and `HTTPS_PROXY` are ignored. */
   OPENBAO_PROXY_ADDR?: Variable;
-  /** The private CA: a file or folder. `OPENBAO_CACERT_BYTES` contains PEM text. */
+  /** The private CA: a file or directory. `OPENBAO_CACERT_BYTES` contains PEM text. */
   OPENBAO_CACERT?: Variable;
-  /** The client certificate. It may contain the key too, before or after the certificate. `OPENBAO_CLIENT_CERT` names a file; `OPENBAO_CLIENT_CERT_BYTES` and the option contain PEM text. */
+  /** The client certificate, optionally with its key before or after it. `OPENBAO_CLIENT_CERT` is a path; `OPENBAO_CLIENT_CERT_BYTES` and the option are PEM text. */
   OPENBAO_CLIENT_CERT?: Variable;
-  /** The key of the client certificate. `OPENBAO_CLIENT_KEY` names a file; `OPENBAO_CLIENT_KEY_BYTES` and the option contain PEM text. */
+  /** The client certificate's key. `OPENBAO_CLIENT_KEY` is a path; `OPENBAO_CLIENT_KEY_BYTES` and the option are PEM text. */
   OPENBAO_CLIENT_KEY?: Variable;
-  /** Whether certificates are verified. `OPENBAO_SKIP_VERIFY` says the opposite, and also accepts `t` and `f`. */
+  /** Verifies the nodes' certificates. `OPENBAO_SKIP_VERIFY` is the inverse, and also accepts `t` and `f`. */
   OPENBAO_VERIFY_SSL?: Variable;
-  /** The deadline of a whole operation, with login, retries and waiting. `OPENBAO_CLIENT_TIMEOUT=0` selects the default, as in OpenBao's Go client. */
+  /** The deadline for a whole operation, including login, retries and queueing. `OPENBAO_CLIENT_TIMEOUT=0` selects the default, as in OpenBao's Go client. */
   OPENBAO_TIMEOUT?: Variable;
-  /** How many idle connections are kept for each node. JavaScript ignores it. */
+  /** The number of idle connections kept per node. Ignored in JavaScript. */
   OPENBAO_POOL_SIZE?: Variable;
-  /** How long before its expiry a token from a login is renewed; at most a third of its lease. A token that was passed in is renewed in the middle of its lease, and never with 0. */
+  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. */
   OPENBAO_TOKEN_RENEWAL_THRESHOLD?: Variable;
-  /** How many operations run concurrently. Others wait, within their deadline. Processes that read one secret may have [64 together](consistency.md#many-requests-for-one-secret). */
+  /** The maximum number of concurrent operations. Others queue until their deadline. Processes that read the same secret can have [64 in total](consistency.md#many-requests-for-one-secret). */
   OPENBAO_MAX_CONCURRENT_OPERATIONS?: Variable;
-  /** The tenant that errors name, 1 to 128 bytes. */
+  /** The tenant ID shown in errors, 1 to 128 bytes. */
   TENANT_ID?: Variable;
-  /** The mounts that URIs may name. A mount may have several segments, such as `team/kv`; `*`, `sys`, `auth`, `identity` and `cubbyhole` are refused. In the variable, commas separate them. For providers that an application adds to the Secrets API: `azure:vault`, `db:credentials`. */
+  /** The mounts that URIs may use, including nested ones such as `team/kv`. `*`, `sys`, `auth`, `identity` and `cubbyhole` are rejected. The variable is comma-separated. For custom providers of the Secrets API: `azure:vault`, `db:credentials`. */
   TENANT_ALLOWED_MOUNTS?: Variable;
-  /** Whether URIs with double slashes or surrounding white space are accepted. See [URIs](uris.md#old-uris). */
+  /** Accepts URIs with double slashes or surrounding whitespace. See [URIs](uris.md#old-uris). */
   SECRET_URI_ACCEPT_LEGACY?: Variable;
 }
 

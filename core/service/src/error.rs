@@ -91,7 +91,7 @@ codes! {
     AudienceMismatch = "SECRET_AUTHZ_FAILED", 403, "invalid_audience", "get a token for the audience of this service";
     /// The access token lacks the scope that the operation needs.
     ScopeMissing = "SECRET_AUTHZ_FAILED", 403, "insufficient_scope", "get a token with the required scope";
-    /// The policy decision point (PDP) denied the operation, or the file is not in `FILE_ALLOWED_NAMES`.
+    /// The policy decision point (PDP) or `SECRETS_POLICY` denied the operation, or the file is not in `FILE_ALLOWED_NAMES`.
     PolicyDenied = "SECRET_AUTHZ_FAILED", 403, "access_denied", "no policy allows this; ask the policy administrator for access";
     /// The API has no such path.
     RouteNotFound = "ROUTE_NOT_FOUND", 404, "not_found", "check the path: /openapi.json lists all endpoints";

@@ -128,7 +128,7 @@ class Version(NamedTuple):
     """When it was written: RFC 3339 in UTC, by the server's clock."""
 
     deletion_time: str | None
-    """When it was or will be deleted, in RFC 3339 format."""
+    """When it was or will be deleted, in RFC 3339 format; None if it is neither deleted nor scheduled for deletion."""
 
     destroyed: bool
     """Whether its data is permanently destroyed."""

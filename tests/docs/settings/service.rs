@@ -28,7 +28,7 @@ const ENFORCED: &[Row] = &[
     (
         "ENVIRONMENT",
         Words("`dev`"),
-        "Any value except `dev` and `test` requires `TENANT_SALT` and one of the three settings above, and disables `yaml://`",
+        "Any value except `dev` and `test` requires `TENANT_SALT` and at least one of the first three settings, and disables `yaml://`",
     ),
 ];
 
