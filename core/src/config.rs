@@ -92,7 +92,7 @@ pub struct Settings {
     warnings: Vec<Warning>,
 }
 
-/// The settings that have a default and don't depend on other settings.
+/// The provider, and the settings that have a default and don't depend on other settings.
 #[derive(Clone, Debug)]
 struct Values {
     provider: Provider,

@@ -279,7 +279,7 @@ impl Up<'_> {
         Ok(())
     }
 
-    /// Checks all ports before any process is started.
+    /// Checks that the ports of the stopped processes are free, before any of them is started.
     async fn ports(&self) -> Result<()> {
         let state = self.cluster.state();
         for node in &state.nodes {

@@ -77,7 +77,8 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Changes the metadata if it is at version `cas`, and confirms the outcome. Without `cas` it is never retried.
+    /// Updates the metadata if its version is `cas`, and verifies a mismatch against the leader. Without `cas`, the
+    /// request is never retried.
     pub(super) async fn change_metadata_after(
         &self,
         at: Address<'_>,

@@ -262,7 +262,7 @@ class Strategy(Protocol):
 
 @functools.lru_cache(maxsize=16)
 def _enforcer_of(_process: int, client: AsyncClient, *providers: str) -> _Enforcer:
-    """Caches one enforcer per client, because the enforcer counts the uses of each permit."""
+    """Returns the cached enforcer for this process, client and providers, so that permit uses are counted across calls."""
     return _Enforcer(client, None, providers)
 
 

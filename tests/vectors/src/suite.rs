@@ -9,7 +9,7 @@ use crate::flow::Expectation;
 use crate::judge::{Outcome, check, check_parse, check_settings, check_steps};
 use crate::play::MockCluster;
 
-/// One binding's run of all cases. Rust tests call it directly; other bindings use the control API.
+/// Runs the test cases for one binding. Rust tests call it directly; other bindings use the control API.
 ///
 /// [`Suite::start`] must be called within a tokio runtime.
 pub struct Suite {

@@ -190,7 +190,8 @@ impl Store for MemoryStore {
         let forgotten = &mut self.tables().proofs.forgotten;
         // Set the cutoff only once: a store that is already in use knows which proofs it has seen since.
         if forgotten.is_zero() {
-            // A proof expires `LEEWAY` after its `iat`, which is in whole seconds. Accept proofs from this second on.
+            // The cutoff is an expiry time, `iat + LEEWAY`. `iat` is in whole seconds, so subtract 1 ns to accept proofs
+            // issued in the current second.
             let second = Duration::from_secs(now.wall.as_secs());
             *forgotten = second.saturating_add(LEEWAY).saturating_sub(Duration::from_nanos(1));
         }
