@@ -32,7 +32,7 @@ def test_settings_accept_timedelta(baokit_server: DevServer) -> None:
         Client.from_env(baokit_server.env, pool_size=MINUTE)
 
 
-def test_calls_accept_timedelta(client: Client, baokit_server: DevServer) -> None:
+def test_duration_arguments_accept_timedelta(client: Client, baokit_server: DevServer) -> None:
     client.write(URI, {"token": "one"}, timeout=MINUTE)
     assert next(client.watch(URI, every=MINUTE)).version == 1
     assert client.sys.wrap({"a": "b"}, MINUTE).ttl == 60
@@ -127,11 +127,11 @@ def test_comparing_response_with_body_warns(client: Client) -> None:
         assert response != response.expose_bytes()
 
 
-def test_code_type_lists_every_code() -> None:
+def test_code_type_includes_all_error_codes() -> None:
     assert {*baokit.ERROR_CODES, "SECRET_AUTHZ_FAILED"} <= set(get_args(baokit.Code))
 
 
-def test_from_env_works_in_ascii_locale() -> None:
+def test_from_env_succeeds_in_ascii_locale() -> None:
     locale = {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     env = {**os.environ, **locale, "OPENBAO_URL": "http://127.0.0.1:1", "OPENBAO_TOKEN": "t"}
     command = [sys.executable, "-c", "import baokit; baokit.Client.from_env()"]

@@ -49,7 +49,7 @@ def api(baokit_server: DevServer) -> SecretsApi:
     return SecretsApi.from_env(baokit_server.env)
 
 
-def test_chunked_prefixed_and_malformed_requests_are_handled(api: SecretsApi) -> None:
+def test_chunked_and_prefixed_requests_succeed_and_invalid_ones_fail(api: SecretsApi) -> None:
     async def main() -> None:
         body = json.dumps({"uri": URI, "value": "öne"}, ensure_ascii=False).encode()
         status, headers, done = await call(api, "POST", "/api/secrets/rotate", body[:20], body[20:])
@@ -108,7 +108,7 @@ def test_service_settings_are_validated_and_applied(baokit_server: DevServer) ->
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="requires fork")
-def test_forked_child_gets_own_connections(api: SecretsApi) -> None:
+def test_api_is_ready_in_parent_and_child_after_fork(api: SecretsApi) -> None:
     assert asyncio.run(call(api, "GET", "/readyz"))[0] == 200
     child = os.fork()
     if child == 0:

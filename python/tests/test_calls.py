@@ -32,7 +32,7 @@ def test_empty_version_list_deletes_nothing(client: Client, baokit_server: DevSe
         client.read(URI)
 
 
-def test_results_are_plain_data(client: Client) -> None:
+def test_write_result_is_picklable_and_list_result_is_iterable(client: Client) -> None:
     change = client.write(f"{URI}#password", "one")
     assert (tuple(change), change.created) == ((0, 1), "secret")
     for same in (pickle.loads(pickle.dumps(change)), copy.copy(change)):

@@ -64,7 +64,7 @@ def test_credentials_are_read_and_rotated(name: str, monkeypatch: pytest.MonkeyP
     asyncio.run(main())
 
 
-def test_strategy_supports_full_secret_lifecycle(name: str) -> None:
+def test_strategy_creates_updates_wraps_and_deletes_secret(name: str) -> None:
     async def main() -> None:
         vault, folder = OpenBaoVaultStrategy(), name.removesuffix("/api")
         with pytest.raises(VaultSecretNotFoundError):
@@ -250,7 +250,7 @@ def test_callers_are_authorized_before_secret_access(
     assert "canary-value" not in caplog.text
 
 
-def test_policy_service_returns_decisions(pdp_requests: list[dict[str, Any]]) -> None:
+def test_policy_service_returns_pdp_decisions(pdp_requests: list[dict[str, Any]]) -> None:
     async def main() -> None:
         policy, alice = SecretPolicyService(), context(subject="alice", azp="cli")
         api, other = "openbao+kv2://secret/app/api#token", "openbao+kv2://secret/app/other"

@@ -60,7 +60,7 @@ def test_secret_is_rotated_read_and_listed(send: Send) -> None:
     assert send("value", uri=uri.replace("+", " "))[1]["value"] == {"token": "two"}
 
 
-def test_docs_page_describes_api(send: Send) -> None:
+def test_openapi_docs_list_value_and_rotate_routes(send: Send) -> None:
     assert "url: '/openapi.json'" in send("/docs")[1]["html"]
     assert {"/api/secrets/value", "/api/secrets/rotate"} <= send("/openapi.json")[1]["paths"].keys()
 

@@ -110,7 +110,9 @@ SERVERS = {
 
 
 @pytest.mark.parametrize("server", SERVERS)
-def test_prefork_workers_get_own_clients(server: str, baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
+def test_prefork_workers_log_in_separately_and_read_correct_values(
+    server: str, baokit_server: DevServer, role: dict[str, Any], tmp_path: Path
+) -> None:
     """Each worker has its own connections and token, so responses aren't mixed up and no token is lost."""
     (tmp_path / "application.py").write_text(APPLICATION)
     ready = r"Listening at: http://([0-9.:]+).*[^$]*(?:Booting worker.*[^$]*){2}"
@@ -127,7 +129,9 @@ def test_prefork_workers_get_own_clients(server: str, baokit_server: DevServer, 
         assert sent(baokit_server, "/v1/auth/approle/login") == 3
 
 
-def test_slow_call_yields_under_gevent(baokit_server: DevServer, role: dict[str, Any], silent: Silent, tmp_path: Path) -> None:
+def test_slow_call_does_not_block_gevent_worker(
+    baokit_server: DevServer, role: dict[str, Any], silent: Silent, tmp_path: Path
+) -> None:
     """Other requests are served meanwhile, and gunicorn's worker timeout doesn't fire."""
     (tmp_path / "application.py").write_text(APPLICATION)
     command = [*GUNICORN, "--worker-class=gevent", "--workers=1", "--timeout=3"]
@@ -199,7 +203,7 @@ print(len({{worker for _, _, worker in answers}}))
     assert (done.returncode, done.stderr) == (0, "") and int(done.stdout) in (1, 2)
 
 
-def test_client_works_across_event_loops(baokit_server: DevServer, role: dict[str, Any]) -> None:
+def test_client_is_reusable_across_event_loops(baokit_server: DevServer, role: dict[str, Any]) -> None:
     async def some() -> list[str]:
         return [it.expose()["a"] for it in await asyncio.gather(*(client.read(f"{URI}/{name}") for name in range(COUNT)))]
 

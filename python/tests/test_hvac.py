@@ -29,7 +29,7 @@ def client(any_server: str) -> hvac.Client:
     return connect(any_server)
 
 
-def test_kv2_operations_work(client: hvac.Client) -> None:
+def test_kv2_secret_is_written_patched_listed_and_deleted(client: hvac.Client) -> None:
     kv = client.secrets.kv.v2
     assert kv.create_or_update_secret("hvac/a b", {"token": "one"})["data"]["version"] >= 1
     made = kv.create_or_update_secret("hvac/a b", {"token": "two"})["data"]["version"]
@@ -47,14 +47,14 @@ def test_kv2_operations_work(client: hvac.Client) -> None:
     assert kv.delete_metadata_and_all_versions("hvac/a b").status_code == 204
 
 
-def test_kv1_operations_work(client: hvac.Client) -> None:
+def test_kv1_secret_round_trips(client: hvac.Client) -> None:
     if "old/" not in client.sys.list_mounted_secrets_engines()["data"]:
         client.sys.enable_secrets_engine("kv", path="old", options={"version": "1"})
     client.secrets.kv.v1.create_or_update_secret("app", {"token": "one"}, mount_point="old")
     assert client.secrets.kv.v1.read_secret("app", mount_point="old")["data"] == {"token": "one"}
 
 
-def test_login_policies_and_token_lookup_work(client: hvac.Client, any_server: str) -> None:
+def test_app_role_login_grants_only_role_policies(client: hvac.Client, any_server: str) -> None:
     role = app_role(any_server)
     assert "tests" in client.sys.list_policies()["data"]["policies"]
     assert "secret/" in client.sys.read_policy("tests")["data"]["rules"]
@@ -139,7 +139,7 @@ def test_requests_options_map_to_client_settings(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="requires fork")
-def test_client_works_after_fork(baokit_server: DevServer) -> None:
+def test_client_is_usable_in_forked_child(baokit_server: DevServer) -> None:
     client = connect(baokit_server.url)
     client.sys.list_policies()
     child = os.fork()

@@ -42,7 +42,7 @@ def ca(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "server.crt"
 
 
-def test_verify_replaces_system_cas(server: Server, ca: Path) -> None:
+def test_verify_path_selects_trusted_ca(server: Server, ca: Path) -> None:
     other = ca.with_name("other.crt")
     for options in (
         lambda path: {"verify": path},
@@ -65,7 +65,7 @@ def test_verify_applies_to_snapshots(server: Server, ca: Path, monkeypatch: pyte
         client.sys.take_raft_snapshot()
 
 
-def test_all_client_certificate_forms_are_accepted(server: Server, ca: Path) -> None:
+def test_client_certificate_is_accepted_as_pair_or_combined_file(server: Server, ca: Path) -> None:
     certificate, key, both = (ca.with_name(name) for name in ("other.crt", "other.key", "both.pem"))
     both.write_text(certificate.read_text() + key.read_text())
     server.tls.verify_mode = ssl.CERT_REQUIRED
@@ -112,7 +112,7 @@ def test_unsupported_tls_settings_are_rejected(server: Server, ca: Path) -> None
             read(server, session=given)
 
 
-def test_other_mounted_adapters_are_replaced(server: Server, ca: Path, recwarn: pytest.WarningsRecorder) -> None:
+def test_session_adapters_are_bypassed_and_custom_ones_warn(server: Server, ca: Path, recwarn: pytest.WarningsRecorder) -> None:
     class Custom(HTTPAdapter):
         def send(self, *arguments: object, **options: object) -> None:
             raise AssertionError

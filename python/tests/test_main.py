@@ -15,7 +15,7 @@ from baokit.testing import DevServer
 URI = "openbao+kv2://team/kv/app/api?version=3#token"
 
 
-def test_quickstart_works_without_server() -> None:
+def test_quickstart_succeeds_without_configured_server() -> None:
     done = subprocess.run([sys.executable, "-m", "baokit", "quickstart"], capture_output=True, text=True, timeout=60, check=True)
     assert "version 1 -> 2" in done.stdout
     assert done.stderr == ""
@@ -51,7 +51,7 @@ def test_resolve_sends_no_request(
     assert baokit_server.requests == []
 
 
-def test_doctor_checks_server_and_env_file(
+def test_doctor_reports_findings_for_server_and_env_file(
     baokit_server: DevServer, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     settings = tmp_path / "app.env"

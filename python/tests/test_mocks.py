@@ -42,7 +42,7 @@ def test_async_mock_replaces_client() -> None:
     fake.read.assert_awaited_once_with(URI)
 
 
-def test_autospec_checks_arguments() -> None:
+def test_autospec_rejects_unknown_argument() -> None:
     fake = mock.create_autospec(AsyncClient, instance=True)
     asyncio.run(fake.read(URI, timeout=1))
     with pytest.raises(TypeError, match="version"):
@@ -50,7 +50,7 @@ def test_autospec_checks_arguments() -> None:
 
 
 @pytest.mark.parametrize("cls", [Client, AsyncClient])
-def test_autospec_has_sys(cls: type[Client]) -> None:
+def test_autospec_includes_sys_attribute(cls: type[Client]) -> None:
     fake = mock.create_autospec(cls, instance=True)
     fake.sys.raft.configuration.return_value = "mocked"
     assert fake.sys.raft.configuration() == "mocked"
@@ -81,7 +81,7 @@ def test_methods_of_instances_and_classes_can_be_patched(cls: type[Client], baok
     assert result(client.sys.health()).sealed is False
 
 
-def test_async_methods_keep_their_signature_and_check_arguments_immediately(baokit_server: DevServer) -> None:
+def test_async_methods_keep_signature_and_check_arguments_eagerly(baokit_server: DevServer) -> None:
     client = AsyncClient.from_env(baokit_server.env)
     assert inspect.iscoroutinefunction(client.read)
     assert list(inspect.signature(client.read).parameters) == ["uri", "min_version", "timeout"]

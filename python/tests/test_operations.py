@@ -90,7 +90,7 @@ def test_copy_keeps_source_and_move_deletes_it(calls: tuple[Any, Wait], path: st
     assert wait(client.read(spare)).expose() == {"token": "one"}
 
 
-def test_kv2_engine_operations_work(calls: tuple[Any, Wait], path: str) -> None:
+def test_kv2_updates_data_versions_and_metadata_by_path(calls: tuple[Any, Wait], path: str) -> None:
     client, wait = calls
     kv2, folder = client.kv2("secret"), path.removesuffix("app")
     wait(kv2.write(path, {"user": "app", "token": {"old": "one"}}))

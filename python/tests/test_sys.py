@@ -1,4 +1,4 @@
-"""Administrative operations against the dev server, real OpenBao, and canned responses for what neither supports."""
+"""Administrative operations against the dev server, real OpenBao, or canned responses."""
 
 from __future__ import annotations
 
@@ -137,7 +137,7 @@ def operate(request: pytest.FixtureRequest) -> Operate:
     return operate
 
 
-def test_mount_policy_and_wrapping_operations_work(any_server: str, operate: Operate) -> None:
+def test_mounts_policies_and_wrapped_values_round_trip(any_server: str, operate: Operate) -> None:
     assert isinstance(operate(any_server, lambda sys: sys.health()), Health)
     assert operate(any_server, lambda sys: sys.at(any_server).seal_status()).sealed is False
     assert operate(any_server, lambda sys: sys.leader()).leader_address is not None
@@ -163,7 +163,7 @@ def test_mount_policy_and_wrapping_operations_work(any_server: str, operate: Ope
     assert caught.value.code == "WRAPPING_TOKEN_SPENT"
 
 
-def test_app_role_operations_work(any_server: str, operate: Operate) -> None:
+def test_app_role_round_trips_and_issues_usable_secret_ids(any_server: str, operate: Operate) -> None:
     operate(any_server, lambda sys: sys.enable_auth("apps", "approle"))
     assert operate(any_server, lambda sys: sys.auths())["apps/"].kind == "approle"
     operate(any_server, lambda sys: sys.app_role("apps").put_role("app", Role(["default"], token_ttl=1200)))
@@ -204,7 +204,7 @@ def test_init_returns_redacted_shares_and_root_token(canned: Server, operate: Op
     assert json.loads(canned.requests[-1][2]) == {"secret_shares": 2, "secret_threshold": 2}
 
 
-def test_key_rotation_and_rekey_work(canned: Server, operate: Operate) -> None:
+def test_rekey_sends_parameters_and_returns_redacted_shares(canned: Server, operate: Operate) -> None:
     assert operate(canned.url, lambda sys: sys.encryption_key()) == (2, "2026-01-01T00:00:00Z", 7)
     assert operate(canned.url, lambda sys: sys.rotate_encryption_key()) is None
     started = operate(canned.url, lambda sys: sys.start_rekey(3, 2))
@@ -226,7 +226,7 @@ def test_audit_devices_and_tokens_are_listed(canned: Server, operate: Operate) -
     assert (token.display_name, token.expire_time, token.period) == ("root", None, 0)
 
 
-def test_lease_and_node_operations_work(canned: Server, operate: Operate) -> None:
+def test_lease_ha_status_and_version_history_responses_are_parsed(canned: Server, operate: Operate) -> None:
     assert operate(canned.url, lambda sys: sys.renew_lease("x", 3600)) == tuple(LEASE.values())
     assert operate(canned.url, lambda sys: sys.lookup_lease("x")).ttl == 60
     assert operate(canned.url, lambda sys: sys.revoke_lease("x")) is None
@@ -234,7 +234,7 @@ def test_lease_and_node_operations_work(canned: Server, operate: Operate) -> Non
     assert operate(canned.url, lambda sys: sys.version_history())[0].previous is None
 
 
-def test_raft_operations_work(canned: Server, operate: Operate) -> None:
+def test_raft_methods_send_expected_bodies_and_parse_responses(canned: Server, operate: Operate) -> None:
     operate(canned.url, lambda sys: sys.raft.join("http://n1:8200", non_voter=True))
     assert json.loads(canned.requests[-1][2]) == {"leader_api_addr": "http://n1:8200", "non_voter": True, "retry": False}
     configuration = operate(canned.url, lambda sys: sys.raft.configuration())
@@ -268,7 +268,7 @@ def test_snapshot_round_trips_through_bytes_and_files(canned: Server, operate: O
     assert caught.value.code == "LOCAL_IO"
 
 
-def test_slow_file_does_not_block_other_calls(canned: Server) -> None:
+def test_slow_snapshot_file_read_does_not_block_other_requests(canned: Server) -> None:
     class Slow(io.BytesIO):
         """Blocks reads until another call has completed."""
 

@@ -43,7 +43,7 @@ class Model:
     [Typed(user="app"), Plain("app"), MappingProxyType({"user": "app"}), UserDict(user="app"), Model()],
     ids=lambda value: type(value).__name__,
 )
-def test_user_defined_classes_are_converted(client: Client, value: object) -> None:
+def test_dataclasses_mappings_and_models_are_written_as_objects(client: Client, value: object) -> None:
     client.write(URI, value)  # type: ignore[arg-type]
     client.patch(URI, {"nested": [value]})  # type: ignore[dict-item]
     assert client.read(URI).expose() == {"user": "app", "nested": [{"user": "app"}]}

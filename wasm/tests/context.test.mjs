@@ -52,7 +52,7 @@ test("the stack of an error includes the caller", async () => {
   }
 });
 
-test("the reason of an abort keeps its stack", async () => {
+test("an abort reason is rethrown with its original stack", async () => {
   const client = connect();
   for (const reason of [new TypeError("enough"), await failure(() => client.read(URI))]) {
     const { stack } = reason;
@@ -61,7 +61,7 @@ test("the reason of an abort keeps its stack", async () => {
   }
 });
 
-test("an exception from the token function is the cause for every call that waited", async () => {
+test("a token function's exception is the cause of each pending call's error", async () => {
   const thrown = new RangeError("the identity provider is down");
   const token = async () => Promise.reject(thrown);
   const client = connect({ token });

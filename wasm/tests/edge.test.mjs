@@ -54,7 +54,7 @@ async function assertCallsSucceed(url, token) {
   }
 }
 
-test("the guide's three calls succeed without authentication", async (t) => {
+test("rotate, value and versions succeed without authentication in dev mode", async (t) => {
   const { url, log } = await worker(t, "secrets-api.js", { ENVIRONMENT: "dev" });
   await assertCallsSucceed(url);
   // Simulates DNS rebinding.
@@ -64,7 +64,7 @@ test("the guide's three calls succeed without authentication", async (t) => {
   assert.deepEqual(events.slice(0, 2).map(({ event, subject }) => [event, subject]), [["SECRET_ROTATED", "anonymous"], ["SECRET_PERMIT", "anonymous"]]);
 });
 
-test("the guide's three calls enforce authentication, scopes and PDP decisions", async (t) => {
+test("the Worker enforces authentication, scopes and PDP decisions", async (t) => {
   const [identity, policies] = [await issuer(), await pdp()];
   t.after(identity.stop);
   t.after(policies.stop);

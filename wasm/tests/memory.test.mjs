@@ -38,7 +38,7 @@ test("secrets that are not disposed of don't grow the module's memory", async ()
   assert(memory.buffer.byteLength - before < 2 ** 20, `it grew by ${memory.buffer.byteLength - before} bytes`);
 });
 
-test("no call leaks a wasm object", async () => {
+test("client and Secrets API methods free their wasm objects", async () => {
   const api = new SecretsApi({ fetch: server.fetch, audit() {} });
   const env = { ...server.env, ENVIRONMENT: "dev" };
   await api.fetch(new Request("http://localhost/api/secrets/audit"), env);
@@ -84,7 +84,7 @@ test("a secret returns its exact value, and dispose zeroes its bytes", async (t)
   assert.deepEqual([...bytes], Array(7).fill(0));
 });
 
-test("a response that is not text has only bytes", async () => {
+test("a binary response exposes its bytes, and expose() throws WRONG_TYPE", async () => {
   const binary = new Client({ url: "http://127.0.0.1:1", token: "root", fetch: async () => new Response(new Uint8Array([255, 0])) });
   const response = await binary.send("GET", "pki/ca");
   response.exposeBytes().fill(1);
@@ -92,7 +92,7 @@ test("a response that is not text has only bytes", async () => {
   assert.throws(() => response.expose(), { code: "WRONG_TYPE" });
 });
 
-test("running out of memory is reported as such", async () => {
+test("running out of wasm memory rejects with an out-of-memory error", async () => {
   const script = `
     const client = new (require("baokit").Client)({ url: "http://127.0.0.1:1", token: "root", allowedMounts: ["secret"] });
     client.write("${URI}", { token: "x".repeat(2 ** 24) }).catch((error) => console.log(error.name, error.message));`;

@@ -73,7 +73,7 @@ test("each generated method accepts exactly the options that its type declares",
   assert.equal(warned.mock.callCount(), 0);
 });
 
-test("an unrelated option warns once, and an undefined one never", async (t) => {
+test("an unknown option warns once, unless it is null or undefined", async (t) => {
   const warned = t.mock.method(console, "warn", () => {});
   const { client } = start();
   const shared = { timeout: 30, session: "value-1", count: 1, cas: undefined, version: null };

@@ -12,7 +12,7 @@ const page = readFileSync("node_modules/baokit/README.md", "utf8");
 const programs = [...page.matchAll(/^```js\n(.*?)^```/gms)].map(([, program]) => program);
 
 for (const [number, program] of programs.entries()) {
-  test(`program ${number + 1} of the README`, async (t) => {
+  test(`README example ${number + 1} prints its documented output`, async (t) => {
     const { url, stop } = await devServer();
     t.after(stop);
     const env = { PATH: process.env.PATH, OPENBAO_URL: url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret" };
@@ -25,4 +25,4 @@ for (const [number, program] of programs.entries()) {
   });
 }
 
-test("the README has programs", () => assert.equal(programs.length, 4));
+test("the README has four JavaScript examples", () => assert.equal(programs.length, 4));

@@ -28,7 +28,7 @@ after(async () => {
 
 const code = (work) => work.then(() => assert.fail("expected an error"), (error) => error.code);
 
-test("code written for a direct client runs unchanged", async () => {
+test("URI methods succeed via the Secrets API, and kv2() reads are unsupported", async () => {
   const client = Client.viaSecretsApi(url, () => idp.token({ scope: SCOPES }));
   assert.deepEqual(await client.write(URI, { token: "one", user: "api" }), { oldVersion: 0, newVersion: 1, created: "secret" });
   assert.deepEqual(await client.rotate(`${URI}#token`, "two"), { oldVersion: 1, newVersion: 2, created: null });
@@ -55,7 +55,7 @@ test("code written for a direct client runs unchanged", async () => {
   client.close();
 });
 
-test("a token is fetched once and refetched on expiry, and a missing scope is denied", async () => {
+test("an expired token is refetched once, and a missing scope is denied", async () => {
   const tokens = [idp.token({ exp: 1 }), idp.token()];
   let calls = 0;
   const client = Client.viaSecretsApi(url, async () => tokens[Math.min(calls++, 1)]);

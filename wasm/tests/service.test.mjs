@@ -31,7 +31,7 @@ function start(settings = OPEN, given = undefined) {
   return { api, call, env, events, server };
 }
 
-test("a secret is rotated, read and listed, and each operation is recorded", async () => {
+test("rotate, read and list succeed and emit audit events", async () => {
   const { call, events, server } = start();
   const rotated = await call("/rotate", { body: { uri: URI, value: { token: "öne" } } });
   assert.deepEqual([rotated.status, rotated.old_version, rotated.new_version], [200, null, 1]);
@@ -102,7 +102,7 @@ test("DPoP proofs with weak keys are rejected", async (t) => {
   }
 });
 
-test("a replayed proof is rejected, even if each request passes a copy of the environment", async (t) => {
+test("a replayed DPoP proof is rejected across copies of the environment", async (t) => {
   const { url, stop, token } = await issuer();
   t.after(stop);
   const { api, env } = start({ SECRETS_API_REQUIRE_AUTH: "true", OIDC_ISSUER: url, SECRETS_PUBLIC_URL: "https://api.example" });
@@ -172,7 +172,7 @@ test("connection info is used for the peer address, not as the environment", asy
   }
 });
 
-test("unsafe or unsupported settings are rejected by name", async () => {
+test("errors for unsafe or unsupported settings name the setting", async () => {
   const refusal = async (settings) => {
     const error = await start(settings).call("/audit").catch((error) => error);
     assert.ok(error instanceof BaokitError);

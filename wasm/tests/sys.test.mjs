@@ -1,4 +1,4 @@
-// Tests the operator API against a real server, along with each login method that it can set up, and the cache.
+// Tests the operator API, the AppRole, userpass and JWT logins, and the cache. Most tests use a real server.
 
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
@@ -52,7 +52,7 @@ test("baokit/sys and baokit/api export the same Client", () => {
   assert.equal(ApiClient, Client);
 });
 
-test("mount names are not converted, and a wrapped object unwraps only once", async () => {
+test("mount names are not camel-cased, and a wrapping token is single-use", async () => {
   await sys.enableMount("my_team", "kv", { description: "ours", options: { version: 2 } });
   const { my_team: none, "my_team/": mount } = await sys.mounts();
   assert.deepEqual([none, mount?.kind, mount?.description, mount?.options], [undefined, "kv", "ours", { version: "2" }]);
@@ -67,7 +67,7 @@ test("mount names are not converted, and a wrapped object unwraps only once", as
   await assert.rejects(sys.init(300, 1), { code: "INVALID_VALUE" });
 });
 
-test("AppRole login works with plain and wrapped secret IDs", async () => {
+test("AppRole login accepts plain and wrapped secret IDs", async () => {
   await sys.enableAuth("approle", "approle");
   const appRole = sys.appRole("approle");
   await appRole.putRole("app", { tokenPolicies: ["app"], tokenTtl: 600 });
@@ -89,7 +89,7 @@ test("userpass login requires the correct password", async () => {
   await assert.rejects(readBy({ username: "ada" }), { code: "INVALID_SETTING", subject: "password" });
 });
 
-test("JWT login works with an option or a token file", async (t) => {
+test("JWT login accepts a token from idToken or tokenFile", async (t) => {
   const { publicKey, privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
   await sys.enableAuth("jwt", "jwt");
   await client.request("POST", "auth/jwt/config", { jwt_validation_pubkeys: [publicKey.export({ type: "spki", format: "pem" })] });

@@ -98,7 +98,7 @@ test("a client presents a renewed certificate on a new connection", async (t) =>
   assert.deepEqual(peers, ["old", "old", "old", "next"]);
 });
 
-test("with a private CA, headers arrive, and oversized, cut-off and aborted responses close their connection", async (t) => {
+test("with a private CA, an oversized, truncated or aborted response closes the socket", async (t) => {
   const { old } = certificates(t);
   const { server, env } = await serve(t, old, true);
   const client = Client.fromEnv(env, { caPem: old.cert, timeout: 5 });
@@ -121,7 +121,7 @@ test("with a private CA, headers arrive, and oversized, cut-off and aborted resp
   await Promise.all(closed);
 });
 
-test("a private CA and a proxy variable together cause a warning, unless NO_PROXY lists the nodes", (t) => {
+test("caPem with a proxy variable warns unless NO_PROXY lists the nodes", (t) => {
   const caPem = certificates(t).old.cert;
   const warned = t.mock.method(console, "warn", () => {});
   const original = process.env;

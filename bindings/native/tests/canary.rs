@@ -26,7 +26,7 @@ fn contains_canary(text: &str) -> bool {
 }
 
 #[tokio::test]
-async fn canary_never_appears_in_output() {
+async fn secrets_never_appear_in_logs_errors_or_debug_output() {
     CAPTURE.start();
     let mut outputs = Vec::new();
     let ca = TestCa::new();
@@ -135,7 +135,7 @@ async fn canary_never_appears_in_output() {
     println!("{} log lines and {} outputs without the canary", logs.len(), outputs.len());
 }
 
-/// Runs each operation against a server with `behaviour`, and returns the formatted results.
+/// Runs the common operations against a server with `behaviour`, and returns the formatted results.
 async fn collect_outputs(behaviour: Behaviour, tls: bool, ca: &TestCa) -> Vec<String> {
     let mut outputs = Vec::new();
     let server = MockServer::serve(behaviour, tls.then(|| ca.server("127.0.0.1", None))).await;

@@ -163,7 +163,7 @@ async fn scheme_mismatch_error_suggests_correct_scheme() {
 }
 
 #[test]
-fn missing_runtime_fails_immediately() {
+fn request_without_tokio_runtime_fails_immediately() {
     let file = std::env::temp_dir().join(format!("baokit-token-{}", std::process::id()));
     std::fs::write(&file, "hvs.example").unwrap();
     let builder = builder("http://127.0.0.1:1");
@@ -186,7 +186,7 @@ fn client_is_pointer_sized() {
 }
 
 #[tokio::test]
-async fn each_request_logs_one_event_for_any_outcome() {
+async fn completed_or_cancelled_request_logs_one_event() {
     CAPTURE.start();
     let lines = |server: &MockServer| -> Vec<String> {
         let lines = CAPTURE.lines().into_iter();

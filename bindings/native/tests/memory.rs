@@ -23,7 +23,7 @@ fn resident_kib() -> u64 {
 }
 
 #[tokio::test]
-async fn thousands_of_calls_leave_memory_flat() {
+async fn repeated_and_cancelled_reads_do_not_leak_memory() {
     let server = DevServer::start().await.unwrap();
     let client = Client::builder().url(server.url()).token("root").allowed_mounts(["secret"]).build().unwrap();
     client.write("openbao+kv2://secret/app/api", json!({"token": "x".repeat(1000)})).await.unwrap();

@@ -94,7 +94,7 @@ fn settings_that_prevent_startup_are_errors() {
 }
 
 #[test]
-fn one_error_does_not_hide_another() {
+fn multiple_invalid_settings_are_all_reported() {
     let lines =
         "BIND=8000\nVAULT_POOL_SIZE=ten\nOPENBAO_CACERT=DIR/no.crt\nSECRETS_STORE=x\nSECRETS_POLICY=DIR/no.yaml";
     let report = Folder::new("all").examine(lines);
@@ -102,7 +102,7 @@ fn one_error_does_not_hide_another() {
 }
 
 #[test]
-fn unresolved_references_cause_no_errors() {
+fn unexpanded_variable_references_are_skipped() {
     let folder = Folder::new("elsewhere");
     for lines in [
         "BIND=${BIND}\nSECRETS_POLICY=${POLICY}\nOPENBAO_CACERT=${CA}",

@@ -231,7 +231,7 @@ async fn named_stores_serve_their_own_files() {
 }
 
 #[tokio::test]
-async fn size_encoding_and_version_are_validated() {
+async fn oversized_file_invalid_utf8_version_and_delete_are_rejected() {
     let folder = Folder::new("limits");
     let files = folder.strategy("a");
     folder.write("a", "x".repeat(1024 * 1024));

@@ -62,7 +62,7 @@ impl Write for Writer {
 }
 
 #[test]
-fn event_is_one_line_and_one_write() {
+fn event_is_written_as_one_line_in_one_write() {
     let writer = Writer::default();
     let audit = audit().with_sink(JsonLines::new(writer.clone()));
     audit.record(rotated(&audit));
@@ -79,7 +79,7 @@ fn event_is_one_line_and_one_write() {
 }
 
 #[test]
-fn torn_line_is_counted_and_does_not_corrupt_next() {
+fn partial_write_is_counted_and_does_not_corrupt_next_line() {
     let writer = Writer::default();
     let audit = audit().with_sink(JsonLines::new(writer.clone()));
     writer.0.lock().unwrap().1 = true;
@@ -94,7 +94,7 @@ fn torn_line_is_counted_and_does_not_corrupt_next() {
 }
 
 #[test]
-fn file_is_appended_and_owner_only() {
+fn file_sink_appends_and_sets_mode_0600() {
     let path = std::env::temp_dir().join(format!("baokit-audit-{}.jsonl", std::process::id()));
     for _ in 0..2 {
         let audit = audit().with_sink(JsonLines::append(&path).unwrap());

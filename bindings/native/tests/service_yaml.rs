@@ -93,7 +93,7 @@ async fn failed_lookups_have_distinct_codes() {
 }
 
 #[tokio::test]
-async fn file_is_reread_and_read_only() {
+async fn provider_rereads_file_and_rejects_writes() {
     let file = File::new("anew", SECRETS);
     let yaml = file.strategy();
     fs::write(&file.0, "secret: { app: { api: { token: other } } }").unwrap();
@@ -188,7 +188,7 @@ async fn unquoted_special_value_is_rejected_with_quoting_hint() {
 }
 
 #[tokio::test]
-async fn bom_and_crlf_are_accepted_and_other_mistakes_explained() {
+async fn bom_and_crlf_are_accepted_and_parse_errors_name_cause() {
     let text = "secret:\n  app:\n    token: canary\n";
     let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>();
     for (name, content) in [("bom", format!("\u{feff}{text}")), ("crlf", text.replace('\n', "\r\n"))] {

@@ -206,7 +206,7 @@ async fn failed_step_is_undone_and_secret_is_unchanged() {
 }
 
 #[tokio::test]
-async fn resumed_rotation_writes_one_version_and_removes_stage() {
+async fn resumed_rotation_writes_one_version_and_removes_staged_secret() {
     let fixture = Fixture::new().await;
     let steps = [Cut::After(Step::Staged), Cut::After(Step::Applied), Cut::After(Step::Tested), Cut::Written];
     for (before, cut) in (1..).zip(steps) {

@@ -8,7 +8,7 @@ test.each(["baokit", "baokit/api", "baokit/sys", "baokit/service", "baokit/testi
   expect(Object.keys(require(name))).not.toEqual([]);
 });
 
-test("a client works with a custom fetch", async () => {
+test("a client reads and writes through a custom fetch", async () => {
   const { ReadableStream } = require("node:stream/web");
   const document = { data: { data: { token: "öne" }, metadata: { version: 1, created_time: "2026-01-01T00:00:00Z" } } };
   const headers = new Map([["content-type", "application/json"]]);
@@ -18,7 +18,7 @@ test("a client works with a custom fetch", async () => {
   expect((await client.send("POST", "secret/data/app/api", { body: Buffer.from("{}") })).status).toBe(200);
 });
 
-test("without a fetch, a call fails immediately with a clear error", async () => {
+test("a read fails with LOCAL_IO if there is no global fetch", async () => {
   const client = new (require("baokit").Client)(OPTIONS);
   await expect(client.read(URI)).rejects.toMatchObject({ code: "LOCAL_IO", message: expect.stringContaining("no global fetch") });
 });

@@ -35,7 +35,7 @@ test("concurrent calls finish under fake timers", async () => {
   expect(changes.map(({ newVersion }) => newVersion)).toEqual([1, 1, 1, 1, 1]);
 });
 
-test("a token function may take until the call's deadline, and no longer", async () => {
+test("a slow token function times out only at the request's deadline", async () => {
   jest.useFakeTimers();
   const { env, fetch } = new DevServer();
   const token = jest.fn(() => new Promise((resolve) => setTimeout(resolve, 20_000, "root")));

@@ -118,7 +118,7 @@ class CallsTest {
     }
 
     @Test
-    fun `first release stays binary compatible`() {
+    fun `JVM signatures from first release still exist`() {
         fun signatures(type: Class<*>) = type.methods.map { method ->
             "${method.name}(${method.parameterTypes.joinToString { it.simpleName }})"
         }
@@ -152,7 +152,7 @@ class CallsTest {
     }
 
     @Test
-    fun `warnings are logged`() = withClient { client, url ->
+    fun `unusable settings and rotation of missing secret log warnings`() = withClient { client, url ->
         val warnings = warningsOf {
             val bundle = mapOf("SSL_CERT_FILE" to "/absent/ca.pem", "VAULT_MAX_RETRIES" to "3")
             Client.fromEnv(mapOf("OPENBAO_URL" to url, "OPENBAO_TOKEN" to "root") + bundle).close()
@@ -164,7 +164,7 @@ class CallsTest {
     }
 
     @Test
-    fun `connection settings are applied`() {
+    fun `proxy and TLS server name appear in client settings`() {
         val client = Client(url = "https://127.0.0.1:1", token = "t", proxy = "http://127.0.0.1:2", tlsServerName = "bao")
         assertEquals("http://127.0.0.1:2" to "bao", client.settings["proxy"] to client.settings["tls_server_name"])
         client.close()

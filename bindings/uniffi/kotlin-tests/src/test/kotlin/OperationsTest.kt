@@ -1,4 +1,4 @@
-// Runs each secret operation once against the dev server.
+// Secret operations, by URI and by path.
 
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.take
@@ -79,7 +79,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `kv2 engine operations work by path`() =
+    fun `kv2 patches, undeletes and destroys versions by path`() =
         withClient { client, _ ->
             val kv2 = client.kv2("secret")
             kv2.write("app/api", mapOf("a" to 1L, "b" to mapOf("c" to "canary")))
@@ -118,7 +118,7 @@ class OperationsTest {
         }
 
     @Test
-    fun `mount is scanned and configured`() =
+    fun `scan lists nested paths and mount config round-trips`() =
         withClient { client, _ ->
             val kv2 = client.kv2("secret")
             for (path in listOf("a", "b/c/d")) kv2.write(path, mapOf("a" to 1))

@@ -22,7 +22,7 @@ private const val LIMIT = 60_000L
 @Timeout(120)
 class ThreadsTest {
     @Test
-    fun `suspend fun main() may block after call`() = withServer("dev server") { url ->
+    fun `blocking in suspend main after a request does not deadlock`() = withServer("dev server") { url ->
         runBlocking { root(url).close() }
         val java = File(System.getProperty("java.home"), "bin/java").path
         val program = ProcessBuilder(java, "-cp", System.getProperty("java.class.path"), "MainKt").redirectErrorStream(true)
