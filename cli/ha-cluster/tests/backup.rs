@@ -173,7 +173,7 @@ fn check_failure_tolerance(dir: &TestDir, balancer: &str, root: &str) {
 }
 
 #[tokio::test]
-async fn client_keeps_working_after_cluster_is_rebuilt_from_snapshot() {
+async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     let (dir, backup, start) = (TestDir::new().await, BackupDir::new(), Instant::now());
     let step = |what: &str| println!("{:5.1} s: {what}", start.elapsed().as_secs_f64());
     dir.run(["up", "--version", "2.7.2"]).ok();

@@ -441,17 +441,17 @@ fn until_blocking(what: &str, is_true: impl Fn() -> bool) {
 }
 
 #[tokio::test]
-async fn cluster_life_cycle_on_2_7_2() {
+async fn cluster_starts_recovers_and_keeps_data_on_2_7_2() {
     life_cycle("2.7.2").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
-async fn cluster_life_cycle_on_2_6_2() {
+async fn cluster_starts_recovers_and_keeps_data_on_2_6_2() {
     life_cycle("2.6.2").await;
 }
 
 #[tokio::test]
-async fn five_node_cluster_starts_in_time_and_supports_remote_changes() {
+async fn five_node_cluster_starts_within_75_s_and_can_be_managed_by_url() {
     let dir = TestDir::new().await;
     timed_up(&dir, "5", "2.7.2", FIVE_NODE_LIMIT);
     let (code, seen) = status(&dir);
@@ -527,7 +527,7 @@ fn kill_up_at(dir: &TestDir, step: &str) {
 }
 
 #[tokio::test]
-async fn killed_up_is_resumed() {
+async fn up_command_resumes_after_being_killed() {
     // Kill `up` after each step in turn.
     let dir = TestDir::new().await;
     for step in ["folder", "server", "certificates", "configuration", "processes"] {

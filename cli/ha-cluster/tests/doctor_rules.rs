@@ -46,7 +46,7 @@ fn codes(report: &Report, prefix: &str, subject: &str) -> String {
 }
 
 #[tokio::test]
-async fn lifetimes_include_mount_limits_and_token_roles() {
+async fn token_lifetime_findings_account_for_mount_and_role_limits() {
     let (server, root) = start(&json!({"default_lease_ttl": "480h", "max_lease_ttl": "480h"}));
     for (mount, config) in [
         ("plain", json!({})),

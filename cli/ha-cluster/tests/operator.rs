@@ -222,11 +222,11 @@ async fn several_nodes(version: Version) {
 }
 
 #[tokio::test]
-async fn multi_node_operations_succeed_on_2_7_2() {
+async fn membership_changes_seal_and_restore_succeed_on_2_7_2() {
     several_nodes(Version::V2_7_2).await;
 }
 
 #[tokio::test]
-async fn multi_node_operations_succeed_on_2_6_2() {
+async fn membership_changes_seal_and_restore_succeed_on_2_6_2() {
     several_nodes(Version::V2_6_2).await;
 }

@@ -31,7 +31,7 @@ fn held_port() -> (u16, TcpListener) {
 }
 
 #[test]
-fn used_port_is_reported_before_cluster_is_created() {
+fn port_in_use_is_reported_before_cluster_is_created() {
     let dir = TestDir::without_slot();
     let (base, listener) = held_port();
     let arguments = ["up", "--version", "2.7.2", "--port-base", &base.to_string()];
@@ -240,7 +240,7 @@ fn unwritable_stderr_does_not_panic() {
 }
 
 #[test]
-fn invalid_arguments_exit_with_2_and_help_with_0() {
+fn exit_status_is_2_for_invalid_arguments_and_0_for_help() {
     let dir = TestDir::without_slot();
     for wrong in [
         vec![],

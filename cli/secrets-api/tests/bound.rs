@@ -176,7 +176,7 @@ impl Drop for Envoy {
 
 #[test]
 #[ignore = "needs Envoy: tests/run service"]
-fn envoy_forwards_client_certificate_and_forgery_fails() {
+fn certificate_forwarded_by_envoy_is_accepted_and_cannot_be_forged() {
     let (issuer, folder, authority) = (Issuer::start(), TempDir::new(), Ca::new());
     let (server, ca) = (authority.sign(&folder, "127.0.0.1"), folder.write("ca.pem", &authority.0.pem()));
     let (ours, other) = (authority.sign(&folder, "billing"), authority.sign(&folder, "other"));

@@ -42,7 +42,7 @@ fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
 }
 
 #[test]
-fn ineffective_rules_are_logged_at_startup_and_fail_check() {
+fn ineffective_rules_are_reported_at_startup_and_by_check_flag() {
     let (server, issuer, folder) = (DevServer::start_blocking().unwrap(), Issuer::start(), TempDir::new());
     let bao =
         [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];

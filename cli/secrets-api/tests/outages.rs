@@ -27,7 +27,7 @@ fn write(service: &Service) -> (u16, String) {
 }
 
 #[test]
-fn full_disk_blocks_requests_without_losing_events_if_audit_is_required() {
+fn required_audit_rejects_requests_and_keeps_events_while_disk_is_full() {
     let folder = TempDir::new();
     let path = folder.path("audit.jsonl");
     symlink("/dev/full", &path).unwrap();
@@ -73,7 +73,7 @@ fn blocked_log_delays_neither_requests_nor_shutdown() {
 }
 
 #[test]
-fn request_timeout_is_enforced_and_write_still_completes() {
+fn slow_request_times_out_but_write_still_completes() {
     let pdp = Pdp::permitting();
     let url = pdp.url();
     let service =
@@ -128,7 +128,7 @@ fn busy_connections_from_one_address_do_not_block_others() {
 }
 
 #[test]
-fn outage_serves_cached_reads_to_authorized_callers() {
+fn authorized_callers_get_cached_secrets_during_openbao_outage() {
     let server = DevServer::start_blocking().unwrap();
     let base = [
         ("OPENBAO_URL", server.url()),
@@ -173,7 +173,7 @@ fn check(environment: &[(&str, &str)]) -> (String, Option<i32>) {
 }
 
 #[test]
-fn check_reports_all_invalid_settings() {
+fn check_flag_reports_all_invalid_settings() {
     let (text, status) = check(&[
         ("ENVIRONMENT", "production"),
         ("SECRETS_API_REQUIRE_AUTH", "yes"),
@@ -202,7 +202,7 @@ fn check_reports_all_invalid_settings() {
 }
 
 #[test]
-fn check_queries_every_server_and_reports_failures() {
+fn check_flag_reports_each_failing_dependency() {
     let (server, issuer, pdp) =
         (DevServer::start_blocking().unwrap(), Issuer::start(), Pdp::start(|_| json!({"decision": false})));
     let (issuer_url, pdp_url) = (issuer.url(), pdp.url());

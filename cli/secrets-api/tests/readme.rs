@@ -52,14 +52,14 @@ fn run(page: &str, replaced: &[(&str, &str)], token: &str) -> Vec<Vec<Value>> {
 
 #[test]
 #[ignore = "needs the real server: tests/run service"]
-fn readme_commands_work() {
+fn readme_commands_run_without_errors() {
     let server = Server::start(Version::V2_7_2).unwrap();
     let all_responses = run(README, &[("http://127.0.0.1:8200", server.url())], "");
     assert_eq!(all_responses.iter().map(Vec::len).collect::<Vec<_>>(), [2, 0]);
 }
 
 #[test]
-fn manual_commands_work() {
+fn commands_in_manual_return_documented_results() {
     let (issuer, pdp) = (Issuer::start(), Pdp::permitting());
     let replaced = [("https://issuer.example", &*issuer.url()), ("https://pdp.example", &*pdp.url())];
     let all_responses = run(MANUAL, &replaced, &issuer.token(json!({})));
@@ -75,7 +75,7 @@ fn manual_commands_work() {
 }
 
 #[test]
-fn settings_listed_in_help_are_read() {
+fn settings_listed_in_help_appear_in_source() {
     let help = String::from_utf8(support::program(&[]).arg("--help").output().unwrap().stdout).unwrap();
     let source =
         concat!(include_str!("../../../bindings/native/src/service/server.rs"), include_str!("../src/main.rs"));

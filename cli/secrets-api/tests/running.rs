@@ -205,7 +205,7 @@ fn shutdown_waits_for_write_of_disconnected_client() {
 }
 
 #[test]
-fn shutdown_delay_fails_readiness_but_keeps_serving() {
+fn service_is_not_ready_but_still_serves_during_shutdown_delay() {
     let mut service = Service::start(&[("SHUTDOWN_DELAY", "3600")]);
     assert_eq!(service.get("/readyz", &[]).status, 200);
     service.signal(Signal::TERM);
@@ -306,7 +306,7 @@ fn slow_bodies_do_not_block_other_requests() {
 }
 
 #[test]
-fn one_address_gets_half_of_slots_and_oldest_idle_connection_is_evicted() {
+fn oldest_idle_connection_is_closed_at_per_address_limit() {
     let service = Service::start(&[("MAX_CONNECTIONS", "8")]);
     let open = |_| {
         let mut socket = TcpStream::connect(service.address).unwrap();
@@ -328,7 +328,7 @@ fn one_address_gets_half_of_slots_and_oldest_idle_connection_is_evicted() {
 }
 
 #[test]
-fn only_health_checks_succeed_when_all_slots_are_busy() {
+fn only_health_checks_succeed_at_per_address_connection_limit() {
     let pdp = Pdp::permitting();
     // One slot per address, two in total.
     let service = start_with_pdp(&pdp, &[("MAX_CONNECTIONS", "2")]);
@@ -350,7 +350,7 @@ fn only_health_checks_succeed_when_all_slots_are_busy() {
 }
 
 #[test]
-fn banner_shows_mode_and_what_it_exposes() {
+fn banner_shows_development_mode_and_exposed_audit_endpoint() {
     let unset = Service::start(&[]).banner.clone();
     let line = unset.lines().nth(1).unwrap();
     assert!(line.contains("development mode, since ENVIRONMENT is not set"), "{unset}");
@@ -372,7 +372,7 @@ fn oversized_requests_are_rejected_and_unknown_path_returns_json() {
 }
 
 #[test]
-fn open_service_rejects_dns_rebinding() {
+fn service_without_authentication_rejects_non_local_host_header() {
     let status_line = |service: &Service, host: &str| {
         let mut socket = TcpStream::connect(service.address).unwrap();
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
@@ -486,7 +486,7 @@ fn log_shows_expected_and_actual_audience_and_scope() {
 }
 
 #[test]
-fn service_is_live_but_not_ready_when_server_is_down() {
+fn service_is_live_but_not_ready_when_openbao_is_down() {
     // An address that no longer has a listener.
     let url = HttpServer::serve(axum::Router::new()).url();
     // The second configuration needs no token, because an agent adds its own.

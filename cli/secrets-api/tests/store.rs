@@ -1,4 +1,4 @@
-//! Grants, tokens and proofs that four processes share through OpenBao. Under a thousand concurrent requests, they
+//! Grants and single-use tokens that four processes share through OpenBao. Under a thousand concurrent requests, they
 //! admit exactly as many as a single process would.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
@@ -91,7 +91,7 @@ fn race(services: &[Service], headers: &str) -> BTreeMap<u16, usize> {
 /// one of the thousand gets the other.
 #[test]
 #[ignore = "needs the real server: tests/run service"]
-fn last_grant_use_has_one_winner_across_processes() {
+fn only_one_request_across_processes_gets_last_use_of_grant() {
     let _alone = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
     let server = server();
     let mut permits = 1;
@@ -111,7 +111,7 @@ fn last_grant_use_has_one_winner_across_processes() {
 
 #[test]
 #[ignore = "needs the real server: tests/run service"]
-fn single_use_token_has_one_winner_across_processes() {
+fn single_use_token_is_accepted_once_across_processes() {
     let _alone = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
     let (server, issuer) = (server(), Issuer::start());
     let url = issuer.url();

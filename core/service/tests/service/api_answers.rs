@@ -1,4 +1,4 @@
-//! Endpoint responses against the OpenBao model: fields, versions, fragments, ownership and lists.
+//! Endpoint responses against the OpenBao model: fields, versions, fragments, ownership and custom providers.
 
 use crate::support;
 
@@ -163,7 +163,7 @@ fn invalid_value_is_rejected_without_side_effects() {
 }
 
 #[test]
-fn duplicate_version_or_mount_is_rejected() {
+fn version_or_mount_given_twice_is_rejected() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
     let pinned = format!("{APP}?version=1");
@@ -340,7 +340,7 @@ fn concurrent_first_writes_set_one_owner() {
 }
 
 #[test]
-fn write_without_metadata_capability_skips_ownership() {
+fn write_without_metadata_capability_succeeds_and_records_no_owner() {
     let service = Service::open();
     let policy = r#"path "secret/data/*" { capabilities = ["create", "read", "update"] }"#;
     service.bao("POST", "sys/policies/acl/data", &json!({"policy": policy}));
@@ -357,7 +357,7 @@ fn write_without_metadata_capability_skips_ownership() {
 }
 
 #[test]
-fn versions_and_metadata_omit_values() {
+fn version_and_metadata_responses_omit_secret_values() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value", "deep": {"er": "canary-value"}}));
     service.put("app", json!({"token": "canary-value", "deep": {"er": "canary-value"}}));
@@ -385,7 +385,7 @@ fn versions_and_metadata_omit_values() {
 }
 
 #[test]
-fn copy_and_move_handle_versions_and_conflicts() {
+fn copy_and_move_write_latest_version_and_overwrite_only_on_request() {
     let service = Service::new(&[]);
     let (from, to) = (APP, "openbao+kv2://secret/spare");
     service.put("app", json!({"token": "canary-value"}));
@@ -458,7 +458,7 @@ fn unsupported_provider_operations_return_501() {
 }
 
 #[test]
-fn custom_provider_uris_follow_common_uri_rules() {
+fn custom_provider_uris_are_validated_and_canonicalized() {
     let there = FakeProvider::default();
     let service = Service::with(support::OPEN, |enforcer, _| {
         enforcer.providers(providers(&["azure", "db", "file", "yaml"], &there))

@@ -143,7 +143,7 @@ impl Engines {
 }
 
 #[test]
-fn database_lease_lifecycle_passes_all_checks() {
+fn permitted_caller_can_create_renew_and_revoke_database_lease() {
     let engines = Engines::new();
     let lease = |uri: &str, scope| engines.send("/api/secrets/lease", json!({"uri": uri}), scope);
     let (status, made) = lease(ROLE, "secrets.lease");
@@ -188,7 +188,7 @@ fn database_lease_lifecycle_passes_all_checks() {
 }
 
 #[test]
-fn lost_response_is_retried_except_for_certificate_issuance() {
+fn lost_response_triggers_retry_except_for_certificate_issuance() {
     let mut known = BTreeSet::new();
     let engines = Engines::losing(move |seen| seen.method == Method::Post && known.insert(seen.target.clone()));
     let lease = json!({"uri": ROLE, "lease_id": "database/creds/app/abc"});
@@ -207,14 +207,14 @@ fn lost_response_is_retried_except_for_certificate_issuance() {
 }
 
 #[test]
-fn lost_lease_response_creates_one_user() {
+fn lost_lease_response_does_not_create_second_database_user() {
     let engines = Engines::losing(|seen| seen.target.contains("/creds/"));
     assert_eq!(engines.send("/api/secrets/lease", json!({"uri": ROLE}), "secrets.lease").1["code"], "INDETERMINATE");
     assert_eq!(engines.users_created(), 1);
 }
 
 #[test]
-fn lease_duration_is_capped_by_creating_token() {
+fn lease_duration_is_capped_by_ttl_of_token_that_created_it() {
     // The first token is renewed for 100 s at a time, and replaced at 200 s.
     let engines = Engines::with_token(|seen| token(if seen.at.as_secs() < 200 { "first" } else { "second" }, 100, 0));
     assert_eq!(engines.lease(false), (99, true));
@@ -227,13 +227,13 @@ fn lease_duration_is_capped_by_creating_token() {
 }
 
 #[test]
-fn renewing_foreign_lease_reports_zero_ttl_except_with_batch_token() {
+fn renewing_untracked_lease_reports_zero_ttl_except_with_batch_token() {
     assert_eq!(Engines::with_token(|_| token("service", 7200, 0)).lease(true), (0, false));
     assert_eq!(Engines::with_token(|_| token("", 7200, 0)).lease(true), (3600, true), "a batch token");
 }
 
 #[test]
-fn no_user_is_created_if_token_lifetime_is_unknown() {
+fn no_database_user_is_created_if_token_lifetime_is_unknown() {
     let cases: [(fn() -> Reply, _); 3] = [
         (|| token("service", 7200, 9), "token_num_uses"),
         (|| token("service", 7200, -1), "token_num_uses"),
@@ -248,7 +248,7 @@ fn no_user_is_created_if_token_lifetime_is_unknown() {
 }
 
 #[test]
-fn transit_and_pki_operations_pass_all_checks() {
+fn transit_and_pki_operations_require_scope_and_are_audited() {
     let engines = Engines::new();
     let (key, role) = ("openbao+transit://transit/orders", "openbao+pki://team/pki/web");
     let sealed = json!({"ciphertext": "vault:v1:AA==", "key_version": 1});
@@ -297,7 +297,7 @@ fn role_aliases_that_could_bypass_policy_are_rejected() {
 }
 
 #[test]
-fn check_verifies_engine_of_each_mount() {
+fn enforcer_check_reports_mount_with_wrong_engine() {
     let engines = Engines::new();
     let responses = engines.world.run(engines.api.enforcer().check());
     let mounts =

@@ -1,5 +1,5 @@
-//! Tests every endpoint against every access check: a rejected request returns the documented error and never reaches a
-//! provider.
+//! Access checks on the secret and audit endpoints: a rejected request returns the documented error and doesn't read or
+//! change a secret value. The other engines are tested in `api_engines`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -170,7 +170,7 @@ impl Fixture {
 }
 
 #[test]
-fn every_endpoint_accepts_valid_request() {
+fn endpoints_accept_valid_request() {
     for endpoint in endpoints() {
         let fixture = Fixture::new(&[]);
         let response = fixture.service.alice(&endpoint.request());
@@ -181,7 +181,7 @@ fn every_endpoint_accepts_valid_request() {
 }
 
 #[test]
-fn invalid_uri_and_foreign_mount_are_rejected_before_authentication() {
+fn invalid_uri_or_disallowed_mount_is_rejected_before_authentication() {
     for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_uri()) {
         let fixture = Fixture::new(&[]);
         for token in [None, Some(fixture.service.token(json!({})))] {
@@ -201,7 +201,7 @@ fn invalid_uri_and_foreign_mount_are_rejected_before_authentication() {
 }
 
 #[test]
-fn every_endpoint_rejects_missing_or_invalid_token() {
+fn endpoints_reject_missing_or_invalid_token() {
     for endpoint in endpoints() {
         let fixture = Fixture::new(&[]);
         let service = &fixture.service;
@@ -292,7 +292,7 @@ fn replayed_or_mismatched_proof_is_rejected() {
 }
 
 #[test]
-fn pdp_denial_or_outage_allows_only_metadata_read() {
+fn pdp_denial_or_outage_rejects_request_before_secret_is_accessed() {
     for endpoint in endpoints() {
         let metadata_reads = usize::from(endpoint.has_secret());
         let fixture = Fixture::new(&[]);
@@ -331,7 +331,7 @@ impl Sink for Disk {
 }
 
 #[test]
-fn every_endpoint_rejects_while_required_audit_fails() {
+fn endpoints_return_503_while_required_audit_sink_fails() {
     for endpoint in endpoints() {
         let (disk, provider) = (Disk::default(), FakeProvider::default());
         let service = Service::with(&[("AUDIT_REQUIRED", "true")], |enforcer, _| {
@@ -352,7 +352,7 @@ fn every_endpoint_rejects_while_required_audit_fails() {
 }
 
 #[test]
-fn issuer_outage_without_cached_keys_rejects_all_requests() {
+fn issuer_outage_without_cached_keys_returns_503() {
     for endpoint in endpoints() {
         let fixture = Fixture::new(&[]);
         fixture.service.down(Upstream::Issuer);
@@ -364,7 +364,7 @@ fn issuer_outage_without_cached_keys_rejects_all_requests() {
 }
 
 #[test]
-fn valid_tokens_work_through_45_minute_issuer_outage() {
+fn valid_tokens_are_accepted_during_45_minute_issuer_outage() {
     let fixture = Fixture::new(&[]);
     let service = &fixture.service;
     let token = service.token(json!({}));
@@ -381,7 +381,7 @@ fn valid_tokens_work_through_45_minute_issuer_outage() {
 }
 
 #[test]
-fn probes_require_no_token() {
+fn health_metrics_and_openapi_endpoints_require_no_token() {
     let service = Service::new(&[]);
     assert_eq!(service.send(&TestRequest::get("/healthz")).ok(), json!({"status": "ok"}));
     assert_eq!(service.send(&TestRequest::get("/readyz")).ok(), json!({"status": "ready"}));

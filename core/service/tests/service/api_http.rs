@@ -1,5 +1,5 @@
 //! The Secrets API's HTTP layer: methods, bodies, headers, bulk requests, the event stream, the audit endpoint, and the
-//! OpenAPI description that all test responses are validated against.
+//! OpenAPI description that the test harness validates responses against.
 
 use crate::support;
 
@@ -83,7 +83,7 @@ fn cors_allows_only_configured_origins() {
 }
 
 #[test]
-fn head_request_passes_same_checks_as_get() {
+fn head_request_requires_valid_token_and_proof() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
     let head = TestRequest::value(APP).method("HEAD");
@@ -115,7 +115,7 @@ fn subject_is_truncated_and_sanitized_for_metadata() {
 }
 
 #[test]
-fn body_type_shape_and_size_are_validated() {
+fn malformed_oversized_or_non_json_body_is_rejected() {
     let service = Service::new(OPEN);
     let post = TestRequest::write(APP, json!({"token": "canary-value"}));
     assert_eq!(
@@ -184,7 +184,7 @@ fn status_401_has_challenge_and_503_has_retry_after() {
 }
 
 #[test]
-fn openbao_rate_limit_is_forwarded() {
+fn openbao_rate_limit_returns_429_with_retry_after() {
     let world = World::new(|_| retry_after(reply(429, r#"{"errors":["rate limit quota exceeded"]}"#), "60"));
     let api = SecretsApi::new(Arc::new(support::enforcer(&world, support::client(), OPEN)));
     let req = TestRequest::value(APP);
@@ -221,7 +221,7 @@ fn bulk_request_reports_result_of_each_operation() {
 }
 
 #[test]
-fn bulk_request_honours_continue_on_error() {
+fn bulk_request_stops_at_first_error_unless_continue_on_error_is_set() {
     let service = Service::open();
     let operations = json!([
         {"op": "set", "uri": "openbao+kv2://secret/a", "value": {"x": 1}},
@@ -282,7 +282,7 @@ fn bulk_request_authenticates_once_and_authorizes_each_operation() {
 }
 
 #[test]
-fn events_stream_live_and_resume_from_last_event_id() {
+fn event_stream_delivers_new_events_and_resumes_from_last_event_id() {
     let service = Service::new(&[]);
     let events = || TestRequest::get("/api/secrets/events");
     let response = service.alice(&events());
@@ -390,7 +390,7 @@ fn correlation_headers_reach_pdp_and_audit_log() {
 }
 
 #[test]
-fn openapi_description_is_complete() {
+fn openapi_description_matches_routes_and_bulk_request_validation() {
     let service = Service::open();
     let document = service.document();
     let mut ids = BTreeSet::new();
@@ -469,7 +469,7 @@ fn unauthenticated_bulk_request_fails_entirely() {
 }
 
 #[test]
-fn failure_details_reach_host_but_not_caller() {
+fn backend_failure_details_are_hidden_from_caller_but_not_from_host() {
     let service = Service::new(&[]);
     service.put("app", json!({"a": 1}));
     service.down(Upstream::Bao);
@@ -533,7 +533,7 @@ fn metadata_requests_are_authorized_and_audited_for_whole_secret() {
 }
 
 #[test]
-fn failures_delay_bulk_request_by_at_most_one_operation_timeout() {
+fn bulk_request_skips_remaining_operations_after_30_s_of_failures() {
     // Failed operations may take 30 s in total. A mount mismatch fails immediately, an unreachable server takes 30 s,
     // and a hung PDP takes 5 s per operation.
     for (uri, down, hung, code, failures) in [

@@ -36,7 +36,7 @@ fn removals(uri: &str, version: u64) -> Vec<(TestRequest, Value)> {
 }
 
 #[test]
-fn no_op_change_is_reported_and_audited_as_unchanged() {
+fn no_op_delete_or_undelete_is_reported_and_audited_as_unchanged() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
     service.put("app", json!({"token": "canary-value"}));
@@ -150,7 +150,7 @@ fn string_map(keys: std::ops::Range<usize>) -> Value {
 }
 
 #[test]
-fn large_secret_allows_key_updates_and_errors_name_limit_or_capability() {
+fn updating_key_of_large_secret_requires_patch_capability() {
     let mut service = Service::open();
     service.put("app", string_map(0..450));
     service.send(&TestRequest::post("/api/secrets/patch", json!({"uri": APP, "value": string_map(450..900)}))).ok();

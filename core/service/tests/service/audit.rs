@@ -78,7 +78,7 @@ fn event_has_documented_fields() {
 }
 
 #[test]
-fn unknown_fields_are_omitted_and_certificate_has_own_field() {
+fn event_omits_unset_fields_and_includes_certificate_thumbprint() {
     let audit = audit();
     let mut caller = Caller::anonymous();
     caller.sender_key = Some(SenderKey::CertificateThumbprint("x5t".into()));
@@ -93,7 +93,7 @@ fn unknown_fields_are_omitted_and_certificate_has_own_field() {
 }
 
 #[test]
-fn references_match_independent_implementation() {
+fn resource_references_match_independently_computed_hmacs() {
     // Expected values computed with Python's `hmac` and `base64`.
     let references = |salt: &str| References::new(Some(&salt.into()), [9; 32]);
     let short = references(SALT);
@@ -108,7 +108,7 @@ fn references_match_independent_implementation() {
 }
 
 #[test]
-fn timestamps_handle_calendar_edge_cases() {
+fn timestamps_are_correct_at_leap_day_and_year_boundaries() {
     // Expected values computed with GNU `date`.
     for (seconds, text) in [
         (0, "1970-01-01T00:00:00.000Z"),

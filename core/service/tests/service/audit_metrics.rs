@@ -17,7 +17,7 @@ fn value(text: &str, name: &str, labels: &[(&str, &str)]) -> f64 {
 }
 
 #[test]
-fn names_types_labels_and_buckets_match_documentation() {
+fn metrics_have_documented_names_types_labels_and_buckets() {
     let metrics = Metrics::new(&["ours"]);
     metrics.decision(Effect::Permit);
     metrics.decision(Effect::Permit);

@@ -1,4 +1,4 @@
-//! Access token validation: accepted tokens, extracted claims, and every reason for rejection.
+//! Access token validation: accepted tokens, extracted claims, and reasons for rejection.
 
 mod identity_providers;
 pub mod world;
@@ -37,7 +37,7 @@ fn assert_claims_rejected(claims: &Value, reason: &str) {
 }
 
 #[test]
-fn each_algorithm_is_accepted() {
+fn tokens_signed_with_rsa_p256_or_ed25519_are_accepted() {
     let (world, bearer) = (issuer(), service());
     for (key, kid, alg) in [
         (Key::rsa(), "rsa", "RS256"),
@@ -169,7 +169,7 @@ fn signature_must_match_payload_and_key() {
 }
 
 #[test]
-fn header_cannot_supply_key() {
+fn key_supplied_in_token_header_is_not_trusted() {
     let evil = Key::ec(9);
     for (name, value) in [
         ("jwk", evil.jwk()),
@@ -244,7 +244,7 @@ fn ambiguous_token_encodings_are_rejected() {
 }
 
 #[test]
-fn other_token_types_are_rejected() {
+fn tokens_other_than_access_tokens_are_rejected() {
     let (world, bearer) = (issuer(), service());
     let typed = |typ: Value, claims: &Value| Key::ec(1).sign(&json!({"alg": "ES256", "kid": "ec", "typ": typ}), claims);
     for typ in ["at+jwt", "AT+JWT", "application/at+jwt", "JWT", "jwt"] {
@@ -307,7 +307,7 @@ fn jwks_url_may_have_query() {
 }
 
 #[test]
-fn time_and_issuer_are_checked() {
+fn token_with_invalid_time_claims_or_issuer_is_rejected() {
     let with = |members| with(claims(), members);
     assert_rejected(&Key::ec(1).token("ec", &with(json!({"exp": START - 60}))), Code::TokenExpired, "exp");
     assert_rejected(&Key::ec(1).token("ec", &with(json!({"exp": 0}))), Code::TokenExpired, "exp");
@@ -337,7 +337,7 @@ fn time_and_issuer_are_checked() {
 }
 
 #[test]
-fn claim_types_and_sizes_are_validated() {
+fn malformed_or_oversized_claims_are_rejected() {
     let with = |members| with(claims(), members);
     let many = |count: usize| (0..count).map(|number| format!("s{number}")).collect::<Vec<_>>();
     for sub in [json!(1), json!(null), json!(""), json!("a\nb"), json!("x".repeat(2049))] {

@@ -1,5 +1,4 @@
-//! Sender-constrained tokens: DPoP proofs (RFC 9449), client certificates (RFC 8705), and every way that their
-//! validation can fail.
+//! Validation of sender-constrained tokens: DPoP proofs (RFC 9449) and client certificates (RFC 8705).
 
 use crate::bearer::world;
 use crate::support::keys;

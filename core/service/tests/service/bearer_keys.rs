@@ -22,7 +22,7 @@ fn token(number: u8) -> String {
 }
 
 #[test]
-fn concurrent_first_requests_share_one_fetch() {
+fn concurrent_first_requests_share_one_jwks_fetch() {
     for wakes in [true, false] {
         let (world, bearer) = (World::new([jwk(1)]), service());
         world.state().delay = Duration::from_millis(300);
@@ -43,7 +43,7 @@ fn concurrent_first_requests_share_one_fetch() {
 }
 
 #[test]
-fn concurrent_requests_share_one_failure() {
+fn concurrent_requests_share_one_failed_jwks_fetch() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     world.state().down = true;
     let one = token(1);
@@ -62,7 +62,7 @@ fn concurrent_requests_share_one_failure() {
 }
 
 #[test]
-fn cancelled_requests_cause_one_fetch_per_second_without_blocking_others() {
+fn cancelled_requests_neither_flood_issuer_nor_block_later_requests() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     world.state().delay = Duration::from_millis(300);
     let one = token(1);
@@ -484,7 +484,7 @@ fn each_issuer_verifies_only_its_own_tokens() {
 }
 
 #[test]
-fn keys_at_previous_jwks_uri_expire_after_one_minute() {
+fn old_keys_are_rejected_after_jwks_uri_changes() {
     let (old, new) = (Key::ed(1), Key::ed(2));
     let world = World::new([old.jwk_with(json!({"kid": "k1"}))]);
     let bearer = service();

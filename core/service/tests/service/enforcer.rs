@@ -172,7 +172,7 @@ fn file_allowlist_is_checked_before_authentication() {
 }
 
 #[test]
-fn audit_uses_tenant_of_client() {
+fn audit_event_has_tenant_id_of_client() {
     let service = Service::open();
     let enforcer = support::enforcer(&service.world, support::client().tenant_id("acme"), OPEN);
     let _ = service.world.run(enforcer.get_credentials(APP, &Caller::anonymous()));
@@ -180,7 +180,7 @@ fn audit_uses_tenant_of_client() {
 }
 
 #[test]
-fn cancelled_permitted_request_is_audited() {
+fn request_cancelled_after_permit_is_audited_as_indeterminate() {
     let service = Service::open();
     service.put("app", json!({"token": "canary-value"}));
     let copy = TestRequest::post("/api/secrets/copy", json!({"fromUri": APP, "toUri": "openbao+kv2://secret/b"}));
@@ -264,7 +264,7 @@ fn custom_provider_failure_returns_502_and_is_counted_by_name() {
 
 /// No `Debug` output of the service's state or results contains a secret.
 #[test]
-fn debug_shows_no_secret() {
+fn debug_output_contains_no_secrets() {
     let service = Service::new(&[]);
     service.put("app", json!({"token": "canary-value"}));
     let key = Key::ed(7);

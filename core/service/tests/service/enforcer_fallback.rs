@@ -52,7 +52,7 @@ fn read_falls_back_when_primary_is_unreachable() {
 }
 
 #[test]
-fn fallback_starts_after_two_seconds_and_last_provider_gets_full_timeout() {
+fn hung_primary_falls_back_quickly_and_last_provider_gets_full_timeout() {
     let service = with_spare(&[("ENABLE_AUTHORIZATION", "1"), FALLBACK[0], FALLBACK[1]]);
     service.state.borrow_mut().hung.push(Upstream::Bao);
     let begun = service.world.elapsed();

@@ -21,7 +21,7 @@ fn permitting_once(context: Value) -> Service {
 }
 
 #[test]
-fn grant_is_limited_by_uses_ttl_and_binding() {
+fn grant_is_limited_by_use_count_ttl_and_request_attributes() {
     let service = permitting_once(json!({"max_uses": 5, "ttl_seconds": 60, "id": "d-1", "policy_version": "7"}));
     let token = service.token(json!({}));
     let req = TestRequest::value(APP).bearer(&token);

@@ -45,7 +45,7 @@ fn caller_without_subject_is_unauthenticated() {
 }
 
 #[test]
-fn host_authenticated_caller_is_subject_to_other_checks() {
+fn scope_audience_and_pdp_checks_apply_to_host_authenticated_callers() {
     let service = Service::new(&[]);
     service.put("app", json!({"a": 1}));
     let mut caller = alice();
@@ -60,7 +60,7 @@ fn host_authenticated_caller_is_subject_to_other_checks() {
 }
 
 #[test]
-fn host_authenticated_caller_expires_with_token() {
+fn host_authenticated_caller_is_rejected_after_token_expiry() {
     let service = service(&[]);
     let mut caller = alice();
     caller.expires = Some(service.wall() + 10);
@@ -122,7 +122,7 @@ fn replay_protection_applies_to_host_authenticated_callers() {
 }
 
 #[test]
-fn used_token_is_remembered_while_valid() {
+fn token_replay_is_rejected_during_clock_skew_leeway() {
     let service = service(&[("ANTI_REPLAY_TTL_S", "3600")]);
     let mut caller = alice();
     (caller.token_jti, caller.expires) = (Some("one".into()), Some(service.wall() + 10));
@@ -132,7 +132,7 @@ fn used_token_is_remembered_while_valid() {
 }
 
 #[test]
-fn resource_from_another_guard_is_checked_again() {
+fn disallowed_resource_is_rejected_even_if_admitted_by_another_guard() {
     let service = service(&[("SECRETS_API_REQUIRE_AUTH", "0")]);
     assert_eq!(service.bao("POST", "other/data/app", &json!({"data": {"a": 1}})).0, 200);
     let guard = TenantGuard::new("x", ["other"]).unwrap();

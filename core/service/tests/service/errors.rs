@@ -3,7 +3,7 @@
 use baokit_service::Code;
 
 #[test]
-fn every_code_has_advice_and_unique_name_and_kind() {
+fn error_codes_are_unique_and_have_advice() {
     let mut names: Vec<_> = Code::ALL.iter().map(|code| (code.as_str(), code.kind())).collect();
     names.sort_unstable();
     names.dedup();

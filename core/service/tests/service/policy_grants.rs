@@ -164,7 +164,7 @@ fn grant_key_depends_on_every_bound_field() {
 }
 
 #[test]
-fn other_sender_key_is_rejected_without_consuming_grant() {
+fn mismatched_sender_key_is_rejected_without_consuming_grant() {
     for max_uses in [1, 2] {
         let pep = Pep::new(&[]);
         pep.keep(&caller(), &permit(Some(60), Some(max_uses)), at(0)).unwrap();
@@ -189,7 +189,7 @@ fn other_sender_key_is_rejected_without_consuming_grant() {
 }
 
 #[test]
-fn denial_is_cached_for_ttl_and_same_sender_key() {
+fn cached_denial_applies_to_same_sender_key_until_ttl_expires() {
     let denial = Decision { permit: false, ..permit(Some(600), Some(9)) };
     let pep = Pep::new(&[]);
     assert!(matches!(pep.keep(&caller(), &denial, at(0)).unwrap(), Verdict::Denied(basis) if !basis.is_remembered));
@@ -270,7 +270,7 @@ fn delayed_request_cannot_replay_evicted_proof() {
 }
 
 #[test]
-fn full_store_rejects_proofs_and_evicts_soonest_expiring_grant() {
+fn full_store_rejects_proofs_and_evicts_grant_closest_to_expiry() {
     let store = MemoryStore::with_capacity(2);
     let proof =
         |jti: &str, until: u64, now| now_or_never(check_proof(&store, &named(jti), ("k", jti), at(until).wall, now));
@@ -360,7 +360,7 @@ fn race(attempt: impl Fn() -> bool + Send + Sync + 'static) -> usize {
 }
 
 #[test]
-fn concurrent_threads_get_exactly_granted_uses() {
+fn grant_use_limit_is_exact_across_concurrent_threads() {
     for uses in [1, 7] {
         let store = Arc::new(MemoryStore::new());
         let key = Key::of("grant", &[]);
@@ -371,7 +371,7 @@ fn concurrent_threads_get_exactly_granted_uses() {
 }
 
 #[test]
-fn concurrent_uses_of_same_proof_or_token_have_one_winner() {
+fn proof_or_token_used_concurrently_is_accepted_once() {
     let store = Arc::new(MemoryStore::new());
     let shared = store.clone();
     assert_eq!(
@@ -383,7 +383,7 @@ fn concurrent_uses_of_same_proof_or_token_have_one_winner() {
 }
 
 #[test]
-fn audience_and_scope_are_checked_when_applicable() {
+fn wrong_audience_or_missing_enforced_scope_is_rejected() {
     let settings_of = |enforce: &str| settings(&[("SECRETS_ENFORCE_SCOPES", enforce)]);
     let mut caller = Caller::anonymous();
     check_audience(&settings_of("true"), &caller).unwrap();
@@ -439,7 +439,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 proptest! {
     /// In any order of operations, a grant is used no more often than permitted, and only by its own sender key.
     #[test]
-    fn grant_uses_never_exceed_permits(steps in steps()) {
+    fn grant_is_never_used_more_often_than_permitted(steps in steps()) {
         let pep = Pep::new(&[("NEGATIVE_CACHE_TTL_S", "3")]);
         let mut left = [0_u32; 2];
         let mut until = [0_u64; 2];

@@ -162,7 +162,7 @@ fn uses(results: &[Result<Taken>]) -> usize {
 }
 
 #[test]
-fn concurrent_processes_get_exactly_granted_uses() {
+fn grant_use_limit_is_exact_across_concurrent_processes() {
     for count in [1, 7] {
         let bao = Bao::new();
         assert!(put(&bao, grant(&bao, count, 300)));
@@ -191,7 +191,7 @@ fn process_sends_one_request_per_document_at_a_time() {
 }
 
 #[test]
-fn concurrent_uses_of_same_proof_have_one_winner() {
+fn proof_used_concurrently_is_accepted_once() {
     let bao = Bao::new();
     let until = bao.now().wall + Duration::from_secs(300);
     let results =
@@ -216,7 +216,7 @@ fn inject_random_faults(bao: &Bao, seed: u64) {
 }
 
 #[test]
-fn lost_responses_may_waste_uses_but_never_duplicate_them() {
+fn grant_use_limit_is_not_exceeded_when_responses_are_lost() {
     let mut won = 0;
     for seed in 0..25 {
         let bao = Bao::new();
@@ -247,7 +247,7 @@ fn competing_write_is_not_mistaken_for_own_lost_write() {
 }
 
 #[test]
-fn use_with_lost_response_is_recovered() {
+fn grant_use_succeeds_when_write_response_is_lost() {
     let bao = Bao::new();
     assert!(put(&bao, grant(&bao, 1, 300)));
     bao.inject_on_next_write(Outcome::ResponseLost);
@@ -374,7 +374,7 @@ fn store_resolves_nested_mount() {
 }
 
 #[test]
-fn store_works_without_list_and_delete_capabilities() {
+fn store_records_proofs_without_list_and_delete_capabilities() {
     let bao = Bao::new();
     let policy = r#"path "pep/data/state/*" { capabilities = ["create", "read", "update"] }"#;
     bao.request("POST", "sys/policies/acl/pep", &json!({"policy": policy}));

@@ -65,7 +65,7 @@ fn reason(result: Result<Decision>) -> String {
 }
 
 #[test]
-fn request_contains_exactly_known_fields() {
+fn evaluation_request_contains_subject_action_resource_and_context() {
     let caller = caller();
     let world = world(|_| json(200, r#"{"decision":true}"#));
     let owner = ResourceAttributes { owner: Some("team-a".to_owned()), ..ResourceAttributes::default() };
@@ -102,7 +102,7 @@ fn request_contains_exactly_known_fields() {
 }
 
 #[test]
-fn unknown_fields_are_omitted_and_request_id_is_generated() {
+fn evaluation_request_omits_unset_fields_and_has_generated_id() {
     let world = world(|_| json(200, r#"{"decision":false}"#));
     assert!(!evaluate(&world, &pdp()).unwrap().permit);
     let seen = world.seen().pop().unwrap();
@@ -134,7 +134,7 @@ fn described(uri: &str, more: &[(&str, &str)]) -> Value {
 }
 
 #[test]
-fn resource_id_is_secret_with_key_and_version_as_properties() {
+fn key_and_version_are_sent_as_properties_not_in_resource_id() {
     let of = |id: &str, properties: Value| value!({"type": "secret", "id": id, "properties": properties});
     let api = "openbao+kv2://secret/app/api";
     for (uri, properties) in [
@@ -168,7 +168,7 @@ fn pdp_receives_only_configured_claims() {
 }
 
 #[test]
-fn obligations_are_parsed_in_every_format_and_smallest_wins() {
+fn obligations_are_parsed_in_each_format_and_lowest_limit_applies() {
     let all = [
         r#"{"ttl_seconds":60,"max_uses":3}"#,
         r#"{"ttl_seconds":60.0,"max_uses":3.0,"obligations":null,"constraints":[],"reason_user":{"en":"step-up"}}"#,
@@ -501,7 +501,7 @@ fn overlong_or_malformed_batch_response_is_error() {
 }
 
 #[test]
-fn token_is_sent_only_with_evaluations() {
+fn pdp_token_is_sent_with_evaluations_but_not_discovery() {
     let world = world(|seen| match seen.header("authorization") {
         Some("Bearer canary-pdp") => json(200, r#"{"decision":true}"#),
         _ => json(401, "{}"),
@@ -570,7 +570,7 @@ fn client_credentials_token_is_cached_until_shortly_before_expiry() {
 }
 
 #[test]
-fn concurrent_requests_share_token_and_late_401_keeps_new_one() {
+fn concurrent_401_responses_cause_one_token_refresh() {
     let (mut given, mut refusals) = (0, 0);
     let world = World::slow(move |seen| {
         let usual = Duration::from_millis(10);

@@ -79,7 +79,7 @@ fn denial_hints_at_missing_trailing_slash_in_callers_rule() {
 }
 
 #[test]
-fn scopes_and_pdp_must_also_permit() {
+fn matching_rule_does_not_bypass_scopes_or_pdp() {
     let rules = json!([{"subject": "alice", "prefix": "openbao+kv2://secret/", "purposes": ["execute"]}]);
     let service = with_rules(&[], &rules);
     assert_eq!(service.alice(&TestRequest::value(APP)).status, 200);

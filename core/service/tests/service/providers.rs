@@ -14,7 +14,7 @@ use baokit_service::{Caller, Code, Result};
 use serde_json::json;
 
 #[test]
-fn strategy_is_found_by_scheme_of_canonical_reference() {
+fn provider_is_found_by_exact_uri_scheme() {
     let providers = providers(&["azure", "db"], &FakeProvider::default());
     assert_eq!(providers.names().collect::<Vec<_>>(), ["azure", "db"]);
     assert_eq!(format!("{providers:?}"), r#"{"azure", "db"}"#);
@@ -90,7 +90,7 @@ impl Strategy for Rows {
 }
 
 #[test]
-fn strategy_receives_tenant_and_caller() {
+fn custom_provider_receives_tenant_and_caller() {
     let service = Service::with(&[], |enforcer, _| {
         enforcer.providers(Providers::default().with("db", Arc::new(Rows(None))).unwrap())
     });

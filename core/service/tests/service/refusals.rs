@@ -1,4 +1,4 @@
-//! Policy denials on every endpoint: unsupported obligations, each purpose of an operation, a secret's keys and
+//! Policy denials across the endpoints: unsupported obligations, each purpose of an operation, a secret's keys and
 //! versions, and callers that match no rule.
 
 use crate::api_gates::{Endpoint, Fixture, endpoints};
@@ -16,7 +16,7 @@ fn purposes(endpoint: &Endpoint) -> Vec<String> {
 }
 
 #[test]
-fn unsupported_obligation_is_rejected_with_own_code() {
+fn permit_with_unsupported_obligation_returns_403_and_is_audited() {
     for endpoint in endpoints() {
         let fixture = Fixture::new(&[]);
         fixture.service.decide(|_| {
@@ -32,7 +32,7 @@ fn unsupported_obligation_is_rejected_with_own_code() {
 }
 
 #[test]
-fn each_purpose_of_operation_needs_permit() {
+fn operation_is_rejected_if_any_of_its_purposes_is_denied() {
     for endpoint in endpoints() {
         let purposes = purposes(&endpoint);
         assert_eq!(
@@ -158,7 +158,7 @@ fn allowed_mounts_are_per_provider_and_cover_database_rows() {
 }
 
 #[test]
-fn other_engines_need_same_permits() {
+fn database_transit_and_pki_requests_require_authorization() {
     let (role, key, issuer) =
         ("openbao+database://database/app", "openbao+transit://transit/app", "openbao+pki://pki/app");
     let lease = json!({"lease_id": "database/creds/app/abc"});

@@ -188,7 +188,7 @@ async fn run_operations<H: Host>(client: &Client<H>, folder: &str) -> Vec<Value>
 }
 
 #[test]
-fn results_match_direct_access() {
+fn secrets_api_client_returns_same_results_as_direct_client() {
     let web = ApiHost::new(&[]);
     let direct = web.service.world.client(support::client());
     let expected = web.run(run_operations(&direct, "direct"));
@@ -201,7 +201,7 @@ fn results_match_direct_access() {
 }
 
 #[test]
-fn token_fetch_is_shared_and_repeated_after_rejection() {
+fn client_refreshes_expired_token_but_not_on_missing_scope() {
     let web = ApiHost::new(&[]);
     web.service.put("app", json!({"token": "canary-value"}));
     let expired = web.service.token(json!({"exp": web.service.wall() - 100}));
@@ -237,7 +237,7 @@ fn each_attempt_sends_fresh_dpop_proof() {
 }
 
 #[test]
-fn signing_may_take_until_deadline_and_timeout_sends_nothing() {
+fn request_is_sent_only_if_proof_is_signed_before_deadline() {
     let mut web = ApiHost::new(&[("INBOUND_AUTH_MODE", "dpop")]);
     let bound = web.service.token(json!({"cnf": {"jkt": Key::ec(7).thumbprint()}}));
     web.key = Some(Key::ec(7));
@@ -250,7 +250,7 @@ fn signing_may_take_until_deadline_and_timeout_sends_nothing() {
 }
 
 #[test]
-fn only_safe_requests_are_retried() {
+fn only_idempotent_or_unexecuted_requests_are_retried() {
     let web = ApiHost::new(&[]);
     web.service.put("app", json!({"token": "canary-value"}));
     let client = web.alice();

@@ -101,7 +101,7 @@ fn plain_http_to_remote_hosts_is_opt_in() {
 }
 
 #[test]
-fn scope_map_issuers_and_jwks_ttl_are_validated() {
+fn invalid_scope_map_issuer_list_or_jwks_ttl_is_rejected() {
     let map = |text: &str| settings(&[("SECRETS_SCOPE_MAP", text)]).map(|settings| settings.scope_map);
     let pair = |name: &str, scope: &str| (name.to_owned(), scope.to_owned());
     assert_eq!(
@@ -118,7 +118,7 @@ fn scope_map_issuers_and_jwks_ttl_are_validated() {
 }
 
 #[test]
-fn variable_within_two_edits_of_setting_is_reported() {
+fn misspelled_variable_is_reported_with_suggestion() {
     for (typo, setting) in [
         ("SECRET_POLICY", "SECRETS_POLICY"),
         ("SECRET_POLICIY", "SECRETS_POLICY"),

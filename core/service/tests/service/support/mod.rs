@@ -1,8 +1,8 @@
 //! Runs the Secrets API on virtual time with simulated upstreams: OpenBao (the dev server's model), the issuer and a
 //! scripted PDP. Each can be taken down, and all requests to them are recorded.
 //!
-//! In every test, each response is validated against the OpenAPI description, and responses, audit events and metrics
-//! are checked for leaked secrets.
+//! `Service::send` validates each response against the OpenAPI description. Responses, audit events and metrics are
+//! checked for leaked secrets.
 
 #![allow(dead_code)]
 
