@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn error_is_not_shared_with_later_deadlines() {
+    fn error_is_not_shared_with_waiters_that_have_later_deadlines() {
         let mut shared = SharedRequest::<()>::default();
         let requester = shared.begin(SECOND, LEASE);
         shared.finish(&requester, Some(Err((Error::new(Code::NoLeader), 9 * SECOND))));

@@ -48,26 +48,26 @@ fn check_file(path: &str, fresh: &str) {
 }
 
 #[test]
-fn errors() {
+fn errors_page_is_up_to_date() {
     check("errors.md", errors::tables());
 }
 
 #[test]
-fn operations() {
+fn operations_page_is_up_to_date() {
     check("operations.md", operations::tables());
 }
 
 #[test]
-fn secrets_api() {
+fn secrets_api_page_is_up_to_date() {
     check("secrets-api.md", secrets_api::tables());
 }
 
 #[test]
-fn settings() {
+fn settings_page_is_up_to_date() {
     check("settings.md", settings::tables());
 }
 
 #[test]
-fn uris() {
+fn uris_page_is_up_to_date() {
     check("uris.md", uris::tables());
 }

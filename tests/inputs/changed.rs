@@ -74,36 +74,36 @@ fn fuzz(name: &str) {
 }
 
 #[test]
-fn uri_parser_never_panics() {
+fn uri_parser_does_not_panic_on_mutated_input() {
     fuzz("uri");
 }
 
 #[test]
-fn access_token_parser_never_panics() {
+fn access_token_parser_does_not_panic_on_mutated_input() {
     fuzz("jwt");
 }
 
 #[test]
-fn dpop_proof_parser_never_panics() {
+fn dpop_proof_parser_does_not_panic_on_mutated_input() {
     fuzz("dpop");
 }
 
 #[test]
-fn jwks_parser_never_panics() {
+fn jwks_parser_does_not_panic_on_mutated_input() {
     fuzz("jwks");
 }
 
 #[test]
-fn query_parser_never_panics() {
+fn query_parser_does_not_panic_on_mutated_input() {
     fuzz("query");
 }
 
 #[test]
-fn request_body_parser_never_panics() {
+fn request_body_parser_does_not_panic_on_mutated_input() {
     fuzz("body");
 }
 
 #[test]
-fn pdp_response_parser_never_panics() {
+fn pdp_response_parser_does_not_panic_on_mutated_input() {
     fuzz("pdp");
 }

@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_votes_are_sorted_and_omit_unreported_nodes() {
+    fn leader_votes_are_sorted_and_omit_nodes_without_votes() {
         let ids: Vec<NodeId> = (1..=3).map(|number| NodeId::new(number).unwrap()).collect();
         let named = |votes: &[u16]| {
             let votes: Vec<String> = votes.iter().map(|port| url(*port)).collect();

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn node_joins_peers_over_tls() {
+    fn node_config_lists_peers_with_tls() {
         with_cluster(|folder, state| {
             let text = node(folder, state, &state.nodes[1]);
             assert_eq!(text.matches("retry_join").count(), 2);

@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn make_private_fixes_and_reports_open_files() {
+    fn make_private_fixes_and_reports_loose_permissions() {
         let dir = TestDir::new("modes");
         let folder = Folder::make(&dir.0).unwrap();
         let ports = crate::ports::Ports::at(8200, 3).unwrap();
@@ -600,7 +600,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_names_are_rejected() {
+    fn invalid_cluster_names_are_rejected() {
         for wrong in ["", ".", "..", ".hidden", "a/b", "a b", "ä", &"a".repeat(65)] {
             assert!(check_name(wrong).is_err(), "{wrong}");
         }

@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn rotation_resumes_after_interruption_at_any_step() {
+    fn ca_rotation_resumes_after_interruption_between_file_writes() {
         let dir = TestDir::new("change");
         dir.ensure();
         let read = |path| fs::read_to_string(path).unwrap();
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn certificate_is_renewed_before_expiry() {
+    fn new_node_certificate_is_valid_beyond_renewal_window() {
         let dir = TestDir::new("expiry");
         dir.ensure();
         let pem = fs::read_to_string(dir.0.node(ids()[0]).certificate()).unwrap();

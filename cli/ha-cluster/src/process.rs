@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn process_is_started_paused_resumed_and_killed() {
+    async fn service_state_tracks_pause_resume_and_kill() {
         let folder = std::env::temp_dir().canonicalize().unwrap();
         let folder = folder.join(format!("ha-cluster process ü \u{1fae8} \u{200b} {}", std::process::id()));
         std::fs::create_dir_all(&folder).unwrap();

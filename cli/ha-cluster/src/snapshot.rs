@@ -348,7 +348,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_sort_by_time_and_is_own_rejects_other_files() {
+    fn snapshot_names_sort_by_time_and_differ_from_other_files() {
         let at = |seconds| name("7732c2d5-081c-2cee", UNIX_EPOCH + Duration::from_secs(seconds), "").unwrap();
         assert_eq!(at(1_797_807_375), "openbao-7732c2d5-20261220T225615Z.snap");
         assert!(at(1_797_807_375) < at(1_797_807_376) && at(1_797_807_376) < at(1_800_000_000));

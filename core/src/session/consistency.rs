@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn postgresql_positions_compare_both_halves() {
+    fn postgresql_wal_positions_are_ordered_by_both_halves() {
         let [low, high, higher] = ["0/16B3748", "1/0", "1/A"].map(|position| index("a", position));
         assert_eq!(after(&[&high, &low]).as_deref(), Some(&*high));
         assert_eq!(after(&[&low, &high, &higher]).as_deref(), Some(&*higher));

@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn known_observations_and_other_secrets_do_not_bump_entry_revision() {
+    fn entry_revision_ignores_stale_reads_and_other_secrets() {
         let mut table = Table::of(&[data(5)]);
         let before = table.0.revision();
         for observed in [data(5), data(4), Observation::default()] {

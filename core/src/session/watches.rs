@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn unwatched_secret_is_swept_when_others_are_added() {
+    fn unwatched_secret_is_removed_when_others_are_added() {
         let mut watches = Watches::default();
         for (number, key) in (0..).zip(["s", "other", "third"]) {
             assert!(matches!(next_action(&mut watches, key, (None, 0), number * 1000), WatchAction::Poll(..)));

@@ -16,7 +16,7 @@ fn public() -> impl Iterator<Item = &'static Setting> {
 }
 
 #[test]
-fn python_keywords() {
+fn python_keywords_are_up_to_date() {
     let path = "python/python/baokit/_settings.py";
     let text = read(path);
     let (before, rest) = text.split_once(GENERATED).unwrap();
@@ -39,7 +39,7 @@ fn python_keywords() {
 }
 
 #[test]
-fn javascript_types() {
+fn javascript_types_are_up_to_date() {
     let mut text = format!("// {GENERATED}\n\n/** @type {{Record<string, string>}} */\n");
     text += "export const SETTING_TYPES = {\n";
     for setting in SETTINGS {
@@ -50,7 +50,7 @@ fn javascript_types() {
 }
 
 #[test]
-fn typescript_interfaces() {
+fn typescript_interfaces_are_up_to_date() {
     let builder = Settings::builder(Provider::OpenBao).url("https://openbao.example");
     let defaults = builder.credential(Credential::None).build().unwrap().describe();
     let (mut options, mut variables, mut described) = (String::new(), String::new(), String::new());

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_and_successes_never_match_each_other() {
+    fn result_must_match_expected_fields_or_error_code() {
         let fields = Expectation::Fields(json!({"version": 1}).as_object().unwrap().clone());
         assert!(check(&fields, &json!({"version": 1, "more": 2})).is_ok());
         assert!(check(&fields, &json!({"version": 2})).is_err());
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_must_hide_credentials_and_name_invalid_key() {
+    fn settings_check_rejects_leaked_token_and_wrong_error_subject() {
         let case = json!({"expect": {"timeout": "2.5", "token": "canary-1"}});
         assert!(check_settings(&case, &json!({"timeout": 2.5, "warnings": []})).is_ok());
         assert!(check_settings(&case, &json!({"timeout": "2.5", "warnings": ["PLAIN_HTTP"]})).is_err());

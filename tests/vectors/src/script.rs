@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn matching_compares_node_method_target_headers_and_body() {
+    fn request_matches_only_if_all_scripted_fields_agree() {
         let accepts = |exchange: Value, node: usize, request: &Request| {
             let exchange: Exchange = serde_json::from_value(exchange).unwrap();
             Script::new(&[exchange], false, Some("t".to_owned())).arrive(node, request).is_some()

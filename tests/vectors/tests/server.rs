@@ -17,7 +17,7 @@ fn finish(suite: &Suite, case: &Value, result: &Value) -> Option<String> {
 }
 
 #[tokio::test]
-async fn no_op_binding_fails_all_cases() {
+async fn no_op_binding_fails_cases_that_expect_a_result() {
     let tenants: Value = serde_json::from_str(include_str!("../tenant.json")).unwrap();
     let tenants = tenants["cases"].as_array().unwrap();
     for result in [json!({"code": "FOREIGN"}), json!({}), json!(null)] {
@@ -33,7 +33,7 @@ async fn no_op_binding_fails_all_cases() {
 }
 
 #[tokio::test]
-async fn case_can_be_skipped_only_for_declared_need() {
+async fn case_can_be_skipped_only_for_declared_requirement() {
     let suite = Suite::load("lazy").unwrap();
     let cases = suite.cases(None);
     for case in &cases {
@@ -46,7 +46,7 @@ async fn case_can_be_skipped_only_for_declared_need() {
 }
 
 #[tokio::test]
-async fn invalid_calls_return_distinct_errors() {
+async fn suite_rejects_unknown_repeated_or_malformed_cases() {
     let suite = Suite::load("wrong").unwrap();
     assert_eq!(suite.start("uri-99999").unwrap_err(), Misuse::Unknown);
     suite.start("flow-calls-0").unwrap();
@@ -59,7 +59,7 @@ async fn invalid_calls_return_distinct_errors() {
 
 /// Case names must be unique, and README.md must document every need and operation.
 #[test]
-fn names_are_unique_and_needs_are_documented() {
+fn case_names_are_unique_and_requirements_are_documented() {
     let readme = include_str!("../README.md");
     let mut names = std::collections::HashSet::new();
     for case in Suite::load("reader").unwrap().cases(None) {
@@ -158,7 +158,7 @@ fn control_api_runs_case_and_writes_report() {
 }
 
 #[test]
-fn watch_stdin_exits_when_stdin_closes() {
+fn server_with_watch_stdin_exits_when_stdin_closes() {
     let mut program = FlowServer::start(&["--watch-stdin"]);
     drop(program.0.stdin.take());
     assert_eq!(program.0.wait().unwrap().code(), Some(1));

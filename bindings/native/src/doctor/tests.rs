@@ -203,7 +203,7 @@ fn with_settings(text: &str) -> Vec<Finding> {
 }
 
 #[test]
-fn each_check_fires_and_healthy_setup_has_no_findings() {
+fn checks_report_faulty_setups_and_pass_healthy_one() {
     assert_eq!(facts(healthy()).report().findings, []);
     assert_eq!(with_settings(GOOD), []);
     assert_eq!(

@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn combine_accepts_any_order_and_needs_enough_shares() {
+    fn combine_recovers_secret_from_enough_shares_in_any_order() {
         // The polynomials 7 + 3x + 5x² and 9 + x + 2x², at 1, 2, 3 and 200.
         let share = |x: u8| {
             let at = |c: [u8; 3]| c[0] ^ multiply(c[1], x) ^ multiply(c[2], multiply(x, x));

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn value_limit_ignores_string_contents() {
+    fn value_count_limit_ignores_json_inside_strings() {
         for part in ["[]", "{}", "0", "{\"\":0}", "\"\""] {
             let body = format!(r#"{{"uri":"a","value":[{}0]}}"#, format!("{part},").repeat(MAX_VALUES));
             assert_eq!(rejection("set", &body).0, Code::BodyTooLarge, "{part}");

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_version_or_destroy_is_rejected() {
+    fn empty_version_or_destroy_parameter_is_rejected() {
         for raw in ["uri=a&version=", "uri=a&version", "uri=a&destroy=", "destroy"] {
             assert_eq!(Query::parse(raw, KEYS).unwrap_err().code(), Code::InvalidRequest, "{raw}");
         }

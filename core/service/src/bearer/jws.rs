@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn jws_requires_three_parts_and_safe_header() {
+    fn malformed_jws_or_unsupported_header_is_rejected() {
         let parse = |header: &str| Jws::parse(&format!("{}.e30.AQ", encode(header.as_bytes()))).err();
         assert_eq!(parse(r#"{"alg":"ES256"}"#), None);
         assert_eq!(parse(r#"{"alg":"ES256","x5c":[]}"#), None);

@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn next_step_depends_on_record_rotator_and_time() {
+    fn rotation_begins_resumes_or_is_rejected_based_on_record() {
         const UNKNOWN: Result<Next, Code> = Err(Code::RotationUnknown);
         const BUSY: Result<Next, Code> = Err(Code::RotationInProgress);
         let (mine, other) = (record("mine", Phase::Begun), record("other", Phase::Begun));
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_match_stored_values_and_oldest_are_evicted() {
+    fn record_recognizes_only_recently_marked_values() {
         let mut record = record("mine", Phase::Begun);
         record.mark(&json!({"password": "canary", "port": 1, "list": [true, null]}));
         assert!(record.has_mark_of(&json!({"list": [true, null], "port": 1.0, "password": "canary"})));

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shifted_fields_and_empty_key_give_distinct_partitions() {
+    fn partitions_differ_when_fields_concatenate_identically() {
         let all = [
             Partition::default(),
             Partition::new("", "", "", None),

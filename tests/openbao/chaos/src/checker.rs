@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn false_refusals_and_deadline_overruns_are_detected() {
+    fn spurious_errors_and_deadline_overruns_are_detected() {
         assert_eq!(broken(&[read(1, (0, 1), failed(Code::PermissionDenied))], &[]), [Rule::FalseRefusal]);
         assert_eq!(broken(&[read(1, (0, 1), failed(Code::Internal))], &[]), [Rule::FalseRefusal]);
         assert_eq!(broken(&[read(1, (0, 34_000), failed(Code::NoLeader))], &[]), [Rule::Late]);

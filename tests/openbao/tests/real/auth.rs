@@ -355,7 +355,7 @@ on_each! { AnyServer::all() =>
 
 on_each! { AnyServer::real() =>
     user_and_password: userpass_login_requires_correct_password
-    limited_uses: concurrent_reads_succeed_with_token_num_uses
+    limited_uses: concurrent_reads_succeed_with_limited_use_tokens
     batch_token: log_out_succeeds_with_a_batch_token
     wrapping_token: error_identifies_wrapping_token_used_as_token
     jwt: jwt_login_requires_valid_jwt

@@ -319,7 +319,7 @@ async fn invalid_custom_metadata(server: AnyServer) {
 }
 
 on_each! { AnyServer::real() =>
-    invalid_custom_metadata: invalid_custom_metadata_names_the_cause
+    invalid_custom_metadata: custom_metadata_error_names_the_cause
     moved_cas: stale_cas_conflict_names_both_versions
     versions_that_do_not_exist: error_names_missing_version
     kv1: kv1_mount_is_detected_and_left_unchanged
@@ -327,7 +327,7 @@ on_each! { AnyServer::real() =>
     max_versions_1: lost_response_for_pruned_version_is_indeterminate
     numbers: lossy_integer_is_rejected_before_sending
     another_mount: path_inside_another_mount_is_rejected
-    two_dots: names_with_two_dots_work_without_wrapping
+    two_dots: secret_names_containing_two_dots_are_accepted
     many_keys: keys_of_oversized_secret_can_be_updated
     advice: errors_name_missing_option_or_capability
 }

@@ -108,7 +108,7 @@ async fn client_supports_post_quantum_key_exchange() {
 }
 
 #[tokio::test]
-async fn self_signed_certificate_works_as_ca() {
+async fn self_signed_certificate_is_accepted_as_ca() {
     let (certificate, key) = self_signed();
     let server = Server::start_with_tls(Version::V2_7_2, &certificate, &key).unwrap();
     let client = |ca| Client::builder().url(server.tls_url().unwrap()).token("root").ca_pem(ca).build().unwrap();

@@ -428,7 +428,7 @@ async fn all_versions(server: AnyServer) {
 
 /// Raft storage has its own implementation of listing.
 #[tokio::test]
-async fn raft_storage_paginates_lists_identically() {
+async fn lists_are_paginated_on_raft_storage() {
     for version in Version::ALL {
         let server = Server::start_uninitialized(version).unwrap_or_else(|e| panic!("{e}"));
         let unsealing = server.initialize().unwrap();
@@ -441,15 +441,15 @@ async fn raft_storage_paginates_lists_identically() {
 
 on_each! { AnyServer::all() =>
     versions: reads_distinguish_deleted_and_destroyed_versions
-    patches: patch_works_with_or_without_patch_capability
-    metadata: metadata_changes_use_metadata_cas
+    patches: patch_merges_with_or_without_patch_capability
+    metadata: metadata_write_and_patch_apply_unless_cas_is_stale
     metadata_limits: metadata_validation_matches_server
     lists: lists_are_paginated_and_scans_are_complete
     list_denied: list_without_capability_is_denied
     subkeys_and_config: subkeys_omit_values_and_mount_config_applies
     odd_values: arbitrary_json_round_trips
-    uris: kv2_operations_work_by_uri
-    searches: search_works_with_or_without_scan_capability
+    uris: kv2_operations_accept_uris_and_reject_invalid_arguments
+    searches: search_finds_paths_and_owners_with_or_without_scan_capability
     copies: copy_keeps_source_and_move_deletes_it
     all_versions: all_readable_versions_are_copied_and_moved
 }

@@ -193,8 +193,8 @@ async fn overlapping_mounts(server: AnyServer) {
 }
 
 on_each! { AnyServer::real() =>
-    every_name: every_storable_name_is_usable
+    every_name: names_with_special_characters_round_trip
     policies: list_is_complete_or_flagged_incomplete
-    mounts: multi_segment_mounts_work
+    mounts: uris_resolve_to_multi_segment_mounts
     overlapping_mounts: mount_guard_blocks_other_mounts_and_namespaces
 }

@@ -443,8 +443,8 @@ fn tempfile() -> File {
 on_each! { Version::ALL =>
     shares: unseal_requires_three_distinct_valid_shares
     cluster_of_one: single_node_cluster_rekeys_and_reports_status
-    mounts_and_auth_methods: engines_and_methods_are_mounted_and_unmounted
-    access_control: policies_roles_and_wrapped_secret_ids_work
+    mounts_and_auth_methods: secrets_engines_and_auth_methods_can_be_enabled_and_disabled
+    access_control: provisioned_app_role_grants_only_its_policy
     snapshot_and_restore: snapshot_is_saved_and_restored
     auto_unseal: auto_unseal_init_returns_recovery_shares
     restored_in_pods: restore_finds_leader_with_unreachable_api_addr

@@ -34,5 +34,5 @@ async fn examples(server: AnyServer) {
 }
 
 on_each! { AnyServer::all() =>
-    examples: documented_examples_work
+    examples: documented_examples_rotate_and_read_new_version
 }

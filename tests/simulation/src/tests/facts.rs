@@ -116,7 +116,7 @@ fn lagging_standby_returns_429_without_forward_header() {
 }
 
 #[test]
-fn index_is_omitted_for_400_403_and_missing_key_but_not_deleted_version() {
+fn error_responses_omit_index_except_for_deleted_version() {
     let world = world(Era::Indexed);
     send(&world, LEADER, write("a", 0));
     let missing = send(&world, LEADER, get("secret/data/none"));
@@ -131,7 +131,7 @@ fn index_is_omitted_for_400_403_and_missing_key_but_not_deleted_version() {
 }
 
 #[test]
-fn index_is_ignored_from_other_cluster_and_at_leader() {
+fn leader_ignores_index_and_standby_ignores_foreign_index() {
     use base64ct::{Base64, Encoding};
     let world = world(Era::Indexed);
     let foreign = Base64::encode_string(br#"{"cluster":"another","value":"999999"}"#);
@@ -273,7 +273,7 @@ fn timed_out_request_executes_when_node_resumes() {
 }
 
 #[test]
-fn removed_node_reports_standby_forwards_writes_and_serves_stale_reads() {
+fn removed_node_acts_as_standby_and_serves_stale_reads() {
     let world = world(Era::Unindexed);
     send(&world, LEADER, write("a", 0));
     let made = send(&world, LEADER, post("auth/token/create", r#"{"id":"mine","policies":["app"]}"#));

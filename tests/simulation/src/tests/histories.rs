@@ -152,7 +152,7 @@ const HISTORIES: &str = "
     a watch, x commits 1, a hears 1, x commits 2 3, a hears 3
     a watch, x commits 1 2, a hears 2 2, x commits 3 | went-back
     a watch, x commits 1 2 3, a hears 3 1 | stale-read went-back
-    // A recreated secret is notified, and so is a version restored from a snapshot.
+    // The watcher is notified of a recreated secret, and of a version restored from a snapshot.
     x commits 1 2 3, a watch, a hears 3, x wipes, x commits 1, a hears 5
     x commits 1 2 3, a watch, a hears 3, x restores 3, a hears 2
     x commits 1 2 3, a watch, a hears 3, x restores 3, a hears 2, a hears 3 | went-back
@@ -163,8 +163,9 @@ const HISTORIES: &str = "
     x commits 1 2, o read -> 2, a watch, a hears 1
     x commits 1 2, a delete, a removes, a -> done, b watch, b hears 1
     x commits 1 2 3, a watch, a hears 3, b read -> 2 | stale-read
-    // An old epoch isn't notified after the client has read the new one. Without an index, a version higher than
-    // any it has seen looks like part of the new epoch, but a known number with another timestamp is detectable.
+    // The watcher isn't notified of an old epoch after the client has read the new one. Without an index, a version
+    // higher than any it has seen looks like part of the new epoch, but a known number with another timestamp is
+    // detectable.
     x commits 1 2, a read -> 2, x wipes, x commits 1 anew, b read -> 1 anew, c watch, c hears 2 | stale-read
     x commits 1 2, x wipes, x commits 1 anew, b read -> 1 anew, c watch, c hears 2 | stale-read
     before 2.7, x commits 1 2, a read -> 2, x wipes, x commits 1 anew, b read -> 1 anew, c watch, c hears 2 | stale-read
@@ -195,7 +196,7 @@ const HISTORIES: &str = "
 ";
 
 #[test]
-fn histories_report_expected_violations() {
+fn checker_finds_expected_violations_in_sample_histories() {
     let (mut wrong, mut covered) = (Vec::new(), BTreeSet::new());
     for line in HISTORIES.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//")) {
         let (history, expected) = line.split_once(" | ").unwrap_or((line, ""));

@@ -157,7 +157,7 @@ fn kinds() -> impl Iterator<Item = Case> {
 }
 
 #[test]
-fn lost_request_or_response_creates_one_version() {
+fn rotation_creates_one_version_despite_lost_request_or_response() {
     for case in kinds() {
         for delivery in [Delivery::LostRequest, Delivery::LostResponse] {
             for request in 0.. {
@@ -174,7 +174,7 @@ fn lost_request_or_response_creates_one_version() {
 }
 
 #[test]
-fn resume_after_drop_at_any_poll_creates_one_version() {
+fn rotation_resumed_after_cancellation_creates_one_version() {
     for case in kinds() {
         for poll in 2.. {
             let end = play(Case { dropped_at: Some(poll), ..case });
@@ -232,7 +232,7 @@ fn concurrent_rotators_create_at_most_one_version_each() {
 }
 
 #[test]
-fn concurrent_rotators_with_lost_messages_create_at_most_one_version_each() {
+fn concurrent_rotators_create_no_extra_versions_on_message_loss() {
     for case in kinds() {
         for delivery in [Delivery::LostRequest, Delivery::LostResponse] {
             for request in 0.. {

@@ -39,7 +39,7 @@ fn tracing_does_not_affect_run() {
 }
 
 #[test]
-fn fault_free_run_has_no_cancelled_or_indeterminate_operations() {
+fn fault_free_run_has_no_unexpected_indeterminate_results() {
     for (seed, era) in [(1, Era::Indexed), (2, Era::Unindexed)] {
         let (world, _) = play(Profile::calm(era, 3), Random::new(seed), &Plan::default());
         let tally = world.tally.borrow();
@@ -54,7 +54,7 @@ fn fault_free_run_has_no_cancelled_or_indeterminate_operations() {
 }
 
 #[test]
-fn campaign_covers_every_fault_without_violations() {
+fn campaign_covers_enabled_faults_without_violations() {
     let plan = Plan::default();
     let verdict = Campaign { first: 1, count: 300, threads: 2, plan, survey: true, progress: false }.run();
     assert_eq!(verdict.violations, std::collections::BTreeMap::new());
