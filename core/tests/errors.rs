@@ -1,4 +1,4 @@
-//! The error table, from which docs/errors.md is generated: codes are unique and complete.
+//! The error table, from which docs/errors.md is generated: codes are unique and have an HTTP status and advice.
 
 use std::collections::BTreeSet;
 

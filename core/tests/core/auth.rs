@@ -130,7 +130,7 @@ fn token_file_is_read_lazily_and_reread_after_rejection() {
 }
 
 #[test]
-fn token_file_with_rejected_token_fails_operation() {
+fn read_fails_if_token_file_still_holds_rejected_token() {
     let good = Rc::new(Cell::new("first"));
     let world = World::new(accepts_only(&good));
     world.put_file(FILE, "canary-stale");
@@ -182,7 +182,7 @@ fn concurrent_operations_share_one_file_read_and_login() {
 }
 
 #[test]
-fn jwt_file_login_replaces_non_renewable_token() {
+fn non_renewable_token_is_replaced_by_new_jwt_file_login() {
     let mut count = 0;
     let world = World::new(move |seen| match seen.target.starts_with("/v1/auth/") {
         true => {
@@ -469,7 +469,7 @@ fn invalid_credentials_are_rejected_at_build_time() {
 }
 
 #[test]
-fn late_unwrap_leaves_login_to_task_that_took_over() {
+fn login_is_sent_once_if_other_task_takes_over_during_unwrap() {
     let (spent, mut logins) = (std::cell::Cell::new(false), 0);
     let world = World::new(move |seen| match seen.target.as_str() {
         "/v1/sys/wrapping/unwrap" if spent.replace(true) => {

@@ -1,5 +1,5 @@
-//! Bad input, on virtual time. Each case has its own error code, and a message that names the secret, says what to do
-//! and contains no value. See tests/openbao/tests/real/bad_input.rs for real servers.
+//! Bad input, on virtual time: the error code, and that the message names the cause, says what to do and contains no
+//! secret value. See tests/openbao/tests/real/bad_input.rs for real servers.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -54,7 +54,7 @@ fn oversized_value_reports_limits_and_is_not_retried() {
 }
 
 #[test]
-fn missing_version_is_distinct_from_missing_secret() {
+fn missing_version_and_missing_secret_have_different_error_codes() {
     let (world, client) = served(1, |_| nothing());
     let pinned = "openbao+kv2://secret/app?version=9";
     assert_error(world.run(client.read(pinned)), Code::VersionNotFound, &[pinned, "no version 9"]);
@@ -168,7 +168,7 @@ fn invalid_paths_and_version_lists_are_rejected_locally() {
 }
 
 #[test]
-fn subsecond_ttl_is_not_treated_as_zero() {
+fn subsecond_ttl_is_rounded_up_and_zero_wrap_ttl_is_rejected() {
     let (world, client) = served(1, |seen| {
         assert!(seen.body.contains("\"secret_id_ttl\":1,"), "{}", seen.body);
         json(204, "")

@@ -42,7 +42,7 @@ fn keys_and_whole_secret_share_one_entry() {
 }
 
 #[test]
-fn tenant_guard_checks_parsed_uris() {
+fn read_uri_rejects_disallowed_mount_and_other_provider() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     for (uri, expected) in [
@@ -81,7 +81,7 @@ fn cache_hit_needs_no_concurrency_permit() {
 }
 
 #[test]
-fn unpolled_reader_is_replaced_when_its_lease_expires() {
+fn stalled_shared_read_is_taken_over_by_waiting_reader() {
     let world = World::new(|_| secret(1));
     let client = client(&world);
     let mut leader = Box::pin(client.read(URI));

@@ -161,7 +161,7 @@ fn missing_secret_invalidates_path_and_is_not_served_stale() {
 }
 
 #[test]
-fn denial_applies_to_all_partitions_since_they_share_one_token() {
+fn denied_max_age_read_evicts_entries_in_other_partitions() {
     let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     for who in ["a", "b"] {
@@ -302,7 +302,7 @@ fn leader_read_does_not_join_in_flight_read() {
 }
 
 #[test]
-fn min_version_above_cached_version_fetches_and_caches() {
+fn entry_older_than_min_version_is_fetched_again() {
     let (world, response) = scripted(|| secret(1));
     let client = client(&world);
     read(&world, &client, URI).unwrap();

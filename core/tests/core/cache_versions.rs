@@ -39,7 +39,7 @@ fn with_lagging_standby() -> World {
 }
 
 #[test]
-fn refresh_does_not_regress_entry_after_last_seen_version_is_evicted() {
+fn refresh_keeps_newer_entry_after_last_seen_version_is_evicted() {
     let world = with_lagging_standby();
     // Control: a client without a cache does accept the older version after the eviction.
     let forgetful = world.client(World::settings(1));
@@ -57,7 +57,7 @@ fn refresh_does_not_regress_entry_after_last_seen_version_is_evicted() {
 }
 
 #[test]
-fn cached_version_counts_as_last_seen_for_all_partitions() {
+fn read_is_not_older_than_version_cached_in_other_partition() {
     let world = with_lagging_standby();
     let client = client(&world);
     assert_eq!(version(&read_for(&world, &client, "a")), 2);

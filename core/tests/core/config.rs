@@ -25,7 +25,7 @@ fn build_error(builder: SettingsBuilder) -> Error {
 }
 
 #[test]
-fn builder_matches_and_overrides_lookup() {
+fn setters_are_equivalent_to_variables_and_override_them() {
     let lookup = |key: &str| match key {
         "OPENBAO_URL" => Some(URL.to_owned()),
         "OPENBAO_TOKEN" => Some("canary-token".to_owned()),
@@ -164,7 +164,7 @@ fn options_override_lookup_and_lookup_errors_are_returned() {
 }
 
 #[test]
-fn invalid_setting_is_reported_under_name_caller_used() {
+fn invalid_setting_error_uses_same_name_as_caller() {
     let in_code: [(SettingsBuilder, &str); 7] = [
         (builder().urls(["bao.example"]), "urls"),
         (builder().credential(Credential::token("")), "token"),
@@ -227,7 +227,7 @@ fn invalid_setting_is_reported_under_name_caller_used() {
 }
 
 #[test]
-fn admit_prefix_applies_parse_options_and_tenant_guard() {
+fn admit_prefix_honours_accept_legacy_and_allowed_mounts() {
     let settings = builder().allowed_mounts(["secret"]).accept_legacy(true).build().unwrap();
     let admit = |text| settings.admit_prefix(text);
     assert_eq!(admit("openbao+kv2://secret/app/").unwrap().prefix().as_str(), "openbao+kv2://secret/app/");
@@ -489,7 +489,7 @@ fn options_configure_userpass_wrapped_secret_id_and_inline() {
 }
 
 #[test]
-fn role_id_alone_suffices_if_method_is_explicit() {
+fn role_id_without_secret_id_is_accepted_if_auth_method_is_approle() {
     let alone = || given(Options { token: None, role_id: text("canary"), ..minimal_options() });
     assert_eq!(build_error(alone()).subject(), Some("secret_id"));
     let settings = alone().option("auth_method", "approle").option("auth_mount", "team").build().unwrap();
@@ -499,7 +499,7 @@ fn role_id_alone_suffices_if_method_is_explicit() {
 }
 
 #[test]
-fn mount_mismatch_names_setting_caller_used() {
+fn mount_mismatch_error_names_option_or_variable_that_was_set() {
     let subject = |settings: Settings| {
         let error = settings.admit_prefix("openbao+kv2://other/").unwrap_err();
         assert_eq!(error.code(), Code::TenantMountMismatch);

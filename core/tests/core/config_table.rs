@@ -13,7 +13,7 @@ fn builder() -> SettingsBuilder {
 }
 
 #[test]
-fn names_and_variables_are_unique() {
+fn setting_names_and_variables_are_unique() {
     let mut seen = BTreeSet::new();
     for setting in SETTINGS {
         for name in setting.variables.iter().chain([&setting.name]) {
@@ -30,7 +30,7 @@ fn released_option_names_are_still_accepted() {
 }
 
 #[test]
-fn lists_and_binding_settings_are_not_options() {
+fn option_setter_rejects_list_and_binding_settings() {
     for name in ["provider", "urls", "allowed_mounts", "revoke_on_close"] {
         let error = builder().option(name, "true").build().unwrap_err();
         assert_eq!((error.subject(), error.reason()), (Some(name), Some("there is no such setting")));
@@ -38,14 +38,14 @@ fn lists_and_binding_settings_are_not_options() {
 }
 
 #[test]
-fn options_apply_in_order() {
+fn last_option_wins_unless_earlier_one_is_invalid() {
     let sizes = |values: [&str; 2]| builder().options(values.map(|value| ("pool_size", value.to_owned()))).build();
     assert_eq!(sizes(["1", "2"]).unwrap().pool_size(), 2);
     assert_eq!(sizes(["0", "2"]).unwrap_err().reason(), Some("it must be 1 to 10000"));
 }
 
 #[test]
-fn described_durations_round_trip() {
+fn describe_returns_timeout_without_rounding() {
     for seconds in [1.14, 0.000_000_001, 30.0, 86_399.999_999_999] {
         let settings = builder().option("timeout", &parse::seconds_text(seconds)).build().unwrap();
         assert_eq!(settings.describe()["timeout"], seconds);

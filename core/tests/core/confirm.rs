@@ -316,7 +316,7 @@ fn write_does_not_restart_after_lost_response_if_secret_was_recreated() {
 }
 
 #[test]
-fn lost_response_after_false_mismatch_is_still_resolved() {
+fn write_succeeds_after_spurious_cas_mismatch_and_lost_response() {
     // A mismatch from a deposed leader, then a lost response, then a mismatch caused by our own write.
     let mut step = 0;
     let (world, client) = served(1, move |seen| {
@@ -409,7 +409,7 @@ fn lagging_node_cannot_resurrect_deleted_version() {
 }
 
 #[test]
-fn pinned_read_does_not_update_state_of_latest_version() {
+fn deleted_secret_stays_deleted_after_read_of_older_version() {
     let (world, client) = served(1, |seen| match (seen.method, seen.target.contains('?'), seen.is_wrapped()) {
         (Method::Delete, ..) => json(204, ""),
         (_, true, _) => secret(2),
@@ -447,7 +447,7 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn disabling_each_rule_causes_its_failure() {
+    fn write_reports_false_conflict_without_cas_mismatch_checks() {
         let conflict = |rule: Rule, world: World| {
             let client = world.client(World::settings(2)).without(rule);
             write(&world, &client, 3).map_err(|error| error.code())

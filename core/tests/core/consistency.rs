@@ -71,7 +71,7 @@ fn response_with_old_index_fails_over_and_deprioritizes_node() {
 }
 
 #[test]
-fn leader_read_resolves_old_index_on_all_nodes() {
+fn read_falls_back_to_leader_if_all_nodes_report_old_index() {
     // After a restore from a disk image, the index continues from a lower number, for wrapped reads too.
     let world = World::new(|seen| match seen.target.as_str() {
         UNWRAP => secret(2),
@@ -129,7 +129,7 @@ fn not_found_from_deposed_leader_is_ignored() {
 }
 
 #[test]
-fn node_is_not_suspect_if_leader_confirms_its_older_version() {
+fn node_is_not_deprioritized_if_leader_confirms_its_older_version() {
     // Node 2 goes down after serving the leader read.
     let mut dead = false;
     let world = World::wrapping(move |seen| match (is_write(seen), seen.node_index()) {
@@ -212,7 +212,7 @@ fn late_response_does_not_overwrite_newer_state() {
 }
 
 #[test]
-fn min_version_enforces_version_written_by_other_process() {
+fn read_returns_at_least_min_version_or_fails_as_stale() {
     let (world, client) = World::wrapping(|seen| if seen.is_wrapped() { secret(7) } else { secret(6) }).and_client(1);
     let read = world.run(client.read_with(URI, ReadOptions::new().min_version(7)));
     assert_eq!((version(&read), trace(&world, 0)), (7, "r1 w1 u1".to_owned()));
@@ -249,7 +249,7 @@ fn rejected_or_lost_unwrap_retries_with_new_wrapping_token() {
 }
 
 #[test]
-fn failed_leader_read_is_stale_read_at_deadline_without_leaking_token() {
+fn failing_unwrap_reports_stale_read_without_leaking_token() {
     let world = World::new(|seen| match seen.target.as_str() {
         UNWRAP => errors(400, "wrapping token is not valid or does not exist"),
         _ => json(200, wrap_info(scenario::CANARY_WRAP)),
@@ -300,7 +300,7 @@ fn unwrapped_response_to_leader_read_is_rejected() {
 }
 
 #[test]
-fn denied_leader_probe_fails_immediately() {
+fn read_fails_immediately_if_leader_probe_is_denied() {
     let world = World::wrapping(|seen| match seen.target.as_str() {
         PROBE => scenario::permission_denied(),
         _ if is_write(seen) => written(1),
@@ -339,7 +339,7 @@ fn deletion_is_verified_and_remembered_with_or_without_index() {
 }
 
 #[test]
-fn raw_reads_are_checked_against_index() {
+fn raw_read_with_old_index_falls_back_to_leader() {
     let world = World::wrapping(|seen| match (is_write(seen), seen.is_wrapped()) {
         (true, _) => at_index(written(1), "c", 9),
         (_, true) => at_index(json(200, r#"{"data":"fresh"}"#), "c", 9),
@@ -352,7 +352,7 @@ fn raw_reads_are_checked_against_index() {
 }
 
 #[test]
-fn versions_are_checked_against_last_seen_version() {
+fn version_list_is_not_older_than_own_write() {
     let metadata = |current: u64| {
         let versions = format!(r#"{{"{current}":{{"created_time":"{EPOCH}"}}}}"#);
         json(200, format!(r#"{{"data":{{"current_version":{current},"versions":{versions}}}}}"#))
@@ -446,7 +446,7 @@ mod broken {
     }
 
     #[test]
-    fn disabling_each_rule_causes_its_failure() {
+    fn reads_are_stale_or_repeated_without_consistency_rules() {
         assert_eq!(read(Rule::DoubtIsTold, 5), (5, 5, 6), "an unrelated rule has no effect");
         assert_eq!(read(Rule::FloorIsJudged, 5), (4, 4, 2));
         assert_eq!(read(Rule::StrongReadsAreStrong, 5), (4, 4, 3), "the floor is lowered too");

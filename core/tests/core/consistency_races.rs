@@ -74,7 +74,7 @@ fn reads_around_recreation(settings: SettingsBuilder, between: ReadOptions) -> V
 }
 
 #[test]
-fn late_response_does_not_affect_recreated_secret() {
+fn reads_stay_on_recreated_secret_after_late_response() {
     assert_eq!(reads_around_recreation(World::settings(1), ReadOptions::new()), [5, 2, 2, 2]);
     let cached = World::settings(1).cache(baokit_core::config::CacheConfig::new(100 * SECOND));
     // Without `max_age`, this read would join the first one.

@@ -21,7 +21,7 @@ fn with_lost_responses(method: &str, path: &str) -> (Code, usize) {
 }
 
 #[test]
-fn credential_paths_are_sent_once() {
+fn credential_request_is_not_retried_after_lost_response() {
     for path in [
         CREDS,
         "/v1/team/postgres/creds/app",

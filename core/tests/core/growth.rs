@@ -1,4 +1,4 @@
-//! Scalability: the cost per watcher or waiter is the same with a hundred as with ten thousand.
+//! Scalability: the cost per watcher or waiter doesn't grow with their number.
 //!
 //! The tests count polls instead of time, on an executor that polls a task only after it was woken.
 

@@ -69,7 +69,7 @@ fn losing(is_lost: fn(&Seen) -> bool, mut server: impl FnMut(&Seen) -> Reply + '
 }
 
 #[test]
-fn lost_response_resends_destroy_but_only_verifies_undelete() {
+fn destroy_is_resent_after_lost_response_but_undelete_is_not() {
     let is_post = |seen: &Seen| seen.method == Method::Post && seen.target.starts_with("/v1/secret/");
     let world = losing(is_post, |seen| match seen.method {
         Method::Post => json(204, ""),
@@ -107,7 +107,7 @@ fn lost_response_resends_destroy_but_only_verifies_undelete() {
 }
 
 #[test]
-fn version_change_ignored_by_lagging_node_is_resent() {
+fn delete_undelete_and_destroy_are_resent_if_not_applied() {
     let run = |endpoint: &'static str, before: fn() -> Reply, after: fn() -> Reply| {
         let mut count = 0;
         let world = World::wrapping(move |seen| match seen.method {
@@ -141,7 +141,7 @@ fn destroyed() -> Reply {
 }
 
 #[test]
-fn change_takes_one_request_if_servers_report_index() {
+fn undelete_destroy_and_delete_key_skip_verification_with_index() {
     let world =
         World::wrapping(|seen| at_index(if seen.method == Method::Get { secret(2) } else { json(204, "") }, "c", 7));
     let client = world.client(World::settings(3));
@@ -312,7 +312,7 @@ fn change(world: &World, cas: Option<u64>, merges: bool) -> Result<(), Code> {
 }
 
 #[test]
-fn metadata_change_uses_cas_and_retries_with_same_version() {
+fn metadata_update_is_resent_with_same_cas_after_lost_response() {
     let is_change = |seen: &Seen| seen.method != Method::Get;
     for (merges, method) in [(true, "PATCH"), (false, "POST")] {
         let world = losing(is_change, |seen| if seen.method == Method::Get { metadata(5, "") } else { json(204, "") });
@@ -358,7 +358,7 @@ fn metadata_mismatch_is_confirmed_by_leader_read() {
 }
 
 #[test]
-fn metadata_change_restarts_after_concurrent_write() {
+fn metadata_patch_retries_with_new_cas_after_concurrent_write() {
     let mut version = 5;
     let world = World::wrapping(move |seen| match seen.method {
         Method::Get => metadata(version, "theirs"),
@@ -386,7 +386,7 @@ fn denied_metadata_patch_falls_back_to_local_merge_with_cas() {
 }
 
 #[test]
-fn metadata_change_without_read_permission_is_sent_once() {
+fn metadata_write_without_read_permission_is_sent_once() {
     let world = World::wrapping(|seen| if seen.method == Method::Get { permission_denied() } else { json(204, "") });
     assert_eq!(change(&world, None, false), Ok(()));
     assert_eq!(sent(&world), [r#"POST metadata/app {"custom_metadata":{"owner":"canary"}}"#]);
@@ -425,7 +425,7 @@ fn mount_config_is_written_once_and_verified_after_lost_response() {
 }
 
 #[test]
-fn multi_version_change_verifies_every_version() {
+fn destroy_or_undelete_is_indeterminate_if_one_version_is_unconfirmed() {
     // A lagging node acknowledges the request without applying it.
     let world = World::wrapping(|seen| match seen.method {
         Method::Post if seen.target.starts_with("/v1/secret/") => json(204, ""),

@@ -218,7 +218,7 @@ fn search_scans_if_detailed_lists_are_denied() {
 }
 
 #[test]
-fn tenant_guard_checks_prefixes() {
+fn list_and_search_reject_invalid_or_disallowed_prefix() {
     let (world, client) = served(1, |_| nothing());
     for (prefix, code) in [
         ("openbao+kv2://other/", Code::TenantMountMismatch),

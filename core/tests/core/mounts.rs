@@ -45,7 +45,7 @@ async fn kv1() -> Result<Client<World>, Error> {
 }
 
 #[test]
-fn changes_to_kv1_mount_fail_without_side_effects() {
+fn kv2_operations_on_kv1_mount_fail_without_side_effects() {
     run(async {
         let client = kv1().await?;
         let change = MetadataChange::new().custom("owner", "canary");
@@ -149,7 +149,7 @@ fn kv1_secret_that_resembles_kv2_is_never_overwritten() {
 }
 
 #[test]
-fn mount_engine_is_checked_again_after_remount() {
+fn write_is_rejected_after_mount_is_recreated_as_kv1() {
     run(async {
         let client = server();
         client.kv2_write("secret", "app", &data(), None).await?;
@@ -162,7 +162,7 @@ fn mount_engine_is_checked_again_after_remount() {
 }
 
 #[test]
-fn path_in_other_mount_is_not_modified() {
+fn path_that_resolves_to_other_mount_reports_mount_not_found() {
     run(async {
         let client = server();
         client.sys().enable_mount("team/data", &MountConfig::new("kv")).await?;

@@ -270,7 +270,7 @@ proptest! {
     }
 
     #[test]
-    fn nothing_panics_and_errors_stay_short(text in any_text(), other in any_text()) {
+    fn parsers_never_panic_and_return_short_ascii_errors(text in any_text(), other in any_text()) {
         let options = ParseOptions::new().mount(Some(&other));
         let errors = [
             SecretUri::parse(&text).err(),

@@ -4,7 +4,7 @@
 //! Shuttle runs one task at a time and schedules them from a seed, so runs are deterministic. A task yields whenever
 //! the core calls its host: before each state machine step, around each request, and when it starts waiting. The tests
 //! therefore explore the order of whole steps. Shuttle doesn't instrument the core's `std::sync::Mutex` and
-//! event_listener, so it can't find a wakeup lost within a step or a wrong memory ordering. For those, the last test
+//! event_listener, so it can't find a wakeup lost within a step or a wrong memory ordering. For those, one test
 //! starts a thousand OS threads, which can only hit them by chance.
 //!
 //! Time is frozen, so no lease or deadline can hide a deadlock from shuttle.
@@ -317,7 +317,7 @@ mod broken {
     use baokit_core::Rule;
 
     #[test]
-    fn disabling_each_rule_causes_its_failure() {
+    fn client_logs_in_repeatedly_without_login_rules() {
         assert!(first_operations(TASKS, 10, |client| client.without(Rule::OneLogIn)) > 1);
         assert_eq!(first_operations(TASKS, 10, |client| client.without(Rule::OnlyItsGeneration)), 1);
         assert!(dead_token(TASKS, SCHEDULES, |client| client.without(Rule::OnlyItsGeneration)) > 1);

@@ -154,7 +154,7 @@ fn count(outcomes: &[Outcome], predicate: fn(&Outcome) -> bool) -> usize {
 }
 
 #[test]
-fn cold_key_takes_one_request_plus_one_if_leader_is_cancelled() {
+fn concurrent_reads_share_one_request_unless_sender_is_cancelled() {
     let outcomes = outcomes(false, |client| client);
     for outcome in &outcomes {
         let Outcome { reads, flights, is_dropped, .. } = *outcome;

@@ -1,4 +1,4 @@
-//! A host without randomness: operations that need unpredictable values fail, and all others work.
+//! A host without randomness: operations that need unpredictable values fail, while plain reads and writes succeed.
 
 #![allow(clippy::unwrap_used)]
 

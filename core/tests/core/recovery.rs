@@ -174,7 +174,7 @@ fn reads_continue_during_election_and_writes_resume_within_500_ms() {
 }
 
 #[test]
-fn isolated_tasks_recover_without_waking_each_other() {
+fn isolated_tasks_recover_from_outage_without_waking_each_other() {
     let world = World::of_isolated_tasks(down_until(5 * SECOND, connect));
     let client = world.client(World::settings(3).max_concurrent(200));
     let results = world.run_all((0..200).map(|_| read(&client)));
@@ -207,7 +207,7 @@ async fn with_timeout(world: &World, limit: Duration, work: impl Future<Output =
 }
 
 #[test]
-fn suspect_node_is_used_if_it_recovers_first() {
+fn deposed_leader_is_used_again_if_it_recovers_first() {
     // Node 1 is a deposed leader. Then the other nodes go down, and node 1 recovers.
     let dead = Rc::new(Cell::new(false));
     let others = dead.clone();

@@ -176,7 +176,7 @@ fn request_secret_in_redirect_host_is_not_leaked() {
 }
 
 #[test]
-fn redirect_matches_node_with_reverse_proxy_path_prefix() {
+fn redirect_is_followed_only_if_path_prefix_is_absent_or_matches() {
     for (path, is_followed) in [("", true), ("/b", true), ("/c", false)] {
         let world = World::new(move |seen| match seen.node.ends_with("/a") {
             true => redirect(&format!("http://127.0.0.1:2{path}{}", seen.target)),

@@ -261,7 +261,7 @@ fn token_past_half_its_lease_is_renewed_right_after_lookup() {
 }
 
 #[test]
-fn five_use_token_serves_five_requests() {
+fn first_five_reads_do_not_look_up_static_token() {
     let world = periodic(3600, |_| panic!("unexpected token lookup"));
     let client = world.client(static_token());
     for at in 0..5 {

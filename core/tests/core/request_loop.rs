@@ -31,7 +31,7 @@ fn unresponsive_server_fails_call_at_deadline() {
 }
 
 #[test]
-fn read_or_cas_write_leaves_hanging_node_after_one_second() {
+fn read_and_cas_write_fail_over_from_hanging_node_after_one_second() {
     let hangs = |seen: &Seen, response: fn() -> Reply| if seen.node_index() == 1 { Reply::Never } else { response() };
     let (world, client) = World::new(move |seen| hangs(seen, || secret(1))).and_client(2);
     world.run(client.read(URI)).unwrap();
@@ -110,7 +110,7 @@ fn write_without_cas_is_not_retried_after_ambiguous_failure() {
 }
 
 #[test]
-fn write_is_not_retried_if_retryable_message_is_nested_in_other_error() {
+fn write_is_not_retried_if_other_error_wraps_retryable_message() {
     let texts = [
         "1 error occurred:\n\t* failed to persist entry: Vault is sealed\n\n",
         "1 error occurred:\n\t* local node not active but active cluster node not found\n\n",
@@ -147,7 +147,7 @@ fn indeterminate_write_stays_indeterminate_after_later_failures() {
 }
 
 #[test]
-fn close_during_write_waits_for_its_outcome() {
+fn in_flight_write_returns_its_outcome_after_close() {
     let closing = |reply: fn() -> Reply| {
         let (world, client) = World::slow(move |_| (SECOND, reply())).and_client(1);
         let value = data();

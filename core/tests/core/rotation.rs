@@ -14,7 +14,7 @@ use scenario::{SECOND, World};
 use serde_json::json;
 
 #[test]
-fn rotation_writes_one_generated_version_between_two_records() {
+fn rotation_records_intent_writes_one_version_then_records_result() {
     let bao = Bao::new();
     let client = bao.client();
     let rotation = client.rotation();
@@ -100,7 +100,7 @@ fn next_rotation_finishes_or_abandons_interrupted_one_first() {
 }
 
 #[test]
-fn false_data_or_metadata_mismatch_is_retried() {
+fn rotation_succeeds_after_spurious_cas_mismatches() {
     for is in [is_intent, is_write, is_end, is_stage] {
         for times in [1, 3] {
             let (bao, database, client) = Bao::with_database();
@@ -120,7 +120,7 @@ fn false_data_or_metadata_mismatch_is_retried() {
 }
 
 #[test]
-fn persistent_false_mismatch_fails_over_to_other_node() {
+fn rotation_fails_over_if_node_keeps_reporting_cas_mismatch() {
     let bao = Bao::new();
     bao.intercept(|seen| {
         if is_intent(seen) && seen.node.ends_with(":1") { Action::RejectAsMismatch } else { Action::Respond }

@@ -83,7 +83,7 @@ fn rotation_without_metadata_permissions_is_unrecorded() {
 }
 
 #[test]
-fn without_metadata_versions_rotation_is_unrecorded_and_metadata_cas_fails() {
+fn rotation_is_unrecorded_if_server_lacks_metadata_cas() {
     let (bao, database, client) = Bao::with_database();
     bao.drop_metadata_versions();
     for (uri, old_version) in [(PASSWORD, 1), ("openbao+kv2://secret/new#password", 0)] {
@@ -151,7 +151,7 @@ fn explicit_value_is_recognised_on_resume_by_unchanged_keys() {
 }
 
 #[test]
-fn lease_expires_by_wall_clock() {
+fn interrupted_rotation_blocks_next_one_until_lease_expires() {
     let bao = Bao::new();
     let first = bao.client();
     bao.kill_at(is_write, first.rotate_with(PASSWORD, &first.rotation()));
@@ -253,12 +253,12 @@ fn rotation_finished_by_other_process_does_not_restart() {
 }
 
 #[test]
-fn version_written_by_resumer_is_not_conflict_after_next_rotation() {
+fn rotation_overtaken_during_write_reports_in_progress_not_conflict() {
     assert_eq!(overtaken(is_write), (Code::RotationInProgress, 3));
 }
 
 #[test]
-fn stale_standby_causes_no_false_conflict_or_success() {
+fn rotation_builds_on_latest_version_despite_stale_standby() {
     // Either another client wrote, or a snapshot was restored.
     for is_restored in [false, true] {
         let bao = Bao::new();

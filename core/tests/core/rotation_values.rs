@@ -110,7 +110,7 @@ fn whole_secret_is_rotated_to_explicit_value() {
 }
 
 #[test]
-fn make_builds_secret_from_old_and_generated_values() {
+fn make_callback_builds_secret_from_old_and_generated_values() {
     let rotation = |client: &baokit_core::Client<World>, op: Option<&str>| {
         let rotation = op.map_or_else(|| client.rotation(), |op| client.resume_rotation(op));
         rotation.generate(Generator::new().length(24)).make(|old, password| {

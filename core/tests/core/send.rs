@@ -23,7 +23,7 @@ fn answering(reply: fn() -> Reply) -> (World, Client<World>) {
 }
 
 #[test]
-fn all_request_parts_are_sent() {
+fn send_transmits_method_path_query_headers_and_body() {
     let (world, client) = answering(|| json(200, "{}"));
     let request = ApiRequest::new("put", "/v1/transit/keys/ä")
         .query("after", "a/b&c")
@@ -173,7 +173,7 @@ fn as_received_does_not_return_failed_login_response() {
 }
 
 #[test]
-fn health_returns_immediately_for_any_status() {
+fn health_request_to_sealed_node_returns_without_retry_or_login() {
     let sealed = || json(503, r#"{"initialized":true,"sealed":true,"standby":true,"version":"2.7.2"}"#);
     let (world, client) = answering(sealed);
     assert_eq!(world.run(client.request("GET", "sys/health", None)).unwrap().expose()["sealed"], true);
@@ -264,7 +264,7 @@ fn node_specific_requests_do_not_fail_over() {
 }
 
 #[test]
-fn requests_for_sealed_node_need_no_login() {
+fn health_init_unseal_and_join_are_sent_without_login() {
     for (method, path) in [("GET", "health"), ("PUT", "init"), ("PUT", "unseal"), ("POST", "storage/raft/join")] {
         let (world, client) = after_failover(World::app_role);
         world.run(client.send(&ApiRequest::new(method, format!("sys/{path}")))).unwrap();

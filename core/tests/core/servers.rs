@@ -102,7 +102,7 @@ fn inline_auth_failure_is_detected_by_header_or_mfa_message() {
 }
 
 #[test]
-fn response_accepts_any_header_from_host() {
+fn response_keeps_text_headers_and_drops_binary_ones() {
     let response = Response::new(200, Vec::new().into()).header("Set-Cookie", b"a=b").header("X-Binary", &[0xff]);
     assert_eq!(response.headers().collect::<Vec<_>>(), [("set-cookie", "a=b")]);
     let world = World::new(|_| with_header(json(200, "{}"), "X-Vault-Namespace", "team/"));

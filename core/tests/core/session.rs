@@ -85,7 +85,7 @@ fn failed_login_is_not_repeated_by_each_waiter() {
 }
 
 #[test]
-fn follower_with_later_deadline_retries_throttled_login() {
+fn waiter_with_later_deadline_retries_throttled_login() {
     let mut throttle = true;
     let world = World::slow(move |seen| match is_login(seen) {
         true if std::mem::take(&mut throttle) => {
@@ -161,7 +161,7 @@ fn slow_renewal_of_old_token_does_not_affect_new_token() {
 }
 
 #[test]
-fn unpolled_login_is_taken_over_when_its_lease_expires() {
+fn stalled_login_is_taken_over_after_six_seconds() {
     let world = World::new(server(3600, 1));
     let client = world.client(World::app_role(1));
     let mut leader = Box::pin(client.read(URI));
@@ -202,7 +202,7 @@ fn renewal_extends_token_lifetime() {
 }
 
 #[test]
-fn static_token_is_used_until_server_rejects_it() {
+fn static_token_is_still_used_after_its_lease_duration() {
     let (world, client) = World::new(|seen| match seen.target.as_str() {
         "/v1/auth/token/renew-self" => scenario::json(200, r#"{"auth":{"lease_duration":10,"renewable":true}}"#),
         _ => secret(1),
@@ -214,7 +214,7 @@ fn static_token_is_used_until_server_rejects_it() {
 }
 
 #[test]
-fn followers_keep_own_deadlines_if_login_hangs() {
+fn waiters_time_out_at_deadline_if_login_hangs() {
     let world = World::new(|_| Reply::Never);
     let client = world.client(World::app_role(1).deadline(8 * SECOND));
     let start = world.elapsed();

@@ -104,7 +104,7 @@ fn latency_recovers_as_soon_as_cluster_stall_ends() {
 }
 
 #[test]
-fn hanging_node_costs_one_second_even_if_others_failed_long_ago() {
+fn read_fails_over_within_one_second_despite_old_node_failures() {
     let (world, client) = World::new(|seen| match (seen.node_index(), seen.at.as_secs()) {
         (1, 0..50) | (2, 100..150) => Reply::Fail(FailureKind::Connect),
         (3, 1000..) => Reply::Never,
@@ -126,7 +126,7 @@ fn hanging_node_costs_one_second_even_if_others_failed_long_ago() {
 }
 
 #[test]
-fn leader_reads_of_missing_secret_share_wait_for_leader() {
+fn leader_reads_are_rate_limited_while_cluster_has_no_leader() {
     let world = World::new(|seen| if seen.method == Method::Get { nothing() } else { errors(500, NO_LEADER) });
     let client = world.client(World::settings(3).max_concurrent(10_000).deadline(OUTAGE));
     let results =

@@ -130,7 +130,7 @@ fn namespace_header_is_omitted_for_cluster_wide_calls() {
 }
 
 #[test]
-fn client_without_credential_can_unseal_but_not_authenticate() {
+fn client_without_credential_can_unseal_but_not_list_mounts() {
     let world = World::new(|_| json(200, SEALED));
     let client = world.client(World::settings(1).credential(Credential::None));
     world.run(client.sys().unseal("share")).unwrap();
@@ -141,7 +141,7 @@ fn client_without_credential_can_unseal_but_not_authenticate() {
 }
 
 #[test]
-fn change_with_lost_response_is_not_retried() {
+fn sys_write_with_lost_response_is_indeterminate_and_not_retried() {
     let (world, client) = World::new(|_| Reply::Fail(FailureKind::AfterSend)).and_client(1);
     let sys = client.sys();
     assert_eq!(world.run(sys.init(5, 3)).unwrap_err().code(), Code::Indeterminate);
@@ -320,7 +320,7 @@ fn restored(nodes: usize, named: Option<&str>, states: &'static [NodeState]) -> 
 }
 
 #[test]
-fn restore_goes_to_self_reported_leader_whatever_its_advertised_address() {
+fn restore_goes_to_node_that_reports_itself_as_leader() {
     let third = Ok(vec!["http://127.0.0.1:3".to_owned()]);
     assert_eq!(restored(3, None, &[Standby, Standby, Leader { index: 9 }]), third);
     assert_eq!(restored(3, None, &[Unreachable, Standby, Leader { index: 9 }]), third);

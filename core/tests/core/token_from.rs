@@ -63,7 +63,7 @@ fn callback_is_called_once_lazily_and_again_after_rejection() {
 }
 
 #[test]
-fn callback_failure_is_named_redacted_and_not_cached() {
+fn callback_error_names_callback_hides_token_and_is_not_cached() {
     let cases: [(Results, Code, &str); 5] = [
         (&[Err("the store is locked"), Ok("first")], Code::LocalIo, "the store is locked"),
         (&[Ok(""), Ok("first")], Code::InvalidSetting, "empty"),
@@ -133,7 +133,7 @@ fn cancelled_or_timed_out_callback_is_taken_over_by_waiter() {
 }
 
 #[test]
-fn host_may_provide_callback() {
+fn host_token_is_loaded_from_host_and_reloaded_after_rejection() {
     let (good, world) = server();
     let client = client(&world, Credential::HostToken);
     assert_eq!(world.run(client.read(URI)).unwrap_err().code(), Code::LocalIo);

@@ -47,7 +47,7 @@ fn concurrent_reads_never_exceed_token_uses() {
 }
 
 #[test]
-fn each_retry_consumes_one_use() {
+fn retries_never_exceed_token_uses() {
     let mut count = 0;
     let world = server(3, move |_| {
         count += 1;

@@ -149,7 +149,7 @@ fn copy_reads_source_from_leader() {
 }
 
 #[test]
-fn unsuitable_uri_is_rejected_locally() {
+fn uri_with_disallowed_mount_version_or_key_is_rejected_locally() {
     let world = World::new(|_| nothing());
     let client = client(&world);
     let (other, pinned, key) =

@@ -47,7 +47,7 @@ async fn change(client: &Client<World>, kind: usize, path: &str) -> Result<(), E
 }
 
 #[test]
-fn changes_to_one_secret_run_one_at_a_time() {
+fn writes_and_deletes_of_one_secret_run_one_at_a_time() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1));
     world.run_all((0..14).map(|i| change(&client, i % 7, "app/api")));
@@ -59,7 +59,7 @@ fn changes_to_one_secret_run_one_at_a_time() {
 }
 
 #[test]
-fn changes_abandoned_by_worker_do_not_block_others() {
+fn writes_that_are_no_longer_polled_do_not_block_later_write() {
     let world = World::slow(|seen| (WORK, served(seen)));
     world.isolate_tasks();
     let client = world.client(World::settings(1));
@@ -73,7 +73,7 @@ fn changes_abandoned_by_worker_do_not_block_others() {
 }
 
 #[test]
-fn change_does_not_block_reads_or_other_secrets() {
+fn write_does_not_block_reads_or_writes_to_other_secrets() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1));
     let paths: Vec<_> = (0..20).map(|i| format!("app/{i}")).collect();
@@ -105,7 +105,7 @@ fn concurrent_reads_of_one_secret_are_limited_to_fifty() {
 }
 
 #[test]
-fn cancelled_change_releases_secret_lock() {
+fn cancelled_write_releases_secret_lock() {
     let world = World::slow(|seen| (WORK, served(seen)));
     let client = world.client(World::settings(1));
     let (mut first, mut second) = (Box::pin(change(&client, 0, "app/api")), Box::pin(change(&client, 0, "app/api")));

@@ -397,7 +397,7 @@ fn in_flight_poll_is_discarded_if_version_regresses() {
 }
 
 #[test]
-fn secret_recreated_with_same_version_is_polled_again() {
+fn watch_reports_secret_recreated_with_same_version() {
     let (world, client) = recreated(5, Duration::ZERO);
     assert_eq!(first_event(&world, &client).unwrap(), (5, EPOCH.to_owned()));
     world.run(client.read_with(URI, ReadOptions::new().strong())).unwrap();
