@@ -32,7 +32,7 @@ fn unparsable_record_is_not_overwritten() {
 }
 
 #[test]
-fn other_custom_metadata_is_preserved() {
+fn rotation_preserves_unrelated_custom_metadata() {
     let bao = Bao::new();
     bao.request("POST", "secret/metadata/app", r#"{"custom_metadata":{"owner":"me"},"max_versions":7}"#);
     let client = bao.client();
