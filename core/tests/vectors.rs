@@ -74,7 +74,7 @@ fn config_vectors_pass() {
         let settings = match (case["code"].as_str(), Settings::from_lookup(provider, lookup)) {
             (None, Ok(settings)) => settings,
             (Some(code), Err(error)) if error.code().as_str() == code => {
-                // An error never echoes a value, whatever its key.
+                // An error must not echo any variable's value. Skip short values, which can match by chance.
                 let leak = environment.values().filter_map(|value| value.as_str()).find(|value| {
                     let value = value.trim();
                     value.len() > 5 && format!("{error} {error:?}").contains(value)

@@ -38,7 +38,7 @@ STEPS = {
 
 
 def differences() -> str:
-    """Returns the files whose figures are stale."""
+    """Returns the comma-separated names of the files whose figures are stale, or an empty string if none are."""
     return ", ".join(name for name, text in _files() if not (ROOT / name).exists() or (ROOT / name).read_text() != text)
 
 

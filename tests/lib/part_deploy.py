@@ -69,7 +69,10 @@ def _check_units(part: Part, work: Path) -> None:
 
 
 def _check_node(part: Part, name: str, config: str, work: Path) -> str:
-    """Checks that OpenBao starts with `config`, recognizes all its settings and writes an audit log. Returns its metrics."""
+    """Checks that OpenBao starts with `config`, recognizes all its settings and writes an audit log.
+
+    Returns the node's metrics, or an empty string if it has no metrics listener or a request failed.
+    """
     folder = work / name
     folder.mkdir()
     api, cluster, metrics = _ports()
@@ -95,9 +98,9 @@ def _check_node(part: Part, name: str, config: str, work: Path) -> str:
             ca = work / "tls" / "ca.crt"
             keys = json.loads(_request(f"{api_url}/init", ca, {"secret_shares": 1, "secret_threshold": 1}))
             _request(f"{api_url}/unseal", ca, {"key": keys["keys"][0]})
-            # This succeeds once the node is the leader.
+            # Wait until the node is the leader: this request fails until then.
             _request(f"{api_url}/mounts", ca, token=keys["root_token"])
-            # This metric appears last, a second later.
+            # Wait for the metric that appears last, about a second after the others.
             found = _request(metrics_url, ca, has="vault_expire_num_leases") if "metrics_only" in config else ""
             audited = (folder / "audit.log").stat().st_size > 0
             unknown = re.findall(r"unknown or unsupported field.*", log.read_text())

@@ -44,7 +44,7 @@ def with_hvac_and_fastapi() -> dict[str, str]:
 
 @functools.cache
 def debug_package() -> Path:
-    """Returns the package with the debug build. Cached, because after maturin has run, cargo would recompile pyo3."""
+    """Returns the debug package's folder. Cached, because cargo would recompile pyo3 after maturin has run."""
     return package(built.module())
 
 

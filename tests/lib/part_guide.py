@@ -85,7 +85,7 @@ def _connect(part: Part, folder: Path, ha_cluster: Path, env: dict[str, str]) ->
     run_check = shlex.join(_save(folder, "python", check)) + "\n"
     (folder / "jwt").write_text(_service_account_token())
     with _kubernetes_api() as url:
-        # What the Kubernetes administrator and the kubelet would provide.
+        # Set up what the Kubernetes administrator and the kubelet would provide.
         pod = f"""
             unset OPENBAO_ROLE_ID OPENBAO_SECRET_ID
             export OPENBAO_TOKEN_FILE={folder}/jwt

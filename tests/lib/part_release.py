@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from report import Part
 
 OUT = ROOT / "target" / "packages"
-# In publishing order.
+# Listed in the order in which they must be published.
 CRATES = ("baokit-devserver", "baokit-core", "baokit-service", "baokit")
 CRATE_FILE = re.compile(r"(src|tests|benches)/.+\.(rs|json|hcl)$|Cargo\.|\.cargo_vcs_info\.json$")
 POMS = ("bindings/uniffi/kotlin/pom.xml", "bindings/uniffi/kotlin-tests/pom.xml", "examples/kotlin/pom.xml")
@@ -36,7 +36,7 @@ WHEELS = {
     "x86_64-unknown-linux-musl": "musllinux_1_2",
     "aarch64-unknown-linux-musl": "musllinux_1_2",
 }
-# The jar's native libraries, in folders with JNA's platform names. Those built on other systems are put here too.
+# The jar's native libraries, in folders with JNA's platform names. Libraries built on other systems go here too.
 LIBRARIES = ROOT / "target" / "libraries"
 SYSTEMS = {"x86_64-unknown-linux-gnu": "linux-x86-64", "aarch64-unknown-linux-gnu": "linux-aarch64"}
 # The SBOM file of each crate, and the package that it describes. The npm package has three modules.
@@ -99,7 +99,8 @@ def npm(part: Part) -> None:
     part.check("baokit-wasm-build", ["cargo", "run", "--locked", "-p", "baokit-wasm-build", "--", "--release"], timeout=LIMIT)
     part.check("npm pack", ["npm", "pack", tools.target_folder() / "npm", "--pack-destination", _out()])
     with tempfile.TemporaryDirectory() as folder:
-        # Copy it to a new folder: npx would execute an absolute path directly, and reuse an older tarball from the same folder.
+        # Use a relative path in a new folder: npx would execute an absolute path directly, and would reuse an older
+        # tarball from a folder that it has seen before.
         name = Path(shutil.copy(OUT / f"baokit-{_version()}.tgz", folder)).name
         expect = says("    expose  the token is now second-value")
         part.check("npx quickstart", ["npx", "--yes", f"./{name}", "quickstart"], cwd=folder, expect=expect)
@@ -122,7 +123,7 @@ def jar(part: Part) -> None:
     maven = {"MAVEN_OPTS": part_uniffi.REPOSITORY}
     compiled = {"BAOKIT_BUILT": str(target / "x86_64-unknown-linux-gnu" / "release")}
     if part.check("bindings/uniffi/build kotlin", ["bindings/uniffi/build", "kotlin"], env=compiled | maven):
-        # Update the jar in place, because the example loads it from there.
+        # Update the jar in the Maven repository, because the example loads it from there.
         made = part_uniffi.BUILD / "m2" / "org" / "baokit" / "baokit" / _version() / f"baokit-{_version()}.jar"
         part.check("all libraries in the jar", ["jar", "--update", "--file", made, "-C", LIBRARIES, "."])
         example = [*DEVSERVER, "mvn", "--quiet", "--file", "examples/kotlin", "compile", "exec:java"]
@@ -134,14 +135,14 @@ def sums(part: Part) -> None:
     """SBOMs (CycloneDX) and checksums of the packages"""
     program = tools.crate("cargo-cyclonedx")
     part.check("cargo cyclonedx", [program, "cyclonedx", "--format", "json", "--spec-version", "1.5", "--target", "all"])
-    # It writes an SBOM next to each manifest, with absolute paths for this repository's crates.
+    # cargo-cyclonedx writes an SBOM next to each manifest. Strip the absolute paths of this repository's crates.
     _, made = run(["git", "ls-files", "--others", "--exclude-standard", "--", "*.cdx.json"], timeout=60, quiet=True)
     for name in made.splitlines():
         sbom = ROOT / name
         if sbom.name in SBOMS:
             (_out() / f"baokit-{_version()}-{SBOMS[sbom.name]}.cdx.json").write_text(sbom.read_text().replace(str(ROOT), ""))
         sbom.unlink()
-    # The folder may also contain older versions.
+    # Filter by version, because the folder may also contain older packages.
     files = sorted(OUT.glob(f"*-{_version()}[-.]*"))
     sboms = sum(file.name.endswith(".cdx.json") for file in files)
     part.verdict("an SBOM for each package", sboms != len(SBOMS) and f"found {sboms}")

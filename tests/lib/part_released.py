@@ -52,7 +52,7 @@ def _items(part: Part) -> None:
 
 
 def _baseline() -> Path:
-    """Returns the rustdoc JSON of the released commit. Cached per compiler version, which determines the format."""
+    """Returns the folder with the released commit's rustdoc JSON. Cached per compiler, since the format varies."""
     version = run(["rustc", "--version"], timeout=60, quiet=True)[1].split()[1]
     folder = tools.CACHE / f"rustdoc-{COMMIT}-{version}"
     if not folder.exists():

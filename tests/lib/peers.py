@@ -35,7 +35,7 @@ LIMIT = 1800
 
 
 class Language(NamedTuple):
-    """The command that starts a benchmark process. Its last argument selects the client."""
+    """A benchmark for one language: the peer client's name, and a command that takes a client name as last argument."""
 
     name: str
     peer: str

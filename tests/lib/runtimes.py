@@ -22,7 +22,10 @@ REPRESENTATIVE = r"^Node \d+, (import|require|undici)|^(Node \d+|Chromium|worker
 
 
 def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: bool) -> None:
-    """Installs the tarball in a new project inside the tools' folder, so that it can import both."""
+    """Installs the tarball in a new project inside the tools' folder, where both the package and the tools resolve.
+
+    Tests every runtime and bundler if `every` is set, and otherwise only the `REPRESENTATIVE` ones.
+    """
     if (platform.system(), platform.machine()) != ("Linux", "x86_64"):
         print("the runtimes and bundlers are tested on Linux with x86-64 only")
         return

@@ -97,7 +97,7 @@ fn auto_auth_sends_no_token_and_never_logs_in() {
         world.run(client.read(URI)).unwrap();
         world.pass(3600);
     }
-    // Must send nothing: the agent would attach its own token, which other clients share.
+    // `revoke_self` must send no request: the agent would attach its own token, which other clients share.
     world.run(client.revoke_self()).unwrap();
     let tokens: Vec<_> = world.seen().into_iter().map(|seen| seen.token).collect();
     assert_eq!(tokens, [None, None, None], "no header at all, not an empty one");
@@ -374,7 +374,7 @@ impl StrongRead for Client<World> {
 
 #[test]
 fn rejected_inline_auth_fails_without_retry() {
-    // The header identifies the failure, whatever the status and body.
+    // The `X-Vault-Inline-Auth-Failed` header marks a failed login, whatever the status and body.
     let by_header = |reply| match reply {
         Reply::Answer(response) => Reply::Answer(response.header("X-Vault-Inline-Auth-Failed", b"true")),
         reply => reply,

@@ -101,7 +101,7 @@ fn number_above_2_53_is_rejected_locally_with_its_json_pointer() {
         true => nothing(),
         false => secret(3),
     });
-    // OpenBao rounds the first, and returns the second with different digits: 1152921504606847000.
+    // OpenBao rounds the first number, and returns the second with different digits: 1152921504606847000.
     for number in [9_007_199_254_740_993_u64, 1 << 60] {
         let (scalar, whole) = (value!(number), SecretValue::from(value!({"a": [1, {"token": number}]})));
         let place = "'/a/1/token'";

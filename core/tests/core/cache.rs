@@ -89,7 +89,7 @@ fn stalled_shared_read_is_taken_over_by_waiting_reader() {
     let results = world.run_all((0..10).map(|_| client.read(URI)));
     assert!(results.iter().all(|result| version(result) == 1));
     assert_eq!((reads(&world), world.elapsed().as_secs()), (2, 6));
-    // When the first reader resumes, its result goes only to its own caller.
+    // The stalled reader still gets a result when it resumes.
     assert_eq!(version(&world.run(leader)), 1);
 }
 

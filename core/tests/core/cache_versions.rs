@@ -30,7 +30,8 @@ fn forget_last_seen(world: &World, client: &Client<World>) {
     }
 }
 
-/// After the first second, ordinary reads of `secret/app` reach a lagging standby that doesn't report its lag.
+/// Returns a world whose `secret/app` is at version 2. After the first second, unwrapped reads get version 1 from a
+/// lagging standby that doesn't report its lag.
 fn with_lagging_standby() -> World {
     World::wrapping(|seen| match seen.target.ends_with("/app") {
         true if seen.is_wrapped() || seen.at < SECOND => secret(2),
@@ -102,7 +103,7 @@ fn older_version_replaces_entry_if_leader_read_confirms_it() {
     assert_eq!(world.notices().len(), 1, "one warning is expected: {:?}", world.notices());
 }
 
-/// A version whose deletion time is 30 s after the start of virtual time.
+/// Returns a read response for version 1, with a deletion time 30.5 s after the start of virtual time.
 fn short_lived() -> Reply {
     ending(1, "2026-01-01T00:00:30.5Z")
 }
@@ -142,7 +143,8 @@ fn version_with_past_or_invalid_deletion_time_is_not_cached() {
     }
 }
 
-/// A world whose secret is at version 1. After the first second, requests other than data reads get `answer`.
+/// Returns a world whose secret is at version 1. After the first second, wrapped data reads report it missing, and
+/// metadata and subkeys requests get `answer`.
 fn with_metadata(answer: Responder) -> World {
     World::wrapping(move |seen| match seen.target.contains("/data/") || seen.at < SECOND {
         true if seen.is_wrapped() && seen.at >= SECOND => nothing(),

@@ -164,7 +164,7 @@ fn options_override_lookup_and_lookup_errors_are_returned() {
 }
 
 #[test]
-fn invalid_setting_error_uses_same_name_as_caller() {
+fn invalid_setting_error_names_setting_as_caller_spelled_it() {
     let in_code: [(SettingsBuilder, &str); 7] = [
         (builder().urls(["bao.example"]), "urls"),
         (builder().credential(Credential::token("")), "token"),
@@ -292,7 +292,7 @@ fn named_options_are_equivalent_to_setters() {
     }
 }
 
-/// Returns the credential that `variables` configure, or the subject of the error.
+/// Returns the `Debug` output of the credential that `variables` configure, or the subject of the error.
 fn credential_of(variables: &[(&str, &str)]) -> String {
     let lookup = |key: &str| {
         let set = variables.iter().find(|(name, _)| *name == key).map(|(_, value)| *value);
@@ -312,7 +312,7 @@ fn environment_selects_auth_method() {
         (&[(method, "kubernetes")], "OPENBAO_AUTH_ROLE"),
         (&[(method, "jwt"), role, ("BAO_TOKEN_FILE", "/run/jwt")], "jwt([redacted])"),
         (&[(method, "jwt"), role], "OPENBAO_TOKEN_FILE, with the JWT"),
-        // GitLab's variable names.
+        // The variable names that GitLab CI uses.
         (&[("VAULT_AUTH_ROLE", "ci"), ("VAULT_AUTH_PATH", "gitlab"), ("VAULT_ID_TOKEN", "canary")], "jwt([redacted])"),
         (&[(method, "cert")], "certificate"),
         (&[(method, "approle"), ("BAO_ROLE_ID", "canary")], "app_role([redacted])"),
@@ -397,7 +397,7 @@ fn inline_and_namespace_combine_with_credential_in_any_order() {
     let settings = SettingsBuilder::from_lookup(Provider::OpenBao, lookup).inline().build().unwrap();
     assert_eq!(format!("{:?}", settings.credential().unwrap()), "Inline(app_role([redacted]))");
     assert_eq!(build_error(Settings::builder(Provider::OpenBao).urls([URL]).inline()).subject(), Some("inline"));
-    // The order doesn't matter, and credentials that can't be sent inline are rejected.
+    // `inline` may also be set before the credential. Credentials that can't be sent inline are rejected.
     let either =
         Settings::builder(Provider::OpenBao).urls([URL]).inline().app_role("canary", "canary").build().unwrap();
     assert_eq!(format!("{:?}", either.credential().unwrap()), "Inline(app_role([redacted]))");

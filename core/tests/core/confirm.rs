@@ -37,7 +37,7 @@ fn write(world: &World, client: &Client<World>, cas: u64) -> Result<u64, Error> 
 fn read_waits_for_standby_to_catch_up_if_wrapping_is_unavailable() {
     for is_closing in [false, true] {
         let server = |seen: &Seen| match seen.method {
-            // Like standbys before OpenBao 2.6.2.
+            // Standbys older than OpenBao 2.6.2 can't wrap responses.
             _ if seen.is_wrapped() => errors(500, "internal error"),
             Method::Get if seen.at < 5 * SECOND => secret(3),
             Method::Get => secret(4),
@@ -147,7 +147,8 @@ fn write_errors_report_attempt_count_and_missing_capability() {
     assert!(error.to_string().contains("the capability read"), "{error}");
 }
 
-/// A server that drops the response to the first write and rejects later ones as CAS mismatches. Reads get `held`.
+/// Returns a world that drops the response to the first write and rejects later writes as CAS mismatches. `held`
+/// handles all other requests.
 fn after_lost_response(mut held: impl FnMut(&Seen) -> Reply + 'static) -> World {
     let mut first = true;
     World::wrapping(move |seen| match is_write(seen) {
@@ -174,7 +175,8 @@ fn cas_mismatch_is_conflict_only_if_leader_has_other_version() {
     }
     // A token without read permission can't verify the mismatch, so the client trusts it.
     assert_eq!(write_at(2, permission_denied).0.code(), Code::CasConflict);
-    // Either lagging nodes share one address, or there is no leader.
+    // If no leader read confirms the mismatch, the error is `StaleRead`: either lagging nodes share one address, or
+    // there is no leader.
     let unexplained: [(usize, fn() -> Reply); 2] = [(1, || secret(3)), (2, || errors(500, "boom"))];
     for (nodes, held) in unexplained {
         let (error, world) = write_at(nodes, held);
@@ -217,7 +219,7 @@ fn lost_write_response_is_resolved_from_leader_versions() {
     const GONE: Outcome = Err((Code::Indeterminate, "deleted, destroyed or pruned"));
     const RECREATED: Outcome = Err((Code::Indeterminate, "recreated"));
     const UNREAD: Outcome = Err((Code::Indeterminate, ""));
-    // The leader's state, then the outcome with and without an earlier read of version 3.
+    // Each case has the leader's responses, then the expected outcomes with and without an earlier read of version 3.
     let cases: [(Server, Outcome, Outcome); 12] = [
         (|_| holding(4, "new", EPOCH), Ok(4), Ok(4)),
         // Other clients have written since.
@@ -352,7 +354,7 @@ fn lost_response_without_cas_is_resolved_by_reading_not_rewriting() {
     assert_eq!(lost(6, || holding(7, "old", EPOCH)), Err(Code::Indeterminate));
     assert_eq!(lost(6, || gone(7)), Err(Code::Indeterminate));
     assert_eq!(lost(6, permission_denied), Err(Code::Indeterminate));
-    // The value may have been stored before this write.
+    // A matching value proves nothing unless its version is known to be new: it may predate this write.
     assert_eq!(lost(7, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
     assert_eq!(lost(0, || holding(7, "new", EPOCH)), Err(Code::Indeterminate));
 }

@@ -37,8 +37,8 @@ fn is_write(seen: &Seen) -> bool {
     seen.method == Method::Post && seen.target == DATA
 }
 
-/// Returns the kind and node of each request from index `from` on: `r` is an ordinary read, `w` a wrapped read, `u` an
-/// unwrap, `p` a leader probe and `x` any other request.
+/// Returns the kind and node of each request after the first `from`: `r` is an unwrapped read, `w` a wrapped read, `u`
+/// an unwrap, `p` a leader probe and `x` any other request.
 fn trace(world: &World, from: usize) -> String {
     let tell = |seen: &Seen| {
         let kind = match seen.target.as_str() {
@@ -152,7 +152,7 @@ fn pruned_pinned_version_does_not_lower_last_seen_version() {
         PROBE => json(200, "{}"),
         _ if is_write(seen) => written(5),
         target if target.ends_with("?version=5") => nothing(),
-        // Ordinary reads reach a stale node. The latest version is 6.
+        // The latest version is 6, but unwrapped reads reach a stale node.
         _ if seen.is_wrapped() => secret(6),
         _ => secret(4),
     });
@@ -165,7 +165,7 @@ fn pruned_pinned_version_does_not_lower_last_seen_version() {
 
 #[test]
 fn leader_read_raises_last_seen_version_despite_concurrent_read() {
-    // The leader read takes a second and returns version 7. Meanwhile, an ordinary read returns version 6.
+    // The leader read takes a second and returns version 7. Meanwhile, an unwrapped read returns version 6.
     let (world, client) = World::slow(|seen| match (seen.target.as_str(), seen.is_wrapped()) {
         (UNWRAP, _) => (Duration::ZERO, secret(7)),
         (_, true) => (SECOND, json(200, wrap_info("w"))),
@@ -332,7 +332,7 @@ fn deletion_is_verified_and_remembered_with_or_without_index() {
         let codes = [(); 2].map(|()| world.run(client.read(URI)).unwrap_err().code());
         (codes, trace(&world, 1))
     };
-    // The ordinary reads contradict the known deletion, so each needs a leader read.
+    // The standby's responses contradict the known deletion, so each read falls back to the leader.
     assert_eq!(run(false), ([Code::SecretDeleted; 2], "w1 u1 r1 w1 u1 r1 w1 u1".to_owned()));
     // The client has no index before the first response, so only the deletion needs a leader read.
     assert_eq!(run(true), ([Code::SecretDeleted; 2], "w1 u1 r1 r1".to_owned()));
@@ -431,8 +431,8 @@ mod broken {
     use super::*;
     use baokit_core::Rule;
 
-    /// With `rule` disabled, writes version 5 and reads twice. Ordinary reads return version 4, and leader reads return
-    /// `strong`. Returns both versions and the number of requests.
+    /// With `rule` disabled, writes version 5 and reads twice. Unwrapped reads return version 4, and leader reads
+    /// return version `strong`. Returns both versions and the number of requests after the write.
     fn read(rule: Rule, strong: u64) -> (u64, u64, usize) {
         let world = World::wrapping(move |seen| match (is_write(seen), seen.is_wrapped()) {
             (true, _) => written(5),

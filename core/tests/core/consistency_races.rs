@@ -41,8 +41,8 @@ fn lower_index_from_leader_is_accepted_by_in_flight_reads() {
     }
 }
 
-/// Runs a slow read during which the secret is recreated, going from version 5 to 2. Returns the versions of that read,
-/// of one in between, and of two later reads from a node that still has version 5.
+/// Runs a slow read during which the secret is recreated, going from version 5 to 2. Returns the versions from the slow
+/// read, a concurrent read with the options `between`, and two later reads that reach a node still at version 5.
 fn reads_around_recreation(settings: SettingsBuilder, between: ReadOptions) -> Vec<u64> {
     let mut plain = 0;
     let world = World::slow(move |seen| {

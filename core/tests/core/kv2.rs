@@ -29,7 +29,8 @@ fn owner() -> MetadataChange {
     MetadataChange::new().custom("owner", "canary")
 }
 
-/// Metadata of a secret with three versions. Includes `owner` unless it is empty.
+/// Returns a metadata response for a secret at version 3, with metadata version `version`. The custom metadata
+/// contains `owner`, or is null if `owner` is empty.
 fn metadata(version: u64, owner: &str) -> Reply {
     let custom = if owner.is_empty() { value!(null) } else { value!({"owner": owner, "kept": "x"}) };
     let about = value!({"created_time": EPOCH, "deletion_time": "", "destroyed": false});
@@ -41,7 +42,7 @@ fn metadata(version: u64, owner: &str) -> Reply {
     json(200, document.to_string())
 }
 
-/// Returns the method, path and body of each request that modified a secret.
+/// Returns the method, path and body of each non-`GET` request to the `secret` mount.
 fn sent(world: &World) -> Vec<String> {
     let is_change = |seen: &Seen| seen.method != Method::Get && seen.target.starts_with("/v1/secret/");
     let text = |seen: Seen| {
@@ -57,7 +58,8 @@ fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Result<T, Code> {
     })
 }
 
-/// Drops the response to the first request that matches `is_lost`.
+/// Returns a world that fails the first request matching `is_lost` as if its response was lost, without passing it to
+/// `server`.
 fn losing(is_lost: fn(&Seen) -> bool, mut server: impl FnMut(&Seen) -> Reply + 'static) -> World {
     let mut first = true;
     World::wrapping(move |seen| {
@@ -154,7 +156,7 @@ fn undelete_destroy_and_delete_key_skip_verification_with_index() {
 
 #[test]
 fn lagging_node_cannot_hide_destroy_or_undelete() {
-    // Ordinary reads return the state before the change.
+    // Unwrapped reads reach a lagging node, which returns the state before the change.
     let run = |change: &str, before: fn() -> Reply, after: fn() -> Reply| {
         let (world, client) = served(1, move |seen| match (seen.method, seen.is_wrapped()) {
             (Method::Post, _) => json(204, ""),
@@ -181,7 +183,7 @@ fn deleted_key_reads_as_not_found_without_warning() {
             at_index(json(204, ""), "c", 9)
         }
         _ if seen.target == "/v1/sys/wrapping/wrap" => json(200, "{}"),
-        // Ordinary reads reach a lagging node that reports a current index.
+        // Unwrapped reads reach a node that reports a current index.
         (_, false) if deletions == 0 => at_index(secret(3), "c", 9),
         (_, false) if seen.at < 20 * SECOND => at_index(nothing(), "c", 9),
         (_, true) if deletions == 0 => secret(3),
@@ -343,7 +345,7 @@ fn metadata_mismatch_is_confirmed_by_leader_read() {
     for merges in [true, false] {
         // The mismatch was caused by our own first attempt.
         assert_eq!(mismatches(true, true, None, || metadata(6, "canary")), (Ok(()), 2));
-        // Another writer's change, or possibly ours followed by another.
+        // The latest change is another writer's, so it's unknown whether ours was applied before it.
         assert_eq!(mismatches(true, merges, None, || metadata(6, "theirs")), (Err(Code::Indeterminate), 2));
         assert_eq!(mismatches(true, merges, None, || metadata(7, "canary")), (Err(Code::Indeterminate), 2));
         assert_eq!(mismatches(true, merges, None, || metadata(1, "canary")), (Err(Code::Indeterminate), 2));

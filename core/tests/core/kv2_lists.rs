@@ -270,7 +270,7 @@ fn scan_fails_over_after_quick_failure() {
     assert_eq!(world.run(client.kv2_scan("secret", "")).unwrap().keys, ["a"]);
 }
 
-/// Searches a server that has `secrets` secrets in each of `folders` folders. Returns the requests.
+/// Searches a server that has `secrets` secrets in each of `folders` folders. Returns the request targets.
 fn search_modelled(folders: usize, secrets: usize) -> Vec<String> {
     let mut model = Model::new(1, CANARY_TOKEN);
     let (world, client) = World::new(move |seen| modelled(&mut model, seen)).and_client(1);

@@ -82,7 +82,7 @@ proptest! {
             for path in &paths {
                 write(&client, "secret", path).await?;
             }
-            // Walk the folders.
+            // List the folders recursively, and read each secret by the name that the list returned.
             let mut found = Vec::new();
             let mut folders = vec![String::new()];
             while let Some(folder) = folders.pop() {

@@ -11,7 +11,7 @@ use crate::scenario::{CANARY_TOKEN, World, modelled};
 const FROM: &str = "openbao+kv2://secret/from";
 const TO: &str = "openbao+kv2://secret/to";
 
-/// Returns a server on which `FROM` has `versions` versions and keeps all of them.
+/// Returns a world and a client. `FROM` has `versions` versions, and retains up to 100.
 fn with_versions(versions: u64) -> (World, Client<World>) {
     let mut model = Model::new(1, CANARY_TOKEN);
     let (world, client) = World::new(move |seen| modelled(&mut model, seen)).and_client(1);

@@ -44,7 +44,7 @@ struct Server {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Tally {
-    /// Logins sent. The next fields count those in flight now, in flight at the peak, and completed.
+    /// The number of logins started. The next three fields also count logins.
     sent: usize,
     in_flight: usize,
     max_in_flight: usize,
@@ -162,7 +162,7 @@ fn reads(client: &Arc<Client<RacingHost>>, count: usize) -> Vec<Option<Code>> {
     tasks.into_iter().map(|task| task.join().unwrap()).collect()
 }
 
-/// Runs `tasks` concurrent reads on a new client, and returns the highest login count across all schedules.
+/// Runs `tasks` concurrent reads on a new client, and returns the highest login count of any schedule.
 fn first_operations(tasks: usize, schedules: usize, configure: Configure) -> usize {
     let sent = explore(schedules, move || {
         let (server, client) = client(shuttle::thread::yield_now, tasks);
@@ -173,7 +173,8 @@ fn first_operations(tasks: usize, schedules: usize, configure: Configure) -> usi
     sent.into_iter().max().unwrap()
 }
 
-/// Runs `tasks` concurrent reads with a revoked token, and returns the highest login count across all schedules.
+/// Runs `tasks` concurrent reads with a revoked token, and returns the most logins after the revocation in any
+/// schedule.
 fn dead_token(tasks: usize, schedules: usize, configure: Configure) -> usize {
     let sent = explore(schedules, move || {
         let (server, client) = client(shuttle::thread::yield_now, tasks);

@@ -84,14 +84,14 @@ async fn serve(server: Arc<Server>, request: Request) -> Response {
     )
 }
 
-/// Optionally disables one of the client's rules.
+/// A function that returns the client, possibly with one of its rules disabled.
 type Configure = fn(Client<RacingHost>) -> Client<RacingHost>;
 
 /// The result of one race.
 #[derive(Clone, Copy, Debug)]
 struct Outcome {
     reads: Reads,
-    /// The number of flights started.
+    /// The number of shared requests (flights) that the cache started.
     flights: u64,
     /// Whether the cancellable reader was dropped before it finished.
     is_dropped: bool,
@@ -148,7 +148,6 @@ fn outcomes(writes: bool, configure: Configure) -> Vec<Outcome> {
     outcomes
 }
 
-/// Counts the outcomes that match `predicate`.
 fn count(outcomes: &[Outcome], predicate: fn(&Outcome) -> bool) -> usize {
     outcomes.iter().filter(|outcome| predicate(outcome)).count()
 }

@@ -51,7 +51,7 @@ fn count(world: &World, target: &str) -> usize {
     world.seen().iter().filter(|seen| seen.target == target).count()
 }
 
-/// Returns the suffix of the token used by the last read.
+/// Returns the suffix of the last read's token, which identifies its login: `-1` for the first, and so on.
 fn last_token(world: &World) -> String {
     let seen = world.seen();
     let token = seen.iter().rev().find(|seen| seen.target.contains("/data/")).unwrap().token.clone();

@@ -70,7 +70,7 @@ fn attempt_timeout_adapts_to_slow_nodes() {
     for _ in 0..20 {
         world.run(client.read(URI)).unwrap();
     }
-    // The first attempt on each node times out after a second. After that, the client knows their latency.
+    // The first attempt on each node times out after a second. Later timeouts allow for the nodes' latency.
     assert_eq!(world.seen().len(), 20 + 3);
     assert!(world.elapsed() <= SECOND * 35, "{:?}", world.elapsed());
 }
@@ -181,7 +181,7 @@ fn proxy_html_page_is_not_treated_as_successful_delete() {
 }
 
 #[test]
-fn responses_for_other_version_are_rejected() {
+fn responses_for_wrong_version_are_rejected() {
     let (world, client) = World::new(|seen| if seen.body.is_empty() { secret(5) } else { written(2) }).and_client(1);
     assert_eq!(world.run(client.rotate(URI, "new")).unwrap_err().code(), Code::Indeterminate);
     let error = world.run(client.read("openbao+kv2://secret/app?version=3")).unwrap_err();

@@ -48,7 +48,7 @@ fn interrupted_rotation_creates_one_version_however_often_it_is_resumed() {
                     assert_eq!((step, bao.phase().as_deref()), (step, Some("finished")));
                     assert_eq!((step, twice.unwrap()), (step, done));
                 }
-                // It was interrupted before its intent was recorded, so there is nothing to resume.
+                // The rotation was interrupted before its intent was recorded, so there is nothing to resume.
                 Err(error) => assert_eq!((step, error.code(), bao.version()), (step, Code::RotationUnknown, 1)),
             }
             assert_eq!((step, bao.password() == "old"), (step, bao.version() == 1));

@@ -217,7 +217,7 @@ fn truncated_snapshot_is_rejected() {
     assert_eq!(world.run(client.send(&request)).unwrap_err().code(), Code::MalformedAnswer);
 }
 
-/// Three nodes, of which the last is the leader. The client has already failed over from the first to the second.
+/// Returns a three-node cluster whose leader is node 3, and a client that has failed over from node 1 to node 2.
 fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<World>) {
     let world = World::slow(|seen| match (seen.target.as_str(), seen.node_index()) {
         ("/v1/sys/mounts", 1) => (Duration::ZERO, errors(503, "Vault is sealed")),
@@ -225,7 +225,7 @@ fn after_failover(settings: fn(usize) -> SettingsBuilder) -> (World, Client<Worl
             let leader = value!({"ha_enabled": true, "is_self": place == 3, "leader_address": ""});
             (Duration::ZERO, json(200, leader.to_string()))
         }
-        // Longer than an ordinary attempt may take.
+        // Respond more slowly than the usual attempt timeout allows.
         ("/v1/sys/init", _) if seen.method == Method::Put => (8 * SECOND, json(200, "{}")),
         ("/v1/sys/storage/raft/snapshot", _) => (8 * SECOND, snapshot(SNAPSHOT)),
         _ => (Duration::ZERO, json(200, "{}")),

@@ -94,7 +94,7 @@ fn inline_auth_failure_is_detected_by_header_or_mfa_message() {
         assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, 1), "{shown}");
         assert!(shown.contains(named) && !shown.contains("canary"), "{shown}");
     }
-    // Without the header, the same message refers to the request itself.
+    // Without the header, the same message is reported as a rejected request, not a failed login.
     let world = World::new(|_| errors(400, "canary: no such role"));
     let inline = Credential::user_pass("ann", "canary").unwrap().inline();
     let client = world.client(World::settings(1).credential(inline));

@@ -20,7 +20,7 @@ fn logins(world: &World) -> usize {
     world.seen().iter().filter(|seen| is_login(seen)).count()
 }
 
-/// A server that numbers its tokens by login and accepts those from `first_valid` on.
+/// A server that numbers the tokens it issues, and accepts those numbered `first_valid` or higher.
 fn server(lease: u64, first_valid: usize) -> impl FnMut(&Seen) -> Reply {
     let mut count = 0;
     move |seen| {
@@ -98,7 +98,8 @@ fn waiter_with_later_deadline_retries_throttled_login() {
     let results = world.run_all((0..2).map(|i| {
         let (client, world) = (&client, &world);
         async move {
-            // At 3 s, the task that is logging in is told to wait past its 5 s deadline. The follower started at 2 s.
+            // At 3 s, the first task's login is told to wait past its 5 s deadline. The second task starts at 2 s,
+            // so its deadline is later.
             baokit_core::Host::sleep(world, i * 2 * SECOND).await;
             client.read(URI).await.map(drop)
         }

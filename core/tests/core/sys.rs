@@ -93,7 +93,7 @@ fn node_status_is_queried_once_without_token_or_namespace() {
 
 #[test]
 fn leader_response_may_omit_false_or_empty_fields() {
-    // Responses of 2.6.2 with and without a leader, and of 2.7.2 without one.
+    // Responses from OpenBao 2.6.2 with and without a leader, and from 2.7.2 without one.
     for (document, address) in [
         (r#"{"ha_enabled":true,"leader_address":"https://a:1","leader_cluster_address":"https://a:2"}"#, "https://a:1"),
         (r#"{"ha_enabled":true,"raft_committed_index":56,"raft_applied_index":56}"#, ""),
@@ -275,7 +275,7 @@ fn snapshot_is_taken_from_leader_if_possible() {
         assert_eq!(taken(World::settings(3), None, leads), leads);
         assert_eq!(taken(World::settings(3), Some("http://127.0.0.1:2"), leads), "http://127.0.0.1:2", "pinned node");
     }
-    // Behind a load balancer, and without a leader.
+    // If no configured node is the leader (behind a load balancer, or during an election), any node is used.
     assert_eq!(taken(World::settings(1), None, "http://10.0.0.1:8200"), "http://127.0.0.1:1");
     assert!(taken(World::settings(2), None, "").starts_with("http://127.0.0.1:"));
 }

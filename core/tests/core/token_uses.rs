@@ -110,7 +110,7 @@ fn log_out_accepts_batch_token_and_revoke_self_rejects_it() {
 }
 
 #[test]
-fn error_hints_at_wrapping_token_until_token_is_accepted() {
+fn error_suggests_wrapping_token_as_cause_until_a_request_succeeds() {
     let denials: [fn() -> Reply; 2] = [permission_denied, || errors(403, "permission denied")];
     for denial in denials {
         let world = World::new(move |seen| if seen.target.contains("public") { secret(1) } else { denial() });

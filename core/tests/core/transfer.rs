@@ -184,8 +184,8 @@ fn uri_with_disallowed_mount_version_or_key_is_rejected_locally() {
     assert!(world.seen().is_empty());
 }
 
-/// A dev server whose source has five versions: the second is deleted and the third destroyed. The nth write to the
-/// destination is denied if `fails(n)`.
+/// Returns a world and a client. `FROM` has five versions, of which the second is deleted and the third destroyed. The
+/// nth write to `TO` is denied if `fails(n)`.
 fn five_versions(fails: impl Fn(usize) -> bool + 'static) -> (World, Client<World>) {
     let (mut model, mut changes) = (Model::new(1, CANARY_TOKEN), 0);
     let world = World::new(move |seen| {

@@ -23,7 +23,7 @@ fn served(seen: &Seen) -> Reply {
     }
 }
 
-/// Returns the requests that modified secrets, in the order sent.
+/// Returns the non-`GET` requests to the `secret` mount, in the order sent.
 fn sent(world: &World) -> Vec<Seen> {
     world
         .seen()
@@ -63,7 +63,7 @@ fn writes_that_are_no_longer_polled_do_not_block_later_write() {
     let world = World::slow(|seen| (WORK, served(seen)));
     world.isolate_tasks();
     let client = world.client(World::settings(1));
-    // Their callers disconnected, so these futures are neither polled nor dropped. They outnumber the permits.
+    // Simulate disconnected callers, whose futures are neither polled nor dropped. They outnumber the permits.
     let mut cut_off: Vec<_> = (0..60).map(|_| Box::pin(change(&client, 0, "app/api"))).collect();
     for change in &mut cut_off {
         world.poll_once(change);

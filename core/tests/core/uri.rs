@@ -88,7 +88,7 @@ fn errors_name_problem_without_leaking_secrets() {
     let long = text(&format!("openbao+kv2://secret/{} x", "y".repeat(1500)));
     assert!(long.len() < 300 && long.contains("..."), "{long}");
     assert!(text("openbao+kv2://secret/a\\b").contains("%5C") && text("openbao+kv2://secret/a*").contains("%2A"));
-    // Credentials in the URI, as in database URLs. A password may contain any character.
+    // Credentials in the URI, as in database URLs, must not leak, whatever characters the password contains.
     let guard = TenantGuard::new("dev", ["secret"]).unwrap();
     for uri in [
         "user:canary@secret/app",
@@ -104,7 +104,7 @@ fn errors_name_problem_without_leaking_secrets() {
     }
     let error = guard.admit(uri("openbao+kv2://canary@other/app")).unwrap_err();
     assert!(error.code() == Code::TenantMountMismatch && !error.to_string().contains("canary"), "{error}");
-    // Input that isn't a URI may be a token passed by mistake.
+    // Input that isn't a URI may be a token passed by mistake, so errors don't echo it.
     assert!(!text("hvs.canary").contains("canary"));
     assert!(!text("s.canary://x y").contains("x y"));
 }

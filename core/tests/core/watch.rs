@@ -30,7 +30,7 @@ fn newest(version: u64, created: &str) -> Reply {
     )
 }
 
-/// Returns a world and a cell that sets the secret's latest version.
+/// Returns a world and a cell that sets the secret's latest version. Version 0 means that the secret is missing.
 fn world() -> (World, Rc<Cell<u64>>) {
     let current = Rc::new(Cell::new(1));
     let shown = current.clone();
@@ -363,7 +363,8 @@ fn denial_is_reported_once_to_each_watcher() {
     assert_eq!(world.seen().len(), 2, "{events:?}");
 }
 
-/// A world whose secret is at version 5 until a leader read reveals that it was recreated and is at `version`.
+/// Returns a world and a client that has read version 5. The first leader read reveals that the secret was recreated
+/// and is at `version`. The first metadata poll takes `first_poll`.
 fn recreated(version: u64, first_poll: Duration) -> (World, Client<World>) {
     let (mut is_recreated, mut polls) = (false, 0);
     let (world, client) = World::slow(move |seen: &Seen| match seen.target.as_str() {

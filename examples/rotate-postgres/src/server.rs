@@ -138,7 +138,7 @@ fn programs() -> Result<PathBuf> {
         .ok_or_else(|| "PostgreSQL is missing: install Debian's package postgresql, or put initdb on the PATH".into())
 }
 
-/// The user that the server runs as, if it isn't the current one.
+/// The user and group IDs that the server runs as, or `None` for the current user.
 #[derive(Clone, Copy, Debug)]
 struct User(Option<(u32, u32)>);
 

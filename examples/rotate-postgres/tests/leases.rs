@@ -75,7 +75,7 @@ async fn leases(version: Version) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     assert!(login.connect(NoTls).await.is_err(), "the user is gone");
-    // The lease is deleted shortly after the database user.
+    // Poll, because OpenBao deletes the lease shortly after the database user.
     for _ in 0..500 {
         if admin.sys().lookup_lease(&lease).await.is_err() {
             break;

@@ -65,7 +65,7 @@ pub fn pass(world: &World, duration: Duration) {
     world.run(world.sleep(duration));
 }
 
-/// Returns the number of reads that the server received.
+/// Returns the number of `GET` requests that the server received for the `secret` mount.
 pub fn reads(world: &World) -> usize {
     world.seen().iter().filter(|seen| is_read(seen)).count()
 }

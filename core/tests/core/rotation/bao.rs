@@ -22,7 +22,7 @@ use crate::scenario::{CANARY_TOKEN, MISMATCH, Reply, SECOND, World, errors, json
 pub const SECRET: &str = "openbao+kv2://secret/app";
 pub const PASSWORD: &str = "openbao+kv2://secret/app#password";
 
-/// Longer than any lease in these tests, which is the 30 s deadline plus 30 s.
+/// Just longer than a rotation's lease, which in these tests is the 30 s deadline plus 30 s.
 pub const LEASE: Duration = Duration::from_secs(61);
 
 pub fn is_intent(seen: &Seen) -> bool {
@@ -165,7 +165,7 @@ impl Bao {
         self.inner.has_metadata_versions.set(false);
     }
 
-    /// Stops replication to standbys.
+    /// Saves the current state as the stale copy that [`Action::RespondFromStandby`] serves.
     pub fn freeze(&self) {
         *self.inner.frozen.borrow_mut() = self.inner.model.borrow().clone();
     }
@@ -189,7 +189,7 @@ impl Bao {
         self.world.run(work)
     }
 
-    /// Runs `work` and kills it after `after` steps. Returns its result if it finished first.
+    /// Runs `work` and drops it after `after` steps. Returns its result, or `None` if it didn't finish.
     pub fn kill_after<T>(&self, after: usize, work: impl Future<Output = T>) -> Option<T> {
         let mut work = Box::pin(work);
         let last = self.steps() + after;
@@ -200,7 +200,8 @@ impl Bao {
         }))
     }
 
-    /// Runs `work` until it sends a request that matches `is_last`, leaves that request hanging, and kills it.
+    /// Runs `work` until it sends a request that matches `is_last`, then drops `work` and leaves the request hanging.
+    /// Replaces any interceptor.
     pub fn kill_at<T>(&self, is_last: fn(&Seen) -> bool, work: impl Future<Output = T>) {
         self.intercept(move |seen| if is_last(seen) { Action::Hang } else { Action::Respond });
         let mut work = Box::pin(work);
