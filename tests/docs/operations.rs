@@ -80,9 +80,9 @@ const LOCAL_METHODS: [&str; 13] = [
 ];
 
 struct Operation {
-    /// The table that it belongs to.
+    /// The name of the table that lists the operation.
     table: &'static str,
-    /// Its name in core.
+    /// The method's name in core.
     method: String,
     docs: Vec<String>,
 }
@@ -194,7 +194,7 @@ impl Operation {
         text.split_at(end.unwrap_or(text.len())).0.trim_end_matches('.').to_owned()
     }
 
-    /// Returns the endpoints that the doc comment lists, following references to other operations.
+    /// Returns the endpoints that the doc comment lists, including those of other operations that it refers to.
     fn endpoints(&self, all: &[Operation]) -> Vec<Endpoint> {
         if self.table == "requests" {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! The tables of `docs/settings.md`. Limits are found by probing the code, and each literal default is checked against
-//! it.
+//! The tables of `docs/settings.md`. Limits and literal defaults come from, or are checked by, running the settings
+//! parser.
 
 mod declarations;
 mod service;
@@ -67,7 +67,7 @@ impl Reader {
         Self { read, looked_up }
     }
 
-    /// Returns the names that are read for a variable: `*` is replaced by each prefix.
+    /// Expands the `*` in `variable` to each vendor prefix, and returns the names that the reader looks up.
     fn names(&self, variable: &str) -> Vec<String> {
         let names = ["OPENBAO", "BAO", "VAULT"].map(|prefix| variable.replace('*', prefix));
         let names: Vec<_> = names.into_iter().filter(|name| self.looked_up.contains(name)).collect();
@@ -187,7 +187,8 @@ pub fn tables() -> Vec<Table> {
     [client_tables(), service_tables(), others].concat()
 }
 
-/// Lists the variables that the client reads only to warn that they have no effect. All others must have a row.
+/// Lists the variables that the client reads only to warn that they have no effect. Panics if any other variable is
+/// undocumented.
 fn without_effect(client: &Reader) -> String {
     let variables = SETTINGS.iter().flat_map(|setting| setting.variables);
     let documented: BTreeSet<_> = variables.flat_map(|variable| client.names(variable)).collect();

@@ -20,7 +20,7 @@ pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 pub struct Module {
     /// The path under which core exports the structs.
     rust: &'static str,
-    /// The folder below `core/src` that declares them.
+    /// The folder below `core/src` that declares the structs.
     source: &'static str,
     python: &'static str,
     typescript: &'static str,

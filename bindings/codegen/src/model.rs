@@ -152,7 +152,7 @@ impl Record {
         format!("{}::{}", self.module.rust, self.name)
     }
 
-    /// Returns the index of the field `custom_metadata`, which no binding prints: users may put anything in it.
+    /// Returns the index of the `custom_metadata` field, if any. Bindings never print it, as it may be confidential.
     pub fn custom_metadata(&self) -> Option<usize> {
         self.fields.iter().position(|field| field.name == "custom_metadata")
     }

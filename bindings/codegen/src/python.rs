@@ -107,7 +107,7 @@ fn docstring(docs: &str) -> String {
     format!("    \"\"\"{text}\"\"\"\n")
 }
 
-/// Returns `_codes.py`. It includes the service's codes, which `baokit.crudservice` raises.
+/// Returns the source of `_codes.py`, including the service's error codes, which `baokit.crudservice` raises.
 fn codes(core: &Core) -> Result<String> {
     let service = items(&root().join("core/service/src/error.rs"))?;
     let mut codes = BTreeSet::new();

@@ -3,7 +3,7 @@
 use crate::model::{Record, Type};
 use crate::{Core, NOTICE, block_comment, each};
 
-/// The types that operations also take as arguments. Core's struct needs `Default` and public fields.
+/// The types that operations also take as arguments. Their structs in core must have `Default` and public fields.
 const ARGUMENTS: [&str; 3] = ["AutopilotConfiguration", "Kv2Config", "Role"];
 
 /// `(type, field)` pairs: the record's constructor may omit this field and all later ones. A field that is added to a
@@ -35,7 +35,7 @@ fn declaration(record: &Record) -> String {
         };
         format!("{}    {default}pub {}: {},\n", comment(&field.docs, "    "), field.name, rust_type(&field.kind))
     });
-    // These have a hand-written `Display`, which leaves `custom_metadata` out.
+    // These records have a hand-written `Display` that omits `custom_metadata`, so they must not derive `Debug`.
     let is_redacted = record.custom_metadata().is_some() || record.name == "Entry";
     let printing = if is_redacted { "#[uniffi::export(Display)]" } else { "#[derive(Debug)]" };
     let (docs, name) = (comment(&record.docs, ""), record.name);

@@ -1,4 +1,4 @@
-//! The results of operations, as UniFFI records. The build script generates those of core's structs.
+//! The results of operations, as UniFFI records. The build script generates the records that mirror core's structs.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
@@ -14,7 +14,7 @@ include!(concat!(env!("OUT_DIR"), "/results.rs"));
 pub struct Names {
     /// The names, in byte order.
     pub names: Vec<String>,
-    /// False if names may be missing, because a policy hides some and limits the length of lists.
+    /// Whether the list has every name. Names may be missing if a policy both hides names and limits the page size.
     pub is_complete: bool,
 }
 
@@ -23,7 +23,7 @@ pub struct Names {
 pub struct Entries {
     /// The entries, in byte order of their names.
     pub entries: Vec<Entry>,
-    /// False if names may be missing, because a policy hides some and limits the length of lists.
+    /// Whether the list has every name. Names may be missing if a policy both hides names and limits the page size.
     pub is_complete: bool,
 }
 
@@ -51,7 +51,7 @@ impl fmt::Display for Metadata {
     }
 }
 
-/// Converts a result of core, or a field of one, into the type that UniFFI exports.
+/// Converts one of core's result types, or one of their fields, into the type that UniFFI exports.
 pub(crate) trait IntoFfi {
     type Ffi;
 

@@ -33,7 +33,7 @@ impl Client {
         Ok(Self(baokit::Client::new(from_env(env, provider, token_from)?)?))
     }
 
-    /// Creates a client. Omitted settings have their defaults. `more` takes the settings that have no parameter here,
+    /// Creates a client. Omitted settings use their defaults. `more` takes the settings that have no parameter here,
     /// such as `proxy` and `auth_method`. `token_from` supplies the token and overrides other credentials.
     #[allow(clippy::too_many_arguments, reason = "they are named arguments with defaults in both languages")]
     #[uniffi::constructor(default(
@@ -249,7 +249,7 @@ impl Client {
         timeout: Option<Seconds>,
     ) -> Result<ApiResponse> {
         let mut request = self.0.with_timeout(timeout).send(method, path);
-        // Sorted, so that the order doesn't change from call to call.
+        // Sort the parameters, so that the same call always produces the same URL.
         for (name, value) in query.into_iter().flatten().collect::<BTreeMap<_, _>>() {
             request = request.query(&name, &value);
         }

@@ -86,7 +86,7 @@ pub struct CodeInfo {
     pub code: String,
     /// Where the problem must be fixed: `caller`, `policy`, `server`, `transport` or `bug`.
     pub family: String,
-    /// The HTTP status with which the Secrets API reports it.
+    /// The HTTP status that the Secrets API returns for this code.
     pub http_status: u16,
     /// Whether the same call may succeed later.
     pub retryable: bool,

@@ -28,7 +28,7 @@ pub struct MetadataChange {
     /// Seconds until a version is deleted automatically; 0 uses the mount's setting.
     #[uniffi(default = None)]
     pub delete_version_after: Option<u64>,
-    /// The keys of `custom_metadata`. A write replaces them all. A patch changes only these, and null removes one.
+    /// The new `custom_metadata`. A write replaces all keys. A patch changes only the given keys; null removes a key.
     #[uniffi(default = None)]
     pub custom_metadata: Option<HashMap<String, Option<String>>>,
     /// Permits the write on servers without metadata versions (Vault, and OpenBao before 2.4), where another client's
@@ -75,7 +75,8 @@ pub struct Kv2 {
 
 #[uniffi::export(async_runtime = "tokio")]
 impl Kv2 {
-    /// Reads the given version of a secret, by default the latest. The latest version must be at least `min_version`.
+    /// Reads the given version of a secret, by default the latest. Fails with `STALE_READ` if the latest version is
+    /// older than `min_version`.
     #[uniffi::method(default(version = None, min_version = None, timeout = None))]
     pub async fn read(
         &self,

@@ -25,8 +25,8 @@ impl Rotation {
 
 #[uniffi::export(async_runtime = "tokio")]
 impl Client {
-    /// Prepares a rotation to `value`. Without one, generates `length` characters from `alphabet` (default: letters and
-    /// digits). To resume a rotation, pass its `operation_id` and the same arguments as before.
+    /// Prepares a rotation to `value`, or to `length` random characters from `alphabet` (default: letters and digits)
+    /// if `value` is omitted. To resume a rotation, pass its `operation_id` and the same arguments as before.
     #[uniffi::method(default(
         value = None, length = 32, alphabet = None, must_exist = false, operation_id = None
     ))]

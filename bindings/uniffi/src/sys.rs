@@ -88,8 +88,8 @@ operations! {
     /// which `threshold` are needed to unseal. Continue with `rekey`.
     start_rekey(shares: u8, threshold: u8) -> Rekey = sys.start_rekey(shares, threshold);
 
-    /// Submits one share to a rekey: first the current key's shares, then the new ones, which activates the new key.
-    /// Each result has the nonce for the next share.
+    /// Submits one share to a rekey. Submit the current key's shares first, then the new shares to activate the new
+    /// key. Each result contains the nonce for the next share.
     rekey(share: String, nonce: String) -> Rekey = sys.rekey(share, &nonce);
 
     /// Reads the progress of a rekey.

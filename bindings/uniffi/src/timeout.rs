@@ -10,7 +10,7 @@ use crate::error::BaokitError;
 #[derive(Clone, Copy, Debug)]
 pub struct Seconds(pub(crate) Duration);
 
-// UniFFI supports `Duration` directly, but a negative one would crash a Swift application.
+// Pass seconds as a float: UniFFI's own `Duration` type crashes a Swift application if the value is negative.
 uniffi::custom_type!(Seconds, f64, {
     lower: |seconds| seconds.0.as_secs_f64(),
     try_lift: |seconds| match Duration::try_from_secs_f64(seconds) {
@@ -25,7 +25,7 @@ uniffi::custom_type!(Seconds, f64, {
 
 /// Applies an optional per-call timeout to a client.
 pub(crate) trait WithTimeout {
-    /// Returns a client with the given timeout, if any. It covers the whole call, including logins, waits and retries.
+    /// Returns a client that uses `timeout`, if given, for each whole call, including logins, waits and retries.
     fn with_timeout(&self, timeout: Option<Seconds>) -> Client;
 }
 

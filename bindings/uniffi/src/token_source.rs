@@ -18,7 +18,7 @@ pub trait TokenSource: Send + Sync {
 pub enum TokenError {
     /// The callback failed. The reason appears in errors, so it must not contain the token.
     Failed {
-        /// For example, the name or code of an error.
+        /// A description of the failure, such as an error's name or code.
         reason: String,
     },
 }

@@ -36,7 +36,7 @@ impl SecretUri {
         Ok(Self(options.parse(text)?))
     }
 
-    /// Provider and engine, such as `openbao+kv2`.
+    /// The provider and engine, such as `openbao+kv2`.
     pub fn provider(&self) -> String {
         self.0.provider().to_string()
     }

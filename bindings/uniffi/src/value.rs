@@ -63,7 +63,7 @@ thread_local! {
     static LEVELS: Cell<u32> = const { Cell::new(0) };
 }
 
-/// Counts one level of nesting for as long as it lives.
+/// Increments the thread's nesting depth until it is dropped.
 struct LevelGuard;
 
 impl LevelGuard {

@@ -14,8 +14,8 @@ pub struct Watch(Mutex<baokit::Watch>);
 
 #[uniffi::export(async_runtime = "tokio")]
 impl Watch {
-    /// Waits for the next change: first the latest version, then each new version and deletion. Keeps waiting while no
-    /// node responds.
+    /// Waits for the next change. The first call returns the latest version, and later calls return new versions and
+    /// deletions. Keeps waiting if no node responds.
     pub async fn next(&self) -> Result<Watched> {
         Ok(self.0.lock().await.next_change().await?.into_ffi())
     }

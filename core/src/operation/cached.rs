@@ -86,7 +86,7 @@ impl<H: Host> Client<H> {
             path: uri.key(),
             pin,
             partition: options.cached.partition.unwrap_or_default(),
-            // A pinned version can't be too old.
+            // `min_version` doesn't apply to a pinned version.
             min_version: if pin == 0 { options.min_version } else { 0 },
             strong: options.strong,
             max_age: options.cached.max_age,
@@ -125,7 +125,7 @@ impl<H: Host> Client<H> {
                     let by =
                         if is_time_limited { deadline.min(now.saturating_add(FALLBACK_TIMEOUT)) } else { deadline };
                     match self.read_shared(uri, options, &query, read, by).await {
-                        // The fallback entry was purged in the meantime, or is too old to serve after this error.
+                        // Retry with the full deadline: the fallback entry was purged, or is too old to serve.
                         Err(error) if error.is_retryable() && by < deadline => {
                             uses_full_deadline = true;
                             None
@@ -190,7 +190,8 @@ impl<H: Host> Client<H> {
                 Ok(secret)
             }
             Err(error) => {
-                // A permanent error applies to all waiters. After a transient one, those with a later deadline retry.
+                // A permanent error applies to all waiters. After a transient error, waiters with a later deadline
+                // retry.
                 let until =
                     if error.is_retryable() { deadline.saturating_add(grace(self.timeout)) } else { Duration::MAX };
                 let served = self.shared.with(|session| session.cache.fail(&guard.read, query, &error, until, now));

@@ -33,7 +33,7 @@ pub struct Change {
     pub old_version: u64,
     /// The new version.
     pub new_version: u64,
-    /// What was created because there was nothing to replace. Absent if a value was replaced, and for any patch.
+    /// What the change created, if there was no value to replace. Never set for a patch.
     ///
     /// Check this after a rotation: if the key was misspelt, the old value is still in use.
     pub created: Option<Created>,
@@ -101,7 +101,7 @@ impl<H: Host> Client<H> {
 pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<VersionState> {
     let secret = require_data(held, Address::of(uri), uri, None)?;
     let Some(fragment) = uri.fragment() else { return Ok(VersionState::Data(secret)) };
-    // The data may be null, which has no key.
+    // The stored data may be null, which is treated as having no keys.
     let data = secret.value.expose().as_object();
     if data.is_some_and(|data| data.contains_key(&*fragment)) {
         return Ok(VersionState::Data(secret));

@@ -79,7 +79,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Sends a write or patch that should store `data` as a new version, and confirms the outcome.
+    /// Sends a write or patch that is expected to store `data` as a new version, and confirms the outcome.
     pub(super) async fn write_version(
         &self,
         at: Address<'_>,
@@ -230,7 +230,7 @@ impl<H: Host> Operation<'_, H> {
             if created != base.created {
                 break 'unknown "the secret was recreated in the meantime";
             }
-            // A snapshot restored since the first leader read can make `cas` the newest version again.
+            // Read again: a snapshot restored since the first leader read can make `cas` the newest version.
             let newest = self.version_at_leader(at, None).await.map_err(Error::into_indeterminate)?.version();
             match newest.cmp(&cas) {
                 Ordering::Equal => return Ok(None),
@@ -362,7 +362,8 @@ impl<H: Host> Operation<'_, H> {
         Ok(None)
     }
 
-    /// Returns `true` if a request to delete the newest version may have deleted the one before `version`.
+    /// Returns `true` if the version before `version` has no data, so a request to delete the newest version may have
+    /// deleted that one.
     async fn may_have_deleted_previous(&self, at: Address<'_>, version: u64) -> Result<bool> {
         let before = version.checked_sub(1).filter(|before| *before > 0);
         let Some(before) = before else { return Ok(false) };
@@ -370,8 +371,8 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// Interprets the leader read that verifies an acknowledged change; `None` means that it was applied. If the token
-/// lacks read permission, the acknowledgement is trusted.
+/// Maps the errors of the leader read that verifies an acknowledged change. If the read is denied, trusts the
+/// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
 pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
     match unapplied {
         Err(error) if error.code() == Code::PermissionDenied => Ok(None),
@@ -397,7 +398,7 @@ pub(super) fn retry_on_conflict(error: Error, round: &mut u32) -> Result<()> {
     Ok(())
 }
 
-/// Explains which capability is missing if the read before a write is denied.
+/// Adds the missing capability to the error if the read before a write was denied.
 fn explain_denied_read(error: Error) -> Error {
     match error.code() {
         Code::PermissionDenied => error

@@ -157,7 +157,7 @@ impl<H: Host> Client<H> {
 
     /// Reads the names of a secret's keys without their values. Endpoint: `GET mount/subkeys/path`.
     ///
-    /// Nested objects are listed `depth` levels deep; 0 means all.
+    /// Nested objects are listed `depth` levels deep; 0 means no limit.
     pub async fn kv2_subkeys(
         &self,
         mount: &str,
@@ -171,7 +171,7 @@ impl<H: Host> Client<H> {
         self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
     }
 
-    /// Reads the data or the keys of a version, which must exist.
+    /// Reads the data or the key names of a version. Fails if the version is missing, deleted or destroyed.
     async fn read_kv2(
         &self,
         at: Address<'_>,

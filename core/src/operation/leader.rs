@@ -59,7 +59,7 @@ impl Strategy {
             let next_round = if client.host.closes_connections() { NextRound::Reconnect } else { NextRound::PlainRead };
             Self { probe_limit: LEADER_LIMIT, retries_reach_same_node: false, confirmations: 5, next_round }
         } else {
-            // A node that hangs must not use up the time of the others.
+            // Keep probes short, so that a hanging node doesn't use up the deadline.
             let probe_limit = Duration::from_secs(1);
             Self { probe_limit, retries_reach_same_node: true, confirmations: 0, next_round: NextRound::Probe }
         }
@@ -134,7 +134,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                     SearchOutcome::NoLeader => continue,
                 },
             };
-            // Pass errors on. A deleted version is the exception: its response should have been wrapped.
+            // Return error responses to the caller, except a deleted version's 404, which should have been wrapped.
             if !response.is_success() && !response.is_deleted_version() {
                 return Ok(Some((response, run)));
             }
@@ -189,7 +189,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                     Err(error) if error.code() == Code::ClientClosed => return Err(error),
                     Err(error) => {
                         if error.code() != Code::ServerError {
-                            // The node isn't serving, or not yet.
+                            // The node is down or still starting, so wait longer before the next round.
                             silent += 1;
                             wait = wait.max(error.retry_after().unwrap_or(PAUSE * self.rounds.min(5)));
                         }
@@ -209,7 +209,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 }
                 NextRound::PlainRead if self.rounds >= PLAIN_READ_ROUNDS => {
                     let read = operation.send_spec(spec.clone()).await?;
-                    // The caller compares any other response with what the client has seen.
+                    // Accept only a 404 here. For other responses, the caller checks a standby's result for staleness.
                     return Ok(if read.0.is_not_found() {
                         SearchOutcome::Read(read)
                     } else {
@@ -238,7 +238,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
     }
 }
 
-/// Reports a transient failure of a leader read as a stale read.
+/// Converts a transient or indeterminate failure into [`Code::StaleRead`]. Returns other errors unchanged.
 fn leader_read_failed(spec: &RequestSpec, error: Error) -> Error {
     match error.code() {
         code if code.is_retryable() || code == Code::Indeterminate => {

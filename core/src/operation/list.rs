@@ -190,7 +190,7 @@ impl<T> Pages<T> {
         {
             let call = list::list(&self.folder, self.part, self.after.as_deref(), size);
             let found = match operation.send_list(&self.folder, call).await {
-                // The policy may forbid only this page size.
+                // The policy may only forbid this page size, so retry with the size that it allows.
                 Err(error) if error.code() == Code::PermissionDenied && size != PageSize::Allowed => {
                     self.next = Some(PageSize::Allowed);
                     continue;
@@ -206,7 +206,7 @@ impl<T> Pages<T> {
             let mut items = found.unwrap_or_default();
             let count = items.len();
             if let Some(after) = &self.after {
-                // A server without pagination returns every name.
+                // A server without pagination ignores `after` and returns every name.
                 items.retain(|item| item.name > *after);
             }
             (self.next, self.is_complete) = match size {
@@ -261,8 +261,8 @@ impl<T> fmt::Debug for Pages<T> {
 pub struct Scan {
     /// The paths of the secrets below the folder, sorted bytewise. They can be passed unchanged to other operations.
     pub keys: Vec<String>,
-    /// Whether the scan found every secret. False if it reached a limit, a folder's name can't be addressed, or a list
-    /// was incomplete (see [`Pages::is_complete`]).
+    /// Whether the scan found every secret. It is `false` if a limit was reached, a folder's name can't be used in a
+    /// path, or a list was incomplete (see [`Pages::is_complete`]).
     pub is_complete: bool,
 }
 
@@ -296,7 +296,7 @@ impl<H: Host> Operation<'_, H> {
     /// finds nothing.
     pub(super) async fn scan_in_one_request(&self, folder: &Folder, part: Part) -> Result<Items> {
         let found = unless_unavailable(self.send_list(folder, list::scan(folder, part)).await)?;
-        // An older server treats the scan as a read, and finds nothing.
+        // Don't trust an empty result: an older server treats the scan as a read, and finds nothing.
         Ok(found.flatten().filter(|found| !found.is_empty()))
     }
 

@@ -51,7 +51,8 @@ impl<H: Host> Client<H> {
     /// Restores deleted versions of a secret. As in OpenBao, versions that are live, destroyed or missing are ignored.
     ///
     /// Endpoint: `POST mount/undelete/path`. It is never retried, because a delayed request could undo a later
-    /// deletion. If the response is lost, the call still succeeds if a version that this client saw deleted is back.
+    /// deletion. If the response is lost, the call still succeeds if all the versions are live and this client had
+    /// seen at least one of them deleted.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};
@@ -96,7 +97,7 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// As [`Client::undelete`].
+    /// Those of [`Client::undelete`].
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let admitted = self.admit_bare(uri.as_ref())?;
         check_nonempty_versions(versions)?;

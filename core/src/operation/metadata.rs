@@ -69,7 +69,7 @@ impl<H: Host> Operation<'_, H> {
             match done {
                 Err(error) if cas.is_none() => {
                     retry_on_conflict(error, &mut round)?;
-                    // A plain read may return stale metadata: the staleness check compares only data versions.
+                    // Retry at the leader: the staleness check of a plain read covers only data versions.
                     options = AT_LEADER;
                 }
                 done => return done,
@@ -162,7 +162,7 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Writes the settings of a mount. If the response is lost, succeeds if the leader has the wanted settings.
+    /// Writes the settings of a mount. If the response is lost, succeeds if the leader's settings equal `wanted`.
     pub(super) async fn write_config(&self, mount: &Mount, wanted: &Kv2Config) -> Result<()> {
         // A KVv1 mount would store the settings as a secret named `config`.
         self.check_mount(Address::new(mount, &SecretPath::parse("config")?)).await?;

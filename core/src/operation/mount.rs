@@ -20,12 +20,12 @@ impl<H: Host> Operation<'_, H> {
         if at.is_ambiguous() {
             return self.require_kv2(at).await;
         }
-        // Only KVv2 has versions.
+        // Skip the lookup if a version of the secret has been seen, since only KVv2 has versions.
         let is_seen = self.session(|session| session.last_seen(&at.key()).0.version > 0);
         if is_seen || self.is_kv2(at).await? {
             return Ok(());
         }
-        // The engine is unknown, and the change could destroy a KVv1 secret. Read first: that fails if there is one.
+        // The engine is unknown, and the change could destroy a KVv1 secret. Read first, which fails on such a secret.
         match self.send(&kv2::read_call(at, None)).await {
             Err(error) if error.code() != Code::PermissionDenied => Err(error),
             _ => Ok(()),
@@ -120,8 +120,9 @@ impl<H: Host> Operation<'_, H> {
         }
     }
 
-    /// Adds the mount that actually contains the path to a missing-mount error. That mount may even have served the
-    /// request: `team/data/x` is also a path of a mount named `team/data`.
+    /// Looks up which mount contains the path after an error that suggests a wrong mount. If it is a different mount,
+    /// returns a [`Code::MountNotFound`] that names it; otherwise returns `error`. The other mount may even have served
+    /// the request: `team/data/x` is also a path in a mount named `team/data`.
     pub(super) async fn with_mount(&self, at: Address<'_>, error: Error) -> Error {
         let path = match error.code() {
             Code::MountNotFound => at.key(),

@@ -117,7 +117,7 @@ impl<H: Host> Operation<'_, H> {
             return Err(refusal);
         };
         let changes = SecretValue::from(difference(secret.expose(), data.expose()));
-        // A merge patch can't set a value to null.
+        // Give up if the patch doesn't reproduce `data`: a merge patch can't set a value to null.
         let patched = SecretValue::from(merge(secret.expose(), changes.expose()));
         if !is_stored_as(data.expose(), patched.expose()) {
             return Err(refusal);

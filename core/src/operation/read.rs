@@ -159,12 +159,12 @@ impl<H: Host> Operation<'_, H> {
         self.session(|session| match result {
             Ok(ReadResponse::Version(_)) => session.cache.gone(&key, pin, &self.shared_read),
             Ok(shown) => session.cache.shown(&key, shown.versions(), &self.shared_read),
-            // Only the data path matters: metadata and subkeys have their own permissions.
+            // Purge only if the data path was denied: metadata and subkeys have their own permissions.
             Err(error) if error.code() == Code::PermissionDenied && spec.path() == at.data_path() => {
                 session.cache.purge(&key, &self.shared_read);
             }
             Err(error) if error.code() == Code::MountNotFound => session.cache.gone(&key, None, &self.shared_read),
-            // Every entry was read with the token that is now rejected.
+            // Clear the whole cache: every entry was read with the token that is now rejected.
             Err(error) if error.code() == Code::AuthenticationFailed => session.cache.clear(),
             Err(_) => {}
         });
@@ -253,7 +253,7 @@ impl<H: Host> Operation<'_, H> {
     }
 }
 
-/// Reduces a secret to the value of one key.
+/// Replaces the secret's value with the value of its key `fragment`. Fails if there is no such key.
 pub(super) fn pick(mut secret: Secret, fragment: &str, uri: &SecretUri) -> Result<Secret> {
     let value = secret.value.expose_mut().as_object_mut().and_then(|map| map.remove(fragment));
     // The assignment wipes the other keys.

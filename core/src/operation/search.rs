@@ -41,8 +41,8 @@ const SMALL_FOLDER: usize = 20;
 pub struct Search {
     /// The URIs of the matching secrets, sorted by path.
     pub uris: Vec<SecretUri>,
-    /// Whether everything below the prefix was searched. False if a limit was reached, a name can't be addressed,
-    /// a secret's metadata can't be read, or a list was incomplete.
+    /// Whether everything below the prefix was searched. The search is incomplete if a limit was reached, a name can't
+    /// be used in a URI, a secret's metadata can't be read, or a list was incomplete.
     pub is_complete: bool,
 }
 
@@ -89,10 +89,10 @@ impl<H: Host> Direct<'_, H> {
 impl<H: Host> Operation<'_, H> {
     /// Returns all secrets below `folder` with their metadata, or `None` if they can't be fetched in bulk.
     ///
-    /// Paged lists come first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
+    /// Tries paged lists first: OpenBao can't page a scan, and a detailed scan of a large folder takes minutes.
     async fn secrets_with_metadata(&self, folder: &Folder) -> Result<Items> {
         match unless_unavailable(self.walk(folder, Part::Detailed, has_many_small_folders).await)? {
-            // A server without detailed lists also returns nothing.
+            // Don't trust an empty result: a server without detailed lists also returns nothing.
             Some(walk) if walk.is_complete && !walk.secrets.is_empty() => Ok(Some(walk.secrets)),
             _ => self.scan_in_one_request(folder, Part::Detailed).await,
         }

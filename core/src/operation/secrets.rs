@@ -161,7 +161,7 @@ impl<H: Host> Client<H> {
     /// # let client = server();
     /// client.write("openbao+kv2://secret/app/api#token", "one").await?;
     /// let error = client.rotate_existing("openbao+kv2://secret/app/api#tokn", "two").await.unwrap_err();
-    /// assert_eq!(error.code(), baokit::Code::FragmentNotFound); // and the error names "token"
+    /// assert_eq!(error.code(), baokit::Code::FragmentNotFound); // the error suggests "token"
     /// # Ok(())
     /// # });
     /// ```

@@ -50,7 +50,7 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         let secret = match plain {
             Some(Ok(secret)) => secret,
             Some(Err(error)) if error.code() != Code::StaleRead || least == options.min_version => return Err(error),
-            // The leader may be below the version last seen if the secret was recreated or a snapshot was restored.
+            // Read at the leader, whose version may be below the last one seen after a recreation or a restore.
             _ => read(options.min_version, true).await?,
         };
         self.record_version(uri, secret.version, revision);

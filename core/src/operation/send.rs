@@ -109,7 +109,7 @@ impl<H: Host> Client<H> {
     async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {
         let destination = Destination::of(call.spec.path());
         let is_read = call.spec.method.is_read();
-        // A sealed node refuses every login.
+        // Skip the login, which a sealed node would reject.
         if destination == Destination::FirstWithoutLogin
             && matches!(call.spec.bearer, Bearer::Client)
             && self.shared.with(|session| session.tokens.logs_in())
@@ -128,7 +128,7 @@ impl<H: Host> Client<H> {
         let any = self.sys();
         match (destination, self.settings.nodes()) {
             (Destination::First | Destination::FirstWithoutLogin, [first, ..]) => any.at(first.as_str()),
-            // A standby's snapshot is better than none.
+            // If the leader can't be reached, fall back to a standby's snapshot.
             (Destination::Leader, [_, _, ..]) if is_read => Ok(any.at_leader().await.unwrap_or(any)),
             (Destination::Leader, [_, _, ..]) => any.at_leader().await,
             _ => Ok(any),

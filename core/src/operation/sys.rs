@@ -131,7 +131,7 @@ impl<'a, H: Host> Sys<'a, H> {
         Operation { node: self.node, ..operation }.run(call).await
     }
 
-    /// Requires a single target: the selected node, or the client's only node.
+    /// Selects the client's only node if none is selected. Fails if none is selected and the client has several.
     fn at_one_node(self) -> Result<Self> {
         match (self.node, self.client.settings.nodes()) {
             (Some(_), _) => Ok(self),

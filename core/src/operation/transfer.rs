@@ -16,7 +16,7 @@ use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::uri::SecretUri;
 
-/// The result of a copy.
+/// The result of a copy or move.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -31,7 +31,7 @@ use crate::uri::SecretUri;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Copied {
-    /// The version of the source that was copied; 0 if a Secrets API copied the newest one.
+    /// The source version that was copied, or 0 if a Secrets API copied the newest version without reporting it.
     pub source_version: u64,
     /// The newest version of the destination before the copy, or 0 if there was none.
     pub old_version: u64,
@@ -45,7 +45,8 @@ pub struct Copied {
     pub(super) older: Vec<u64>,
 }
 
-/// Options for a copy or move. By default, only the newest version is copied, and the destination must be unused.
+/// Options for a copy or move. By default, only the newest version is copied, and the destination must have no
+/// versions.
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -236,10 +237,10 @@ impl<H: Host> Operation<'_, H> {
         let (at, version, created) = (Address::of(from), copied.source_version, copied.created);
         let (held, run) = self.read_version(at, Some(version), ReadOptions::new().strong()).await?;
         match &held {
-            // Another client deleted it.
+            // Another client has already deleted the only copied version.
             VersionState::Deleted { .. } | VersionState::Destroyed { .. } if copied.older.is_empty() => Ok(()),
-            // Behind a load balancer, a lagging standby may report the version as missing. Deleting it anyway is
-            // harmless, but not with older versions, whose numbers may belong to a recreated secret.
+            // Behind a load balancer, a lagging standby may report the version as missing. Delete it anyway, unless
+            // older versions were copied too: their numbers may belong to a recreated secret.
             held if (held.version() == 0 && copied.older.is_empty()) || held.observation().created == created => {
                 let mut versions = copied.older.clone();
                 if self.session(|session| session.rules.is_active(Rule::MoveNamesItsVersion)) {

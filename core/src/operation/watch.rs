@@ -50,9 +50,9 @@ pub struct Watch {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Watched {
-    /// The newest version. If the secret was removed with its metadata, the last version reported.
+    /// The secret's newest version, or the last version reported if the secret was removed with its metadata.
     pub version: u64,
-    /// Whether that version is deleted or destroyed.
+    /// Whether the version is deleted or destroyed, or the whole secret was removed.
     pub is_deleted: bool,
 }
 
@@ -85,7 +85,7 @@ impl Watch {
 }
 
 impl<H: Host> Client<H> {
-    /// Watches a secret. Nothing is sent before [`Client::next_version`] is called.
+    /// Watches a secret. No request is sent until [`Client::next_version`] or [`Client::next_change`] is called.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};

@@ -30,7 +30,7 @@ pub const START: Duration = Duration::from_secs(1_767_225_600);
 pub const CANARY_TOKEN: &str = "hvs.canary-token";
 /// The secret ID of [`World::app_role`].
 pub const CANARY_SECRET_ID: &str = "canary-secret-id";
-/// The value of [`secret`].
+/// The value of the `token` key in the response that [`secret`] returns.
 pub const CANARY_VALUE: &str = "canary-value";
 /// The prefix of wrapping tokens.
 pub const CANARY_WRAP: &str = "canary-wrap";
@@ -38,13 +38,13 @@ pub const CANARY_WRAP: &str = "canary-wrap";
 /// A request as received by the server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Seen {
-    /// When it was sent, since the start of the test.
+    /// When the request was sent, measured from the start of the test.
     pub at: Duration,
     /// The HTTP method.
     pub method: Method,
     /// The node's address.
     pub node: String,
-    /// Path and query.
+    /// The path and query string.
     pub target: String,
     /// The token, if any.
     pub token: Option<String>,
@@ -67,7 +67,7 @@ impl Seen {
         self.header("x-vault-wrap-ttl").is_some()
     }
 
-    /// The value of a header.
+    /// Returns the value of the header `name`, which must be in lower case, if the request has it.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
     }
@@ -119,7 +119,7 @@ pub fn retry_after(reply: Reply, seconds: &str) -> Reply {
     }
 }
 
-/// A secret with one key, `token`.
+/// Returns a read response for `version` of a secret whose only key, `token`, holds [`CANARY_VALUE`].
 pub fn secret(version: u64) -> Reply {
     holding(version, CANARY_VALUE, EPOCH)
 }
@@ -127,7 +127,7 @@ pub fn secret(version: u64) -> Reply {
 /// The default creation time of versions.
 pub const EPOCH: &str = "2026-01-01T00:00:00Z";
 
-/// A secret with the given `token` value and creation time.
+/// Returns a read response for `version` of a secret with the given `token` value and creation time.
 pub fn holding(version: u64, token: &str, created: &str) -> Reply {
     json(
         200,
@@ -137,13 +137,13 @@ pub fn holding(version: u64, token: &str, created: &str) -> Reply {
     )
 }
 
-/// A version that is scheduled for deletion at `deletion_time`.
+/// Returns a read response for a version that is scheduled for deletion at `deletion_time`.
 pub fn ending(version: u64, deletion_time: &str) -> Reply {
     let metadata = value!({"created_time": EPOCH, "deletion_time": deletion_time, "version": version});
     json(200, value!({"data": {"data": {"token": CANARY_VALUE}, "metadata": metadata}}).to_string())
 }
 
-/// A deleted version.
+/// Returns the 404 response for a deleted version.
 pub fn gone(version: u64) -> Reply {
     let body = format!(
         r#"{{"data":{{"data":null,"metadata":{{"created_time":"{EPOCH}","custom_metadata":null,"deletion_time":"2026-02-01T00:00:00Z","destroyed":false,"version":{version}}}}}}}"#
@@ -336,12 +336,12 @@ impl World {
         &self.0.clock
     }
 
-    /// Writes a file.
+    /// Stores an in-memory file that the client can load from `path`.
     pub fn put_file(&self, path: &str, text: &str) {
         self.0.files.borrow_mut().insert(path.to_owned(), text.to_owned());
     }
 
-    /// The number of file reads.
+    /// Returns how many times the client has tried to load a file.
     pub fn loads(&self) -> usize {
         self.0.loads.get()
     }
@@ -359,7 +359,7 @@ impl World {
             .allowed_mounts(["secret"])
     }
 
-    /// Returns the world and a client with `nodes` nodes.
+    /// Returns this world and a client that is configured with `nodes` nodes and the default test token.
     pub fn and_client(self, nodes: usize) -> (Self, Client<Self>) {
         let client = self.client(Self::settings(nodes));
         (self, client)

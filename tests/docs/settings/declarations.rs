@@ -106,7 +106,7 @@ fn option_type(setting: &Setting) -> String {
     }
 }
 
-/// Returns an option's doc comment, with its default and with what differs in JavaScript.
+/// Returns an option's doc comment, including its default and any JavaScript-specific notes.
 fn typescript_doc(setting: &Setting) -> String {
     let mut doc = format!("{}.", setting.doc);
     if setting.kind == Kind::Seconds {

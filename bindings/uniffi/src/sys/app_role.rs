@@ -36,7 +36,7 @@ operations! {
     /// Lists the accessors of a role's secret IDs.
     secret_id_accessors(name: String) -> Vec<String> = app_role.secret_id_accessors(&name);
 
-    /// Looks up a secret ID's expiry by its accessor.
+    /// Looks up a secret ID by its accessor.
     secret_id_info(name: String, accessor: String) -> SecretIdInfo = app_role.secret_id_info(&name, &accessor);
 
     /// Destroys a secret ID by its accessor.

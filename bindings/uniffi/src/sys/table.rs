@@ -1,4 +1,4 @@
-//! Generates the methods of the administrative classes from a table, so that all handle `timeout` the same way.
+//! Generates the methods of the administrative classes from a table, so that they all handle `timeout` the same way.
 
 pub(super) type Handle = baokit::sys::SysHandle<baokit::Client>;
 

@@ -143,7 +143,7 @@ impl Stage {
         let data = SecretValue::from(data);
         match operation.write(self.at(), &data, Some(held.observation())).await {
             Ok(_) => Ok(value),
-            // Another process is running the same rotation, and its value wins.
+            // Another process staged a value first. Use that value if it belongs to the same rotation.
             Err(error) if error.code() == Code::CasConflict => self.staged(operation, op).await?.ok_or_else(|| {
                 let reason = "another rotation of the secret has staged its value";
                 Error::new(Code::RotationInProgress).about(self.at().key()).because(reason)

@@ -14,8 +14,8 @@ const LETTERS_AND_DIGITS: &str = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrst
 /// The maximum length of a generated value.
 const MAX_LENGTH: usize = 4096;
 
-/// The minimum number of possible values. The rotation record reveals a 16-bit hash of the value, so it needs 80 bits
-/// of entropy to stay unguessable.
+/// The minimum number of possible values. The rotation record reveals a 16-bit hash of the value, so the value needs
+/// 80 bits of entropy to stay unguessable.
 const MIN_VALUES: f64 = (1_u128 << 80) as f64;
 
 /// Generates random strings for rotations.
@@ -44,7 +44,7 @@ impl Default for Generator {
 }
 
 impl Generator {
-    /// Creates a generator of 32 ASCII letters and digits.
+    /// Creates a generator that produces strings of 32 ASCII letters and digits.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

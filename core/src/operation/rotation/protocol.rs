@@ -45,7 +45,7 @@ pub(super) struct Protocol<'a, H, A> {
     by: String,
 }
 
-/// The metadata as it was read.
+/// A snapshot of the secret's metadata.
 pub(super) struct SeenMetadata {
     version: u64,
     custom: BTreeMap<String, String>,
@@ -67,7 +67,7 @@ pub(super) struct Intent {
     pub record: Record,
     /// Whether this call starts the rotation, as opposed to resuming it.
     pub is_new: bool,
-    /// The newest version.
+    /// The secret's newest version when the intent was prepared.
     pub held: VersionState,
     /// The new value, if the base is still the newest version.
     pub value: Option<SecretValue>,
@@ -118,7 +118,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                 Some((_, version, error)) if version == found.version => return Err(error),
                 _ => match self.decide(record, is_first)? {
                     Next::Finished(record) => return Ok(rotated(&record)),
-                    // Another process may have finished this rotation before the next one began.
+                    // Don't begin again: this rotation may have been finished before its record was replaced.
                     Next::Begin if before.as_ref().is_some_and(|before| before.is_overtaken_by(&found)) => {
                         let reason = "other rotations ran in between, and may have finished this one";
                         return Err(self.error(Code::Indeterminate, reason));
@@ -143,7 +143,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
                         return Ok(rotated);
                     }
                 }
-                // Another process changed the metadata first.
+                // Another process changed the metadata first, so read it again.
                 Err(error) if error.code() == Code::CasConflict => {}
                 Err(error) if error.code() == Code::Indeterminate => {
                     (tried, in_doubt) = (Some((intent, found.version, error)), true);
@@ -214,7 +214,7 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     async fn prepare_intent(&self, found: &SeenMetadata, left: Option<Record>) -> Result<Intent> {
         let client = self.operation.client;
         let (mut held, mut run) = self.operation.read_version(self.at, None, ReadOptions::new()).await?;
-        // A standby may still return a newer version from before a snapshot was restored.
+        // Re-read at the leader: a standby may still return a newer version from before a snapshot was restored.
         if held.version() != found.current {
             (held, run) = self.operation.read_version(self.at, None, ReadOptions::new().strong()).await?;
         }

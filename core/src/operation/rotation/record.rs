@@ -73,13 +73,13 @@ pub(super) struct Rotator<'a> {
     pub op: &'a str,
     /// Whether the call resumes a rotation, possibly one that another process started.
     pub resumes: bool,
-    /// Whether the call has yet to request the lease. If so, a lease on this rotation is left from an earlier call.
+    /// Whether this call hasn't tried to acquire the lease yet. If so, any lease on its rotation is an earlier call's.
     pub is_first: bool,
     /// The random ID that identifies this call as a lease holder.
     pub by: &'a str,
     pub of: u64,
     pub applies: bool,
-    /// Whether the call has a caller-supplied value, and so can't finish a rotation to a different one.
+    /// Whether the caller supplied the new value. Such a call can't finish a rotation to a different value.
     pub has_value: bool,
 }
 
@@ -120,7 +120,7 @@ pub(super) fn decide(record: Option<Record>, rotator: Rotator<'_>, now: Duration
                 refused(Code::CasConflict, reason.to_owned())
             }
             Phase::Begun if rotator.resumes || rotator.is_first => Ok(Next::TakeOver(record)),
-            // Another process has resumed it in the meantime.
+            // Another process has resumed this rotation in the meantime.
             Phase::Begun => busy(&record),
         };
     }

@@ -160,7 +160,7 @@ impl Rotation {
     }
 }
 
-/// The result of a recorded rotation.
+/// The result of a resumable rotation.
 ///
 /// ```
 /// # use baokit_core_testing::{run, server};
@@ -182,10 +182,10 @@ pub struct Rotated {
     pub old_version: u64,
     /// The new version.
     pub new_version: u64,
-    /// Whether the rotation was recorded, which makes it resumable. False if the token may not change the metadata,
-    /// or if the server doesn't version metadata (Vault, and OpenBao before 2.4).
+    /// Whether the rotation was recorded, which makes it resumable. It isn't recorded if the token may not change the
+    /// metadata, or if the server doesn't version metadata (Vault, and OpenBao before 2.4).
     pub is_recorded: bool,
-    /// What was created because there was nothing to replace; see [`Change::created`](super::Change::created).
+    /// What the rotation created, if there was no value to replace; see [`Change::created`](super::Change::created).
     pub created: Option<Created>,
 }
 
@@ -209,10 +209,11 @@ impl<H: Host> Client<H> {
         Rotation::new(random_id(&self.host).unwrap_or_default(), false)
     }
 
-    /// Continues a rotation that this or another process began. It does nothing if the rotation is finished. It takes
-    /// over the lease immediately, so call it only when the other process has stopped.
+    /// Returns a [`Rotation`] that resumes the one with this ID, which any process may have started. Running it changes
+    /// nothing if the rotation is finished. Otherwise it takes over the lease immediately, so run it only after the
+    /// other process has stopped.
     ///
-    /// Set the value, generator or `make` function again: it supplies the new value if none has been written yet.
+    /// Set the value, generator or `make` function again. It is used if no new value has been written yet.
     ///
     /// ```
     /// # use baokit_core_testing::{run, server};

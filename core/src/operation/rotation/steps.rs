@@ -49,7 +49,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 Ok(None) => {
                     return Outcome::Abandoned(self.error(Code::CasConflict, "it stopped before it changed anything"));
                 }
-                // A new rotation has changed nothing yet, and a retry would fail too.
+                // Abandon a new rotation after a permanent error, since it hasn't changed anything yet.
                 Err(error) if is_new && is_final_refusal(&error) && error.code() != Code::RotationInProgress => {
                     return Outcome::Abandoned(error);
                 }
@@ -126,7 +126,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
         };
         let old = readable(&base).cloned();
         if is_lost && record.base > 0 && old.is_none() {
-            // There is no old value to restore, and the stage has the only copy of a value that may be in use.
+            // Keep the stage: it has the only copy of a value that may be in use, and the old value is gone.
             return Outcome::Unfinished(error);
         }
         match new_data(self.uri, base, &staged) {
@@ -141,12 +141,12 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
             Ok(found) => found,
             Err(error) => return Writer::Unclear(error),
         };
-        // Another process may hold the lease by now, and may have written its own value.
+        // Check the record first: another process may have taken over the lease and written its own value.
         match self.record_in(&found) {
             Ok(Some(theirs)) if theirs.op == record.op && theirs.phase == Phase::Finished => {
                 return Writer::ThisRotation;
             }
-            // This includes the case that a later rotation has started.
+            // The lease was lost, either to a process that resumed this rotation or to a later rotation.
             Ok(Some(theirs)) if self.is_lost(record, &theirs) => return Writer::Unclear(self.lease_lost()),
             _ => {}
         }
@@ -169,7 +169,7 @@ impl<H: Host, A: Apply> Protocol<'_, H, A> {
                 let reason = format!("version {follower} is deleted, destroyed or pruned, so its writer is unknown");
                 let error = self.error(Code::Indeterminate, reason);
                 match held {
-                    // The version may be undeleted later, and must then still match the external system.
+                    // Don't undo: the version may be undeleted later, and must then still match the external system.
                     VersionState::Deleted { .. } if self.outside.is_some() => Writer::Unclear(error),
                     _ => Writer::Unknown(error),
                 }

@@ -113,7 +113,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected);
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_role(&self, name: &str, role: &Role) -> Result<()> {
-        // A delayed retry could undo a later change.
+        // Never retried: a delayed request could undo a later change.
         let call = Call::post(&self.path(name)?, Replay::Unsafe, json!(role), ServerResponse::nothing)?
             .check_duration("token_ttl", role.token_ttl)?
             .check_duration("token_max_ttl", role.token_max_ttl)?
@@ -275,7 +275,7 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn secret_id_info(&self, name: &str, accessor: &str) -> Result<SecretIdInfo> {
         let (path, body) = (self.path(name)? + "/secret-id-accessor/lookup", json!({ "secret_id_accessor": accessor }));
         let call = Call::post(&path, Replay::Harmless, body, |spec, response| match response.is_deleted_version() {
-            // OpenBao puts this error in a data document, shaped like a success.
+            // OpenBao reports an unknown accessor as a 404 with a data document, like a deleted version.
             true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
             false => ServerResponse::data(spec, response),
         })?;
@@ -412,12 +412,12 @@ impl fmt::Debug for SecretId {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct SecretIdInfo {
-    /// The accessor.
+    /// The accessor, which identifies the secret ID but can't be used to log in.
     #[serde(rename(deserialize = "secret_id_accessor"))]
     pub accessor: String,
     /// When the secret ID was created (RFC 3339).
     pub creation_time: String,
-    /// When the secret ID expires (RFC 3339). Absent if it never expires.
+    /// The secret ID's expiry time (RFC 3339), if it expires.
     #[serde(deserialize_with = "zero_time_as_none")]
     pub expiration_time: Option<String>,
     /// The initial TTL in seconds, or 0 for no expiry.

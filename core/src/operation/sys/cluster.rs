@@ -74,7 +74,7 @@ impl<H: Host> Sys<'_, H> {
         self.leader_and_close(false).await
     }
 
-    /// Like `leader`, and closes the connection afterwards if `closes` is set.
+    /// Like `leader`, but closes the connection afterwards if `closes` is set.
     pub(super) async fn leader_and_close(self, closes: bool) -> Result<Leader> {
         let call = Call::get("sys/leader", ServerResponse::document)?.for_node_status();
         self.run(call.with(|spec| spec.closes = closes)).await
@@ -240,7 +240,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate);
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn seal(self) -> Result<()> {
-        // A delayed retry could seal a node that has since been unsealed.
+        // Never retried: a delayed request could seal a node that has since been unsealed.
         let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
         self.at_one_node()?.run(call.without_namespace()).await
     }
@@ -262,7 +262,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
-        // A delayed retry could depose the next leader.
+        // Never retried: a delayed request could depose the next leader.
         self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace())
             .await
     }
@@ -276,13 +276,13 @@ pub struct Health {
     pub initialized: bool,
     /// Whether the node is sealed.
     pub sealed: bool,
-    /// Whether the node is a standby. A deposed leader reports false until it notices.
+    /// Whether the node is a standby. A deposed leader still reports that it is active until it learns of the election.
     pub standby: bool,
     /// The version of the server.
     pub version: String,
-    /// The name of the cluster. Absent while the node is sealed.
+    /// The name of the cluster, if the node is unsealed.
     pub cluster_name: Option<String>,
-    /// The ID of the cluster. Absent while the node is sealed.
+    /// The ID of the cluster, if the node is unsealed.
     pub cluster_id: Option<String>,
     /// The node's clock, in seconds since the Unix epoch.
     pub server_time_utc: u64,
@@ -309,17 +309,17 @@ pub struct SealStatus {
     /// key, which can't unseal a node.
     #[serde(default)]
     pub recovery_seal: bool,
-    /// The number of shares submitted since the node was sealed.
+    /// The number of shares submitted in the current unseal attempt.
     pub progress: u8,
     /// The version of the server.
     pub version: String,
     /// The storage backend, such as `raft`.
     pub storage_type: String,
-    /// The name of the cluster. Absent while the node is sealed.
+    /// The name of the cluster, if the node is unsealed.
     pub cluster_name: Option<String>,
-    /// The ID of the cluster. Absent while the node is sealed.
+    /// The ID of the cluster, if the node is unsealed.
     pub cluster_id: Option<String>,
-    /// The type of seal that protects the recovery key. Absent without auto-unseal.
+    /// The type of seal that protects the recovery key, if the node uses auto-unseal.
     pub recovery_seal_type: Option<String>,
     /// Whether the node is waiting for shares to migrate the cluster to another seal type.
     #[serde(default)]
@@ -327,7 +327,7 @@ pub struct SealStatus {
 }
 
 /// The leader, as one node sees it. See [`Sys::leader`](crate::Sys::leader).
-// OpenBao omits empty fields, and up to 2.6 also those that are false.
+// Most fields have defaults, because OpenBao omits empty fields and, up to 2.6, fields that are false.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Leader {
@@ -342,7 +342,7 @@ pub struct Leader {
     /// The leader's cluster address, used by the other nodes. Empty if there is no leader.
     #[serde(default)]
     pub leader_cluster_address: String,
-    /// When the responding node became the leader (RFC 3339).
+    /// When the responding node became the leader (RFC 3339), if it reports that time.
     pub active_time: Option<String>,
     /// The index of the last Raft log entry that the node knows to be committed.
     #[serde(default)]
@@ -364,7 +364,7 @@ pub struct HaNode {
     pub cluster_address: String,
     /// Whether the node is the leader.
     pub active_node: bool,
-    /// The time of the node's last heartbeat (RFC 3339). Absent for the leader.
+    /// The time of the node's last heartbeat (RFC 3339), if it is a standby.
     pub last_echo: Option<String>,
     /// The version of the server.
     pub version: String,
@@ -374,11 +374,11 @@ pub struct HaNode {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct InstalledVersion {
-    /// The version.
+    /// The version number, such as `2.7.2`.
     pub version: String,
     /// When this version first ran (RFC 3339).
     pub installed: String,
-    /// The previous version. Absent for the first one.
+    /// The version that the cluster ran before this one, if any.
     pub previous: Option<String>,
 }
 
@@ -390,7 +390,7 @@ pub struct Initialization {
     /// The shares of the unseal key, in base64. Give each to a different person. Empty with auto-unseal.
     #[serde(rename = "keys_base64")]
     pub shares: Vec<SecretValue>,
-    /// The shares of the recovery key, with auto-unseal.
+    /// The shares of the recovery key, in base64. Empty without auto-unseal.
     #[serde(rename = "recovery_keys_base64", default)]
     pub recovery_shares: Vec<SecretValue>,
     /// The initial root token, which has unlimited permissions.

@@ -51,7 +51,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
-        // A second rotation is harmless.
+        // Safe to retry: a second rotation is harmless.
         self.run(
             Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::nothing)?.without_namespace(),
         )
@@ -227,19 +227,19 @@ struct RekeyResponse {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Rekey {
-    /// Whether a rekey is in progress. False once the new key has taken effect.
+    /// Whether a rekey is in progress. A rekey ends when the new key takes effect.
     pub started: bool,
-    /// The nonce for the next share.
+    /// The nonce to submit with the next share.
     pub nonce: String,
     /// How many shares the new key has.
     pub shares: u8,
-    /// How many of them will unseal a node.
+    /// How many shares of the new key are needed to reconstruct it.
     pub threshold: u8,
-    /// The number of shares submitted: of the current key, or of the new key once it has been generated.
+    /// The number of shares submitted so far. It counts the new key's shares once that key has been generated.
     pub progress: u8,
-    /// The number of shares required.
+    /// The number of shares needed to complete the current step.
     pub required: u8,
-    /// The shares of the new key, in base64. Returned only once, for the last share of the current key.
+    /// The shares of the new key, in base64. Empty except in the result for the last required share of the current key.
     pub new_shares: Vec<SecretValue>,
 }
 

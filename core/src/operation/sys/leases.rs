@@ -36,7 +36,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::NotFound`](crate::Code::NotFound) if the lease doesn't exist or has expired;
     /// [`Code::RequestRejected`](crate::Code::RequestRejected) if it isn't renewable, such as a token's lease.
     pub async fn renew_lease(self, lease_id: &str, increment: Option<Duration>) -> Result<Lease> {
-        // The increment is measured from the renewal, so retries don't add up. 0 means no increment.
+        // Safe to retry: the increment is measured from the time of renewal. 0 requests the default duration.
         let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, whole_seconds) });
         self.run(Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?).await
     }
@@ -91,7 +91,7 @@ impl<H: Host> Sys<'_, H> {
 pub struct Lease {
     /// The ID used to renew or revoke the lease. It isn't secret, and shows what the lease was issued for.
     pub lease_id: String,
-    /// Seconds until it expires. It is revoked earlier if the token that created it expires.
+    /// The lease's TTL in seconds. The lease is revoked earlier if the token that created it expires.
     pub lease_duration: u64,
     /// Whether the lease can be renewed.
     pub renewable: bool,
@@ -105,9 +105,9 @@ pub struct LeaseInfo {
     pub id: String,
     /// When the lease was issued (RFC 3339).
     pub issue_time: String,
-    /// When the lease expires (RFC 3339). Absent if it never expires.
+    /// The lease's expiry time (RFC 3339), if it expires.
     pub expire_time: Option<String>,
-    /// When the lease was last renewed (RFC 3339). Absent if it never was.
+    /// When the lease was last renewed (RFC 3339), if it has been renewed.
     pub last_renewal: Option<String>,
     /// Whether the lease can be renewed.
     pub renewable: bool,
@@ -140,7 +140,7 @@ impl Reply {
 
     /// Returns how many seconds the response is valid, or 0 if unspecified. An engine may set this without a lease.
     ///
-    /// This is the server's figure. A lease is revoked earlier if the token that created it expires.
+    /// This is the duration that the server reported. A lease is revoked earlier if the token that created it expires.
     #[must_use]
     pub fn lease_duration(&self) -> u64 {
         self.0.expose().get("lease_duration").and_then(serde_json::Value::as_u64).unwrap_or_default()

@@ -193,10 +193,10 @@ pub struct AuditDevice {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Mount {
-    /// The type, such as `kv` or `approle`.
+    /// The type of the secrets engine or auth method, such as `kv` or `approle`.
     #[serde(rename(deserialize = "type"))]
     pub kind: String,
-    /// The accessor. It stays the same when the mount moves to another path.
+    /// The mount's accessor, an ID that stays the same if the mount moves to another path.
     pub accessor: String,
     /// A human-readable description.
     #[serde(default)]

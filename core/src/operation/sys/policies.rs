@@ -71,7 +71,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if `policy` isn't a valid policy;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn put_policy(self, name: &str, policy: &str) -> Result<()> {
-        // A delayed retry could undo a later change.
+        // Never retried: a delayed request could undo a later change.
         let (path, body) = (format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()), json!({ "policy": policy }));
         self.run(Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?).await
     }

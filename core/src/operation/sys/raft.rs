@@ -105,7 +105,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`]; [`Code::Indeterminate`].
     pub async fn remove_peer(&self, id: &str) -> Result<()> {
-        // A delayed retry could remove a node that has rejoined.
+        // Never retried: a delayed request could remove a node that has rejoined.
         self.change("remove-peer", json!({ "server_id": id })).await
     }
 
@@ -219,8 +219,8 @@ impl<H: Host> Raft<'_, H> {
         self.0.run(Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?.without_namespace()).await
     }
 
-    /// Writes a snapshot of the cluster's whole storage, and returns the writer. It contains every secret, encrypted
-    /// with the key that the unseal key protects. The download is verified with a [`SnapshotVerifier`].
+    /// Writes a snapshot of the cluster's whole storage, and returns the writer. The snapshot contains every secret,
+    /// encrypted with a key that the unseal key protects. The download is verified with a [`SnapshotVerifier`].
     ///
     /// The snapshot comes from the leader if that is one of the client's nodes. Any other node, behind a load balancer
     /// or selected with [`Sys::at`], returns its own state, which may lack the latest writes.
@@ -309,7 +309,7 @@ impl<H: Host> Raft<'_, H> {
 
     async fn upload_snapshot(&self, snapshot: impl Read + Seek + Send + 'static, endpoint: &str) -> Result<()> {
         let leader = self.0.at_leader().await?;
-        // A delayed retry would discard the writes made since the first attempt.
+        // Never retried: a delayed request would discard the writes made since the first attempt.
         let path = format!("sys/storage/raft/{endpoint}");
         let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
         leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
@@ -341,7 +341,7 @@ impl<H: Host> Sys<'_, H> {
         for node in nodes {
             match (Self { client, node: Some(node) }).leader().await {
                 Ok(leader) if leader.is_self => {
-                    // A deposed leader that missed the election also claims to lead, but has a lower committed index.
+                    // Prefer the highest committed index, since a deposed leader may still claim to lead.
                     let index = leader.raft_committed_index;
                     found = found.filter(|(furthest, _)| *furthest >= index).or(Some((index, node)));
                 }
@@ -405,7 +405,7 @@ impl Join {
         self
     }
 
-    /// Lets the node retry by itself until it has joined.
+    /// Makes the joining node retry until it succeeds.
     pub fn retry(mut self) -> Self {
         self.retry = true;
         self

@@ -60,23 +60,23 @@ pub struct Token {
     pub accessor: String,
     /// The display name that the login assigned, such as `root`, `approle` or `userpass-ada`.
     pub display_name: String,
-    /// The endpoint that created it, such as `auth/approle/login`.
+    /// The endpoint that created the token, such as `auth/approle/login`.
     pub path: String,
-    /// The names of its policies.
+    /// The names of the token's policies.
     pub policies: Vec<String>,
-    /// When it was created, in seconds since the Unix epoch.
+    /// When the token was created, in seconds since the Unix epoch.
     pub creation_time: u64,
-    /// When it expires unless it is renewed (RFC 3339). Absent if it never expires.
+    /// The token's expiry time (RFC 3339), if it expires. A renewal moves this time.
     pub expire_time: Option<String>,
-    /// The remaining TTL in seconds, or 0 if it never expires.
+    /// The remaining TTL in seconds, or 0 if the token never expires.
     pub ttl: u64,
-    /// The renewal period in seconds of a periodic token, which can be renewed forever; otherwise 0.
+    /// The renewal period in seconds, or 0 if the token isn't periodic. A periodic token can be renewed indefinitely.
     #[serde(default)]
     pub period: u64,
     /// The maximum lifetime in seconds, including renewals, or 0 for the server's limit.
     pub explicit_max_ttl: u64,
     /// The number of uses left, or 0 for unlimited.
     pub num_uses: u64,
-    /// Whether it stays valid when the token that created it is revoked.
+    /// Whether the token has no parent, and so stays valid when the token that created it is revoked.
     pub orphan: bool,
 }

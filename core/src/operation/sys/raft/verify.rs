@@ -108,7 +108,7 @@ impl SnapshotVerifier {
     fn update(&mut self, mut input: &[u8]) -> io::Result<()> {
         while !input.is_empty() {
             match self.gzip.write(input)? {
-                // OpenBao ignores data after the gzip stream too.
+                // Ignore data after the gzip stream, as OpenBao does.
                 0 => break,
                 length => input = input.get(length..).unwrap_or_default(),
             }
@@ -158,7 +158,7 @@ impl<W> VerifyingWriter<W> {
         Self { writer, verifier: SnapshotVerifier::new() }
     }
 
-    /// Returns the writer if the download was a complete snapshot.
+    /// Returns the inner writer, or an error if the download is incomplete or damaged.
     pub fn finish(self) -> Result<W> {
         self.verifier.finish_download().map(|()| self.writer)
     }

@@ -84,7 +84,7 @@ class SysTest {
             until { sealed.at(first).leader().isSelf }
 
             sealed.at(second).raft().join(first, nonVoter = true)
-            // A node rejects valid shares while it is joining.
+            // Retry, because a node rejects valid shares while it is joining.
             until {
                 sealed.at(second).resetUnseal()
                 for (share in made.shares.drop(1)) sealed.at(second).unseal(share.exposeString())
@@ -99,7 +99,7 @@ class SysTest {
 
     private suspend fun checkClusterOperations(client: Client, first: String, second: String) {
         val (sys, raft) = client.sys() to client.sys().raft()
-        // A standby reports to the leader every few seconds.
+        // Poll, because a standby reports to the leader only every few seconds.
         until { sys.haStatus().map { it.apiAddress }.toSet() == setOf(first, second) }
         assertEquals(sys.health().version, sys.versionHistory().single().version)
         assertEquals(mapOf("one" to true, "two" to false), raft.configuration().servers.associate { it.nodeId to it.voter })

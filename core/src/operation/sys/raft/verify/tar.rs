@@ -1,6 +1,6 @@
 //! A push parser for the tar format that OpenBao writes: ustar, with a PAX header for a file of 8 GiB or more.
 //!
-//! The crate `tar` pulls from a blocking reader, but hosts push a download to core piece by piece.
+//! The `tar` crate doesn't fit: it pulls from a blocking reader, but hosts push a download to core in chunks.
 
 use std::ops::Range;
 

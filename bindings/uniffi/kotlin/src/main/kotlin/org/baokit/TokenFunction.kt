@@ -1,4 +1,4 @@
-// Adapts the application's token function, and passes its exceptions to the calls that fail because of them.
+// Adapts the application's token function, and attaches its exceptions as the cause of failed calls.
 
 package org.baokit
 
