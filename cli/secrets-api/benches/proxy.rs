@@ -110,7 +110,7 @@ struct Round {
 /// Returns a process's CPU time in seconds: fields 14 and 15 of `/proc/PID/stat`, in hundredths of a second.
 fn cpu(process: &str) -> f64 {
     let text = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    // The second field is the command name, which may contain any character.
+    // Split after the command name (field 2), which may itself contain spaces or parentheses.
     let fields: Vec<_> = text.rsplit(')').next().unwrap_or_default().split(' ').collect();
     let ticks = |field: usize| fields.get(field).and_then(|text| text.parse::<f64>().ok()).unwrap_or_default();
     (ticks(12) + ticks(13)) / 100.0

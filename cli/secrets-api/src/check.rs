@@ -32,7 +32,8 @@ pub fn check() -> ExitCode {
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Logs the ineffective rules that can only be detected by querying OpenBao. An outage must not delay startup.
+/// Logs the ineffective rules that can only be detected by querying OpenBao. This runs in the background so that an
+/// outage doesn't delay startup.
 pub fn verify_rules_in_background(enforcer: Enforcer) {
     tokio::spawn(async move {
         let logged = enforcer.rule_warnings();

@@ -1,5 +1,5 @@
-//! Limits open connections, in total and to half of that per address. The longest-idle connection is evicted to admit a
-//! new one. If all are busy, a few spare slots are available for health checks, under the same rules.
+//! Limits the number of open connections; one address may use at most half of them. The longest-idle connection is
+//! evicted to admit a new one. If all are busy, health checks get a few spare slots, which are limited in the same way.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +15,7 @@ const SPARE: usize = 32;
 pub struct Slots {
     max: usize,
     taken: Mutex<Vec<Weak<Slot>>>,
-    /// Has one receiver for each connection.
+    /// Each slot holds a receiver, so the channel closes when the last connection does.
     open: watch::Sender<()>,
 }
 

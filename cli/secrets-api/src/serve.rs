@@ -37,7 +37,7 @@ const MAX_HEAD: usize = 64 * 1024;
 /// State shared by all connections.
 pub struct Server {
     pub app: Router,
-    /// The API. Shutdown waits for its writes, which continue even if the caller disconnects.
+    /// Kept so that shutdown can wait for in-flight writes, which continue even if the caller disconnects.
     pub api: SecretsApi,
     pub tls: Option<Tls>,
     pub slots: Slots,

@@ -1,5 +1,5 @@
-//! Graceful shutdown. A signal announces it; after a delay, the server stops accepting connections and drains in-flight
-//! requests, up to a timeout.
+//! Graceful shutdown. The first signal makes `/readyz` fail. After a delay, the server stops accepting connections and
+//! drains in-flight requests, up to a timeout.
 
 use std::future::Future;
 use std::time::Duration;

@@ -45,7 +45,8 @@ impl Ca {
     }
 }
 
-/// Sets a common name, since OpenSSL treats a certificate as self-signed if its subject equals its issuer.
+/// Returns certificate parameters for `name`. The common name is set because OpenSSL treats a certificate as
+/// self-signed if its subject equals its issuer.
 fn named(name: &str) -> CertificateParams {
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.distinguished_name.push(DnType::CommonName, name);
@@ -141,7 +142,7 @@ fn forwarded_certificate_is_accepted_only_from_trusted_proxy() {
     assert_eq!(call("127.0.0.2", Some(&ours), &loose), 401, "INBOUND_AUTH_MODE requires bound tokens");
 }
 
-/// An Envoy process, killed on drop.
+/// An Envoy process and its port. The process is killed on drop.
 struct Envoy(Child, u16);
 
 impl Envoy {
@@ -190,7 +191,7 @@ fn certificate_forwarded_by_envoy_is_accepted_and_cannot_be_forged() {
     let bearer = format!("Authorization: Bearer {}", bound_token(&issuer, &ours));
     let digest: String = Sha256::digest(&ours.der).iter().map(|byte| format!("{byte:02x}")).collect();
     let forged = format!("X-Forwarded-Client-Cert: Hash={digest};Subject=\"open");
-    // With several hashes in the header, the service can't tell which is the caller's.
+    // `APPEND_FORWARD` keeps the forged hash next to the real one, so the service rejects the header as ambiguous.
     for (forward, with_forged) in [("SANITIZE_SET", (200, 401)), ("APPEND_FORWARD", (400, 400))] {
         let envoy = Envoy::start(&folder, &server, &ca, &service, forward);
         let url = format!("https://127.0.0.1:{}/api/secrets", envoy.1);
@@ -221,7 +222,7 @@ fn dpop_proof_is_single_use_and_bound_to_public_url() {
         let (status, body) = curl(&["-H", &proof, "-H", &host, "-H", authorization, "--json", BODY, &url]);
         (status, body["code"].clone())
     };
-    // Proofs issued before startup are rejected, and `iat` has a resolution of one second.
+    // Wait a second, since proofs issued before startup are rejected and `iat` is in whole seconds.
     std::thread::sleep(Duration::from_secs(1));
     let right = "https://crud.example/api/secrets";
     let prove = |key: &Key, method: &str, htu: &str| support::issuer::proof(key, method, htu, &token);

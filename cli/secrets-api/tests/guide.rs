@@ -27,7 +27,7 @@ use support::{CANARY, Service, code, shell};
 /// The page with the settings for each identity provider.
 const ACCESS: &str = include_str!("../../../docs/access.md");
 
-/// Runs the three calls, with an optional `Authorization` header, and returns their responses.
+/// Runs the guide's rotate, value and versions calls with an optional `Authorization` header. Returns the responses.
 fn three_calls(service: &Service, authorization: Option<&str>) -> [Value; 3] {
     let [rotate, value, versions, _] = service.calls.as_slice() else { panic!("{:?}", service.calls) };
     let header = authorization.map(|text| format!(" -H 'Authorization: {text}'")).unwrap_or_default();
@@ -38,7 +38,7 @@ fn three_calls(service: &Service, authorization: Option<&str>) -> [Value; 3] {
     [run(rotate), run(value), run(versions)]
 }
 
-/// Asserts that the calls succeed twice: on a new secret, then on the existing one.
+/// Asserts that the guide's calls succeed on a new secret and again on the existing one, then reads a single key.
 fn assert_calls_succeed(service: &Service, authorization: Option<&str>) {
     for old in [Value::Null, json!(1)] {
         let [rotated, value, versions] = three_calls(service, authorization);
@@ -106,7 +106,7 @@ fn billing_pdp() -> Pdp {
 fn they_work_with_default_settings() {
     let service = Service::start(&[]);
     assert_calls_succeed(&service, None);
-    // The first rotation has created the secret.
+    // Wait for the event logged when the first rotation created the secret.
     let log = service.log_with("ROTATION_CREATED");
     assert!(!log.contains("secret/app"), "audit events in the log must not name the secret: {log}");
 }
@@ -137,7 +137,7 @@ fn they_work_on_real_server_with_and_without_enforcement() {
     succeed_with_one_token(&on(&server, enforced(&issuer.url(), &pdp.url())), &issuer);
 }
 
-/// Runs the calls against a PDP whose policy lets the billing service use the secrets that its team owns.
+/// Asserts that the guide's calls are denied until the billing team owns the secret, and succeed afterwards.
 fn succeed_by_owner(pdp: &ExternalPdp) {
     let (server, issuer) = (Server::start(Version::V2_7_2).unwrap(), Issuer::start());
     let (issuer_url, pdp_url) = (issuer.url(), pdp.url());

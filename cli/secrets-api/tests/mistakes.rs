@@ -26,7 +26,7 @@ const USELESS: [(&str, &str); 13] = [
     ("purposes", "client: billing, prefix: 'tenant:dev', purposes: [execute]"),
 ];
 
-/// Similar rules that are correct.
+/// Correct rules that resemble those in `USELESS` and must not be reported.
 const USEFUL: [&str; 5] = [
     "client: billing, prefix: openbao+kv2://secret/app/api, purposes: [execute]",
     "client: billing, prefix: openbao+kv2://secret/created-later, purposes: [execute, write]",

@@ -48,7 +48,7 @@ fn required_audit_rejects_requests_and_keeps_events_while_disk_is_full() {
         let failed = metrics.lines().find_map(|line| line.strip_prefix("audit_sink_failed_total ")).unwrap();
         assert_ne!(failed, "0");
     }
-    // Replace the symlink to /dev/full with a regular file.
+    // Remove the symlink to /dev/full, so that reopening the log creates a regular file.
     std::fs::remove_file(&path).unwrap();
     strict.signal(Signal::HUP);
     wait("the service", || (strict.value(&[]).status == 200).then_some(()));

@@ -26,7 +26,7 @@ fn write(service: &Service, value: &str) -> u16 {
     service.send("POST", "/api/secrets", &[], &body).status
 }
 
-/// Runs the binary, which is expected to exit immediately.
+/// Runs the binary until it exits, and returns its output.
 fn run(environment: &[(&str, &str)], arguments: &[&str]) -> Output {
     let mut child = program(environment)
         .args(arguments)
@@ -224,7 +224,7 @@ fn sighup_reloads_certificate_and_reopens_audit_file() {
     let (certificate, key) = folder.certificate("localhost");
     let service = Service::start(&[("TLS_CERT", &certificate), ("TLS_KEY", &key), ("AUDIT_FILE", &audit)]);
     let url = format!("https://localhost:{}{}", service.address.port(), support::VALUE);
-    // Any error response proves that the handshake succeeded. The secret doesn't exist, which is audited.
+    // Any JSON error proves that the handshake succeeded. Reading the missing secret also records one audit event.
     let is_trusted = || shell(&format!("curl --silent --cacert {certificate} '{url}' || true")).contains("error");
     assert!(is_trusted());
     folder.certificate("localhost");
@@ -315,7 +315,7 @@ fn oldest_idle_connection_is_closed_at_per_address_limit() {
         read_until(&mut socket, "\"ok\"}");
         socket
     };
-    // All twelve get a response, and the last four stay open.
+    // One address may hold four connections, so all twelve get a response but only the last four stay open.
     let mut sockets: Vec<_> = (0..12).map(open).collect();
     let kept = sockets.split_off(8);
     for mut socket in sockets {

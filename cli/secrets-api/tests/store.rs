@@ -1,5 +1,5 @@
-//! Grants and single-use tokens that four processes share through OpenBao. Under a thousand concurrent requests, they
-//! admit exactly as many as a single process would.
+//! Grants and single-use tokens that four processes share through OpenBao. Out of a thousand concurrent requests, the
+//! processes together admit exactly as many as a single process would.
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
@@ -41,7 +41,7 @@ fn server() -> (Server, String) {
     (server, unsealing.root_token)
 }
 
-/// Starts services that share a store: four for the race, and one that stays out of it.
+/// Starts five services that share a store. Only the first four receive requests in `race`.
 fn services((server, root_token): &(Server, String), more: &[(&str, &str)]) -> Vec<Service> {
     let base = [
         ("OPENBAO_URL", server.url()),

@@ -190,7 +190,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     fn sender<'a>(&self, request: &Request<'a>) -> Sender<'a> {
         let settings = self.enforcer.settings();
         let headers = settings.certificate_header.as_deref().map(|name| request.all(name)).unwrap_or_default();
-        // A missing `Host` is fine, because browsers always send one.
+        // Allow a missing `Host`: DNS rebinding needs a browser, and browsers always send the header.
         let is_foreign_host = self.is_only_local && request.header("host").is_some_and(|host| !is_local(host));
         Sender {
             is_foreign_host,
@@ -211,7 +211,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
         operation: Operation,
     ) -> Result<Response> {
         let resource = self.enforcer.admit_with(who, text, &operation, mount.as_deref(), version.as_deref())?;
-        // This endpoint is for development only. Other providers are read through `/api/secrets/value`.
+        // `GET /api/secrets` only serves `yaml://` in development. Other providers are read with `/api/secrets/value`.
         if route.name == "execute" && resource.provider() != "yaml" {
             let reason = "GET /api/secrets reads only yaml://; use GET /api/secrets/value for other secrets";
             let error = Error::new(Code::OperationNotSupported).because(reason);

@@ -97,7 +97,7 @@ impl Audit {
     /// Creates an audit log. `random` must be securely generated, since it keys the hashes if `TENANT_SALT` is unset.
     #[must_use]
     pub fn new(settings: &Settings, random: [u8; 32]) -> Self {
-        // Identifies this process without revealing the key.
+        // Derive an ID for this process from `random`, without revealing the bytes themselves.
         let origin = References::new(None, random).salt_id().to_owned();
         Self {
             tenant: settings.tenant_id.clone(),
@@ -200,8 +200,10 @@ impl Audit {
         self.is_failing.load(Ordering::Relaxed)
     }
 
-    /// Records a stored permit's use, sampling one in `AUDIT_SAMPLE_CACHE_HIT_N` events, starting with the first. Only
-    /// [`Kind::Permit`] events are sampled; others are always recorded. Returns whether the event was recorded.
+    /// Records an event for an operation that used a stored permit. Returns `false` if sampling skipped the event.
+    ///
+    /// One in every `AUDIT_SAMPLE_CACHE_HIT_N` [`Kind::Permit`] events is recorded, starting with the first. Events of
+    /// other kinds are always recorded.
     pub fn record_hit(&self, mut event: Event) -> bool {
         if event.event == Kind::Permit {
             let next = |hits: u32| Some(if hits + 1 >= self.sample { 0 } else { hits + 1 });

@@ -80,9 +80,9 @@ impl fmt::Debug for Presented<'_> {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Authenticated {
-    /// The caller. It has a sender key if the token is bound to one.
+    /// The caller's identity, including its sender key if the token is bound to one.
     pub caller: Caller,
-    /// The request's DPoP proof, which must be recorded as used.
+    /// The request's DPoP proof, if the token is bound to a key. Record it as used to prevent replay.
     pub proof: Option<UsedProof>,
     /// The monotonic time at which the issuer's keys were fetched; they are valid for a minute. `None` for a caller
     /// without a token.
@@ -93,7 +93,7 @@ pub struct Authenticated {
 ///
 /// It caches issuer keys and up to 10,000 verified tokens, so share one instance across requests.
 pub struct Bearer {
-    /// The keys of each issuer. An entry without an issuer applies to all tokens.
+    /// The key cache for each issuer. An entry without an issuer applies to all tokens.
     issuers: Vec<(Option<String>, Keys)>,
     scope_claims: Vec<String>,
     subject_claims: Vec<String>,
@@ -102,7 +102,7 @@ pub struct Bearer {
     public: Vec<Endpoint>,
     inbound: InboundAuth,
     require_auth: bool,
-    /// A panic in the host's callback can't corrupt this state, so `Bearer` stays unwind-safe.
+    /// The host's verifier, if any. A panic in it can't corrupt `Bearer`'s state, so it is marked unwind-safe.
     signatures: Option<AssertUnwindSafe<Box<dyn Signatures>>>,
 }
 
@@ -196,9 +196,9 @@ impl Bearer {
     /// Checks a host-authenticated caller against the settings that apply to tokens.
     ///
     /// # Errors
-    /// - [`Code::TokenMissing`]: it has no subject, and `SECRETS_API_REQUIRE_AUTH` is on.
+    /// - [`Code::TokenMissing`]: the caller has no subject, and `SECRETS_API_REQUIRE_AUTH` is on.
     /// - [`Code::TokenExpired`]: [`Caller::expires`] has passed.
-    /// - [`Code::TokenInvalid`]: it lacks the kind of sender key that `INBOUND_AUTH_MODE` requires.
+    /// - [`Code::TokenInvalid`]: the caller lacks the kind of sender key that `INBOUND_AUTH_MODE` requires.
     pub(crate) fn check_known(&self, caller: &Caller, wall: Duration) -> Result<()> {
         check_end(caller, wall)?;
         if caller.subject.as_deref().is_none_or(str::is_empty) {
@@ -258,12 +258,12 @@ impl Bearer {
         let begun = keys.begun();
         let mut set = keys.get(host, 0).await?;
         if kid.is_some_and(|kid| !set.has(kid)) {
-            // The issuer may have rotated its keys. This won't refetch keys that this request has just fetched.
+            // Refetch, since the issuer may have rotated its keys. Keys that this request just fetched are reused.
             set = keys.get(host, begun).await?;
         }
         // A concurrent request may have verified this token in the meantime.
         let known = known.or_else(|| self.lock().get(&hash));
-        // The key must still exist, with the same ID and algorithm.
+        // Trust the cached result only if the issuer still publishes the signing key, with the same ID and algorithm.
         let is_current =
             |known: &Verified| set.candidates(kid, jws.algorithm).any(|key| *key.thumbprint == *known.thumbprint);
         if !known.is_some_and(|known| is_current(&known)) {
@@ -337,7 +337,7 @@ impl Bearer {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache> {
-        // At worst, a panic leaves the cache's size accounting off by one token.
+        // Ignore poisoning: at worst, a panic leaves the cache's size accounting off by one token.
         self.verified.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -385,7 +385,8 @@ fn credential<'a>(headers: &[&'a str]) -> Result<Result<(Scheme, &'a str), &'sta
     }
 }
 
-/// Checks the presented certificate and returns it, if the token is bound to one.
+/// Returns the presented certificate if the token is bound to it, or `None` if the token isn't bound to a certificate.
+/// Fails if the required certificate is missing or different.
 fn certificate_of(claims: &Claims, presented: Option<&SenderKey>) -> Result<Option<SenderKey>> {
     match (&claims.certificate, presented) {
         (None, _) => Ok(None),

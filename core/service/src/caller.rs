@@ -50,7 +50,7 @@ pub struct Caller {
     pub token_jti: Option<String>,
     /// The SHA-256 of the token without its signature. It identifies a token that has no `jti`.
     pub token_hash: Option<[u8; 32]>,
-    /// The token's expiry time, in Unix seconds: `exp`.
+    /// The token's expiry time (`exp`) in Unix seconds, or `None` if the caller has no expiring token.
     pub expires: Option<u64>,
     /// The key that the caller has proved possession of.
     pub sender_key: Option<SenderKey>,

@@ -77,7 +77,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     audit: Audit,
 }
 
-/// The access to authorise.
+/// The purpose and resource that a caller needs a permit for.
 #[derive(Debug)]
 struct Access {
     purpose: Purpose,
@@ -348,7 +348,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
 
     async fn permit_access(&self, who: &mut Who<'_>, access: Access) -> Result<Permit> {
         let started = self.host.now().monotonic;
-        // Record an event even if the caller disconnects, under its name if that is known by then.
+        // Record an event even if the caller disconnects. `progress` supplies the caller's identity once it is known.
         let progress = Progress::new(who);
         let event = OpenEvent::new(|completion| self.record_undecided(&completion, &access, &progress));
         let decided = self.decide(who, &access, &progress).await;
@@ -391,7 +391,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         progress.identified(&caller);
         policy::check_audience(&self.settings, &caller)?;
         policy::check_scope(&self.settings, &caller, purpose)?;
-        // This rejection is audited too, and recording it reveals whether the sink has recovered.
+        // This rejection is itself audited, which is how a recovered sink is detected.
         if self.settings.audit_required && self.audit.is_failing() {
             return Err(Error::new(Code::AuditFailed));
         }
@@ -462,7 +462,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         result
     }
 
-    /// Audits a permit that involves no provider call: for reading the audit log, or from `authorize`.
+    /// Audits a permit that involves no provider call, such as one for reading the audit log or one from `authorize`.
     pub(crate) fn record_read(&self, permit: Permit) {
         self.record_completion(&permit, Kind::Permit, Completion::default());
     }
@@ -494,7 +494,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Returns the base URIs of all allowed KVv2 mounts, such as `openbao+kv2://secret`.
     pub(crate) fn places(&self) -> Vec<String> {
         let places = |settings: &baokit_core::Settings| {
-            // Skip non-KV mounts, which have a provider prefix such as `azure:vault`.
+            // Skip non-KV mounts, whose names have a scheme prefix, as in `azure:vault`.
             let mounts = settings.tenant().mounts().iter().filter(|mount| !mount.wire().contains(':'));
             mounts.map(|mount| format!("{}://{}", settings.provider(), mount.wire())).collect::<Vec<_>>()
         };

@@ -168,7 +168,7 @@ pub(crate) async fn carry_out<H: Host>(
     }
     let (mount, name) = uri.mount_and_name();
     if let Some(lease) = body.expose().get("lease_id").and_then(Value::as_str) {
-        // A lease ID starts with the path that issued it. The permit doesn't cover another role's leases.
+        // Reject other roles' leases, which the permit doesn't cover. A lease ID starts with the path that issued it.
         if !lease.starts_with(&format!("{mount}/{}/{name}/", LEASE.path)) {
             let reason = "the lease belongs to another URI";
             return Err(CoreError::new(CoreCode::NotFound).about(uri.as_str().to_owned()).because(reason).into());
@@ -206,7 +206,8 @@ pub(crate) async fn carry_out<H: Host>(
     Ok(Outcome::Answer(operation.extract_response(document)))
 }
 
-/// Returns `true` if the lease no longer exists. If that can't be determined, it is assumed live and gets revoked.
+/// Returns `true` if the lease no longer exists. Returns `false` if the lookup is denied or its response is lost, so
+/// that revocation is still attempted.
 async fn lease_is_gone<H: Host>(client: &Client<H>, lease: &str) -> Result<bool> {
     let body = json!({"lease_id": lease}).into();
     match client.request("POST", "sys/leases/lookup", Some(&body)).await {

@@ -262,7 +262,7 @@ impl Error {
 
 impl From<baokit_core::Error> for Error {
     fn from(error: baokit_core::Error) -> Self {
-        // The client hit its own concurrency limit; the server may be healthy.
+        // Report the client's own concurrency limit as overload rather than a timeout, since the server may be healthy.
         const LIMIT: &str = "VAULT_MAX_CONCURRENT_OPERATIONS";
         if error.code() == baokit_core::Code::DeadlineExceeded && error.subject() == Some(LIMIT) {
             return Self::new(Code::Overloaded).because(format!("the limit {LIMIT} is reached"));

@@ -139,8 +139,8 @@ fn value_of_fragment(uri: &SecretUri, mut value: SecretValue) -> Result<SecretVa
     Ok(wrapped.map_or(value, SecretValue::from))
 }
 
-/// Validates the value, then stamps the secret if it is new. In the other order, an invalid value would leave behind
-/// metadata without a version.
+/// Validates the value and stamps the secret if it is new. Returns the value to write. Validation comes first so that
+/// an invalid value doesn't leave behind metadata without a version.
 async fn prepare_write<H: Host>(
     client: &Client<H>,
     uri: &SecretUri,

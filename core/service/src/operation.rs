@@ -114,7 +114,7 @@ impl Operation {
         if matches!(self, Self::DestroyAll) { Kind::Destroyed } else { Kind::of(self.purpose()) }
     }
 
-    /// Returns the pagination parameters of a list or search. These operations apply to a prefix, not a secret.
+    /// Returns the pagination parameters of a list or search, which target a prefix, or `None` for other operations.
     #[must_use]
     pub fn window(&self) -> Option<Window> {
         match self {

@@ -6,7 +6,7 @@
 //! | [`pdp`] | the policy decision point (PDP) client |
 //! | [`grant`] | stored permits and denials |
 //! | [`replay`] | single-use proofs and tokens |
-//! | [`store`] | storage for both, in memory or shared through OpenBao |
+//! | [`store`] | storage for decisions and used proofs and tokens, in memory or shared through OpenBao |
 //!
 //! The checks run in this order: [`check_audience`], [`check_scope`], [`replay`], [`Grants::find`] and, on a miss,
 //! [`Pdp::evaluate`] and [`Grants::keep`].

@@ -29,7 +29,7 @@ pub const MAX_NAME: usize = 32;
 pub struct Found {
     /// The whole secret, or the key that the URI names.
     pub value: SecretValue,
-    /// Its version, if the provider has versions.
+    /// The secret's version, or `None` if the provider has no versions.
     pub version: Option<u64>,
 }
 
@@ -54,7 +54,7 @@ impl Found {
 pub struct Changed {
     /// The previous version, or `None` for the first write.
     pub old_version: Option<u64>,
-    /// The new version.
+    /// The new version, or `None` if the provider has no versions.
     pub new_version: Option<u64>,
 }
 
@@ -70,7 +70,7 @@ impl Changed {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct VersionList {
-    /// The latest version.
+    /// The latest version, or `None` if there are no versions.
     pub current_version: Option<u64>,
     /// All versions, in ascending order.
     pub versions: Vec<VersionEntry>,
@@ -90,11 +90,11 @@ impl VersionList {
 pub struct VersionEntry {
     /// The version number, starting at 1.
     pub version: u64,
-    /// The creation time, in RFC 3339 format (UTC).
+    /// The creation time in RFC 3339 format (UTC), if the provider reports it.
     pub created_time: Option<String>,
-    /// The time of deletion, which may be in the future.
+    /// The deletion time, which may be in the future, or `None` if the version is neither deleted nor scheduled to be.
     pub deletion_time: Option<String>,
-    /// Whether it was destroyed.
+    /// Whether the version was permanently destroyed.
     pub destroyed: bool,
 }
 
@@ -114,7 +114,7 @@ pub struct Listed {
     pub items: Vec<String>,
     /// The total number of names found.
     pub total: usize,
-    /// `false` if there were too many names, or some could not be listed.
+    /// Whether the list is complete. This is `false` if there were too many names, or some could not be listed.
     pub complete: bool,
 }
 
@@ -159,7 +159,8 @@ impl Listed {
 /// # }
 /// ```
 ///
-/// A call that exceeds the client's `VAULT_TIMEOUT` is cancelled. A cancelled change fails with `INDETERMINATE`.
+/// A call that exceeds the client's `VAULT_TIMEOUT` is cancelled. If the call could have modified the secret, the
+/// request fails with `INDETERMINATE`.
 ///
 /// Callers can only access what `TENANT_ALLOWED_MOUNTS` lists: `azure:vault` for `azure://vault/…`, and
 /// `db:credentials` for `db` pointers.
@@ -272,7 +273,7 @@ impl Providers {
         Ok(self)
     }
 
-    /// Returns the strategy for a canonical reference or prefix.
+    /// Returns the strategy for a canonical reference or prefix, or `None` if its provider isn't registered.
     #[must_use]
     pub fn find(&self, reference: &str) -> Option<&Arc<dyn Strategy>> {
         self.0.get(reference.split(':').next().unwrap_or_default())

@@ -120,7 +120,7 @@ impl ResourceGuard {
                 let mount = Mount::parse(mount)?;
                 self.of(provider).check_mount(&mount)?;
                 let path = SecretPath::parse(prefix.strip_suffix('/').unwrap_or(prefix));
-                // An invalid path may still be the root, or another form that the URI parser accepts.
+                // If the path doesn't parse, pass it on unchanged: the URI parser accepts more forms, such as the root.
                 let path = path.as_ref().map_or(prefix, SecretPath::wire);
                 spelled = format!("{provider}://{}/{path}", mount.wire());
                 (spelled.as_str(), None)

@@ -22,7 +22,7 @@ use baokit_core::config::{Origin, Scheme};
 
 use crate::providers::AllowedFiles;
 
-/// How long an issuer's keys are valid while it is reachable. Also the minimum for `AUTH_JWKS_TTL_S`.
+/// How long an issuer's keys stay valid while the issuer is reachable. This is also the minimum for `AUTH_JWKS_TTL_S`.
 pub(crate) const KEYS_MAX_AGE: Duration = Duration::from_secs(60);
 
 /// The service's configuration.
@@ -33,7 +33,7 @@ pub struct Settings {
     pub environment: String,
     /// The tenant: `TENANT_ID`.
     pub tenant_id: String,
-    /// The key for hashing URIs in the audit log.
+    /// The key for hashing URIs in the audit log. If `None`, each process uses a random key.
     pub salt: Option<SecretString>,
     /// Whether every caller must be authenticated.
     pub require_auth: bool,
@@ -65,7 +65,7 @@ pub struct Settings {
     pub trusted_proxies: Vec<Network>,
     /// The service's external URL, which DPoP proofs must match.
     pub public_url: Option<Endpoint>,
-    /// Additional external URLs.
+    /// Additional external URLs that DPoP proofs may use.
     pub more_public_urls: Vec<Endpoint>,
     /// The origins allowed by CORS.
     pub allowed_origins: Vec<Origin>,
@@ -135,14 +135,14 @@ pub enum PdpCredential {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum InboundAuth {
-    /// No binding: `bearer`.
+    /// Tokens need not be bound: `bearer`.
     #[default]
     Bearer,
-    /// A DPoP key: `dpop`.
+    /// Tokens must be bound to a DPoP key: `dpop`.
     Dpop,
-    /// A client certificate: `mtls`.
+    /// Tokens must be bound to a client certificate: `mtls`.
     Mtls,
-    /// Either of the two: `bound`.
+    /// Tokens must be bound to a DPoP key or a client certificate: `bound`.
     Bound,
 }
 

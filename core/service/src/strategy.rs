@@ -18,7 +18,7 @@ pub(crate) async fn carry_out(strategy: &dyn Strategy, resource: &Resource, oper
     }
     let takes_fragment = is_read || matches!(operation, Operation::Write(_) | Operation::Rotate(_));
     if resource.has_fragment() && !takes_fragment {
-        // A strategy that ignores the fragment would delete the whole secret.
+        // Reject the fragment, since a strategy that ignored it could delete the whole secret instead of one key.
         return Err(CoreError::new(CoreCode::FragmentNotAllowed).about(resource.as_str().to_owned()).into());
     }
     Ok(match operation {

@@ -24,7 +24,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::sync::oneshot;
 
-/// A timeout that no passing test comes close to.
+/// The timeout for waits in tests. It is long enough that only a failing test reaches it.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// A marker that must never appear in logs, audit events or errors.
 pub const CANARY: &str = "canary-4a7e1d";

@@ -79,7 +79,7 @@ impl State {
     }
 }
 
-/// A real PDP with the project's policy.
+/// A real PDP process that runs the policy in `tests/pdp`. It is killed on drop.
 pub struct ExternalPdp {
     child: Child,
     port: u16,

@@ -34,8 +34,8 @@ pub struct Response {
 pub enum Body {
     /// A buffer that is zeroized on drop.
     Bytes(Zeroizing<Vec<u8>>),
-    /// Server-sent events (`text/event-stream`). The host must close it after [`Subscription::lasts`]. The caller
-    /// then reconnects with `Last-Event-ID`, and is authenticated again.
+    /// A stream of server-sent events (`text/event-stream`). The host must close it after [`Subscription::lasts`]. The
+    /// caller then reconnects with `Last-Event-ID`, and is authenticated again.
     Events(Subscription),
 }
 

@@ -10,8 +10,8 @@ use crate::operation::Operation;
 
 /// The maximum number of operations in a bulk request.
 pub const MAX_BULK: usize = 100;
-/// The maximum number of JSON values in a body, counting lists and objects twice. Once parsed, a small value can take
-/// hundreds of times its encoded size.
+/// The limit on JSON values in a body, counting lists and objects twice. It bounds memory use, since a parsed value can
+/// take hundreds of times its encoded size.
 const MAX_VALUES: usize = 10_000;
 const WRONG_FIELDS: &str = "a body field is missing, unknown or of the wrong type";
 const HAS_NULL: &str = "the value contains null, possibly from an unset variable; to store it, send allowNull: true";
@@ -51,7 +51,7 @@ fn integers<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<O
 }
 
 impl Change {
-    /// Returns the URI and the operation called `name`, if the body has exactly the fields that it takes.
+    /// Returns the URI and the operation called `name`. Fails unless the body has exactly that operation's fields.
     ///
     /// `destroy-all` is a separate operation, so that omitting `versions` can't destroy everything by accident.
     pub fn operation(self, name: &str) -> Result<(String, Operation)> {
@@ -122,14 +122,14 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
         return Err(Error::new(Code::UnsupportedMediaType));
     }
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
-    // JSON starts with an ASCII character, which has a zero byte in UTF-16.
+    // Detect UTF-16 by its BOM or by a zero byte, since JSON always starts with an ASCII character.
     if matches!(body, [0xFF, 0xFE, ..] | [0xFE, 0xFF, ..] | [0, _, ..] | [_, 0, ..]) {
         return Err(Error::new(Code::InvalidRequest).because("the body is UTF-16: send it as UTF-8"));
     }
     if std::str::from_utf8(body).is_err() {
         return Err(Error::new(Code::InvalidRequest).because("the body isn't UTF-8: send it as UTF-8"));
     }
-    // Each opening bracket and each comma starts a value.
+    // Count the values without parsing: each opening bracket and each comma starts one.
     if outside_strings(body).filter(|byte| b",[{".contains(byte)).count() >= MAX_VALUES {
         return Err(
             Error::new(Code::BodyTooLarge).because("the body has too many values; a list or an object counts as two")
@@ -140,7 +140,7 @@ pub(crate) fn read<T: DeserializeOwned>(content_type: Option<&str>, body: &[u8])
         return Err(baokit_core::Error::new(baokit_core::Code::InvalidValue).because(reason).into());
     }
     serde_json::from_slice(body).map_err(|error| {
-        // serde's own message may quote the value.
+        // Report only the position, since serde's message may quote a secret value.
         let (line, column) = (error.line(), error.column());
         let what = if error.is_data() { WRONG_FIELDS } else { "the body is not valid JSON" };
         Error::new(Code::InvalidRequest).because(format!("{what} (line {line}, column {column})"))
@@ -161,7 +161,7 @@ fn outside_strings(json: &[u8]) -> impl Iterator<Item = u8> {
     })
 }
 
-/// Returns `true` if any integer exceeds 64 bits, since it would be parsed and stored as the nearest float.
+/// Returns `true` if any integer exceeds 64 bits. Such an integer would be silently rounded to the nearest float.
 fn has_long_integer(json: &[u8]) -> bool {
     const LOWEST: u64 = i64::MIN.unsigned_abs();
     // `number` is `None` after an overflow.

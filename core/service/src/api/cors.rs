@@ -10,7 +10,7 @@ use super::request::Request;
 const HEADERS: &str = "authorization, content-type, dpop, last-event-id, traceparent, x-correlation-id, x-request-id";
 /// The exposed response headers, in addition to the CORS-safelisted ones.
 const EXPOSED: &str = "retry-after, www-authenticate";
-/// How long a browser may cache a preflight response, in seconds. Chromium allows no more.
+/// How long a browser may cache a preflight response, in seconds. This is the maximum that Chromium allows.
 const MAX_AGE: &str = "7200";
 
 /// Returns the preflight response if `request` is a CORS preflight.

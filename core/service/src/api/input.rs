@@ -42,8 +42,8 @@ impl Target {
     }
 }
 
-/// Escapes spaces in the URI, which are unambiguous in a decoded query. A trailing space is left for the parser to
-/// reject.
+/// Percent-encodes the spaces in a URI, since they are unambiguous once the query is decoded. A URI that ends in a
+/// space is returned unchanged, so that the parser rejects it.
 fn escape_spaces(uri: &str) -> String {
     match uri.split_once("://") {
         Some((scheme, names)) if !names.ends_with(' ') => [scheme, "://", &names.replace(' ', "%20")].concat(),

@@ -132,7 +132,7 @@ fn parameter(route: &Route, name: &str) -> Value {
         _ => "The maximum number of items to return",
     };
     let required = matches!(name, "uri" | "prefix" | "q");
-    // An empty value is treated as missing.
+    // These accept an empty value, which selects the default.
     let may_be_empty = matches!(name, "offset" | "limit").then_some(true);
     without_nulls(json!({
         "name": name, "in": "query", "required": required, "schema": schema, "description": description,

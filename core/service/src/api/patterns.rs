@@ -14,6 +14,6 @@ pub(super) fn add(description: &mut Value, places: &[String]) {
         let pattern = format!("^({place}){}$", rest.replace('N', NAME));
         schemas.insert(name.to_owned(), json!({"type": "string", "pattern": pattern}));
     }
-    // Only host-registered providers have non-integer versions.
+    // Restrict versions to integers, since the patterns exclude host-registered providers, which allow other formats.
     schemas.insert("Version".to_owned(), json!({"type": "integer", "format": "int64", "minimum": 1}));
 }

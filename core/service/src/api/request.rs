@@ -54,7 +54,7 @@ impl<'a> Request<'a> {
     pub(crate) fn context(&self, settings: &Settings) -> Context {
         let text = |name: &str| self.header(name).map(bounded).filter(|text| !text.is_empty());
         let is_trusted = settings.trusts(self.peer);
-        // A repeated header means that the proxy forwarded the caller's own value.
+        // Ignore a repeated header: it means that the proxy also forwarded the caller's own value.
         let fact = |name: &str| text(name).filter(|_| is_trusted && self.all(name).len() == 1);
         Context {
             correlation_id: text("x-correlation-id").or_else(|| text("x-request-id")),

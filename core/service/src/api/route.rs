@@ -18,9 +18,9 @@ pub(crate) struct Route {
 
 /// The handler for an endpoint.
 pub(crate) enum Action {
-    /// Unauthenticated.
+    /// An endpoint that needs no authentication.
     Open(Open),
-    /// Subject to all access checks.
+    /// An endpoint that is subject to all access checks.
     Guarded(Guarded),
 }
 
@@ -202,8 +202,8 @@ const fn route(
 }
 
 impl Guarded {
-    /// Returns alternative sets of required purposes. The set for bulk requests is empty, since it depends on their
-    /// operations.
+    /// Returns the sets of purposes that the endpoint can require; a request needs every purpose in one set. The set
+    /// for a bulk request is empty, since its purposes depend on its operations.
     pub fn purposes(&self) -> Vec<Vec<Purpose>> {
         match self {
             Self::Query(Operation::Delete) => vec![vec![Purpose::Delete], vec![Purpose::DestroyVersions]],

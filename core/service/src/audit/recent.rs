@@ -34,7 +34,7 @@ pub struct Page {
     pub offset: usize,
     /// The maximum page size.
     pub limit: usize,
-    /// How many events match.
+    /// The number of events that match the filter, across all pages.
     pub total: usize,
 }
 
@@ -148,7 +148,7 @@ pub struct Subscription {
 
 impl Subscription {
     pub(super) fn new(recent: Arc<Recent>, after: Option<&str>) -> Self {
-        // If the ID is from another process, the subscriber may not have seen any of our events.
+        // Start from the oldest event if the ID is from another process, since the subscriber may have seen none here.
         let seen = after.map_or_else(|| recent.last(), |id| recent.number(id).unwrap_or_default());
         Self { recent, seen, oldest: 0, lasts: None }
     }
@@ -172,7 +172,7 @@ impl Subscription {
         format!("id: {}\n\n", self.recent.id(self.seen))
     }
 
-    /// Returns the subscription's maximum duration, if any. The reader is responsible for enforcing it.
+    /// Returns the subscription's maximum duration, or `None` if it is unlimited. The host must enforce the limit.
     #[must_use]
     pub fn lasts(&self) -> Option<Duration> {
         self.lasts

@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 /// The last second of the year 9999. RFC 3339 can't represent later times.
 const LAST: u64 = 253_402_300_799;
 
-/// Formats a time since the Unix epoch as RFC 3339, in UTC with milliseconds. Later times are clamped to the last
-/// second of the year 9999.
+/// Formats a time since the Unix epoch as RFC 3339, in UTC with milliseconds. A time after the year 9999 is clamped to
+/// that year's last second.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }

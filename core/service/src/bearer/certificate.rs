@@ -20,7 +20,7 @@ const MAX_HEADER: usize = 32 * 1024;
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
 
-/// Returns the thumbprint of the client certificate.
+/// Returns the thumbprint of the client certificate, or `None` if the request has no certificate.
 ///
 /// `direct` is the TLS connection's certificate in DER, `peer` is the remote address, and `headers` are all values of
 /// `FORWARDED_CLIENT_CERT_HEADER`.
@@ -94,7 +94,7 @@ fn unreadable(reason: &'static str) -> Error {
     Error::new(Code::InvalidRequest).because(format!("the client certificate can't be read: {reason}"))
 }
 
-/// Decodes the first certificate in the header to DER.
+/// Decodes the first certificate in the header to DER. Returns `None` if the proxy reports no certificate.
 fn forwarded(header: &str) -> Result<Option<Vec<u8>>> {
     if header.len() > MAX_HEADER {
         return Err(unreadable("the header is longer than 32 KiB"));

@@ -23,20 +23,21 @@ const CLIENT_ID_CLAIMS: [&str; 4] = ["client_id", "azp", "cid", "appid"];
 pub(super) struct Claims {
     /// The caller, without the sender key, which is proved by the request rather than the token.
     pub caller: Caller,
-    /// `cnf.jkt`
+    /// The thumbprint of the DPoP key that the token is bound to (`cnf.jkt`), if any.
     pub jkt: Option<String>,
-    /// `cnf.x5t#S256`
+    /// The thumbprint of the client certificate that the token is bound to (`cnf.x5t#S256`), if any.
     pub certificate: Option<String>,
     not_before: u64,
 }
 
 impl Claims {
-    /// Parses the claims without verifying the signature. `scope_claims` hold scopes; `subject_claims` go to the PDP.
+    /// Parses the claims without verifying the signature. `scope_claims` names the claims that hold scopes, and
+    /// `subject_claims` names those to send to the PDP.
     pub fn read(jws: &Jws<'_>, scope_claims: &[String], subject_claims: &[String]) -> Result<Self> {
         let claims = json::object(&jws.payload).map_err(|reason| invalid(format!("the token's payload {reason}")))?;
         let kind = jws.kind().map_err(|reason| invalid(format!("the token {reason}")))?;
         let mut caller = Caller::anonymous();
-        // Some issuers use null for an unknown client.
+        // Skip null claims, which some issuers send for an unknown client.
         let client = CLIENT_ID_CLAIMS.iter().find(|name| claims.get(**name).is_some_and(|client| !client.is_null()));
         caller.client_id = client.map_or(Ok(None), |name| text(&claims, name))?;
         caller.audience = audience(&claims)?;
@@ -84,7 +85,7 @@ fn check_kind(kind: &str, claims: &Map<String, Value>, caller: &Caller) -> Resul
     if claims.contains_key("events") {
         return Err(invalid("the token is not an access token: it has an events claim"));
     }
-    // Cognito's ID tokens may have none of the claims checked below.
+    // Check `token_use`, since Cognito's ID tokens may have none of the claims checked below.
     if text(claims, "token_use")?.is_some_and(|what| what != "access") {
         return Err(invalid("the token is not an access token: its token_use is not access"));
     }
@@ -95,8 +96,8 @@ fn check_kind(kind: &str, claims: &Map<String, Value>, caller: &Caller) -> Resul
         None if ID_TOKEN_CLAIMS.iter().any(|name| claims.contains_key(*name)) => {
             Err(invalid("the token is an ID token: it has at_hash, c_hash or s_hash"))
         }
-        // Azure AD B2C and authentik also put the login nonce in access tokens. Those have a scope, or an audience
-        // other than their client.
+        // A nonce alone doesn't identify an ID token: Azure AD B2C and authentik also put it in access tokens. Their
+        // access tokens have a scope, or an audience other than the client.
         None if claims.contains_key("nonce")
             && caller.client_id.as_ref().is_none_or(|client| caller.audience.contains(client))
             && !["scope", "scp"].iter().any(|it| claims.contains_key(*it)) =>

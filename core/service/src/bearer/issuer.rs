@@ -25,7 +25,7 @@ const MAX_KEYS: usize = 100;
 pub(super) enum Source {
     /// A configured JWKS URL.
     Url(Location),
-    /// The JWKS URL in the issuer's discovery document.
+    /// A JWKS URL to look up in the issuer's discovery document.
     Discovery {
         /// The issuer, exactly as it appears in its tokens and its document.
         issuer: String,

@@ -65,7 +65,7 @@ impl Algorithm {
 /// A public key for verifying signatures.
 #[derive(Debug)]
 pub(super) struct Key {
-    /// The SHA-256 of its required members, in base64url (RFC 7638).
+    /// The SHA-256 hash of `canonical`, in base64url (RFC 7638).
     pub thumbprint: String,
     /// The required members, serialised as a JWK.
     pub canonical: String,

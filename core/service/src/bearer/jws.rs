@@ -7,8 +7,9 @@ use super::json;
 use super::jwk::{Algorithm, Key};
 use super::signatures::Signatures;
 
-/// Header members that would let the signer choose the key or require unknown extensions. `jwk` is allowed in proofs,
-/// so the caller checks it. `x5c` is ignored, because some issuers include certificates for their own keys.
+/// Header members that would let the signer choose the key or require unknown extensions. `jwk` isn't listed, because
+/// proofs need it; tokens with it are rejected separately. `x5c` is ignored, because some issuers include certificates
+/// for their own keys.
 const FORBIDDEN_HEADERS: [(&str, &str); 3] = [
     ("crit", "requires an extension (crit), but none is supported"),
     ("jku", "names its own keys (jku), but only the issuer's keys are accepted"),

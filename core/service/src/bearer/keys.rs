@@ -10,8 +10,8 @@
 //! | fetch timeout, including discovery | [`FETCH_TIMEOUT`], 5 s |
 //! | minimum interval after a cancelled fetch | [`MIN_INTERVAL`], 1 s |
 //!
-//! This keeps one caller from starving the others. Bogus key IDs trigger at most one shared fetch per second, and at
-//! most [`MAX_WAITERS`] callers wait for it. The rest are told to retry in a second.
+//! These limits keep one caller from starving the others. Bogus key IDs trigger at most one shared fetch per second,
+//! and at most [`MAX_WAITERS`] callers wait for it. The rest are told to retry in a second.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -72,7 +72,7 @@ impl KeySet {
         usable.filter(move |key| key.fits(algorithm)).take(MAX_CANDIDATES)
     }
 
-    /// Returns the reason why the key with this ID is unusable.
+    /// Returns the reason why the key with this ID is unusable, or `None` if it is usable or unknown.
     pub fn flaw(&self, kid: &str) -> Option<&'static str> {
         self.named(Some(kid)).find_map(|listed| listed.key.as_ref().err().copied())
     }

@@ -1,5 +1,5 @@
-//! Caches verified tokens, so that each signature is checked only once. An entry is valid only as long as its signing
-//! key is.
+//! Caches verified tokens, so that a signature isn't checked on every request. An entry is valid only as long as its
+//! signing key is.
 
 use std::collections::BTreeMap;
 use std::mem;

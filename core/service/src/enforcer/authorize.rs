@@ -18,8 +18,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Decides whether the caller may access each of `uris` for `purpose`, without executing anything. The decisions
     /// are audited, and returned in the order of `uris`.
     ///
-    /// The PDP is queried in a batch. No permit is stored: the application must enforce [`ttl`](Decision::ttl) and
-    /// [`max_uses`](Decision::max_uses), which a permit lacks only if no PDP is configured.
+    /// The PDP is queried in a batch. No permit is stored, so the application must enforce [`ttl`](Decision::ttl) and
+    /// [`max_uses`](Decision::max_uses). If a PDP is configured, every permit has both limits.
     ///
     /// # Errors
     /// See [`permit`](Self::permit). A PDP denial is returned as a decision, not as an error.

@@ -66,7 +66,7 @@ pub(super) async fn require_engine<H: Host>(client: &Client<H>, mount: &str, eng
 }
 
 impl<H: Host, S: Store> Enforcer<H, S> {
-    /// Calls the provider.
+    /// Executes a permitted operation at its provider, and updates the metrics if the provider is unreachable.
     pub(super) async fn perform(&self, permit: &Permit, operation: Operation, wall: Duration) -> Result<Outcome> {
         let behalf = OnBehalfOf { caller: &permit.caller, wall };
         let resource = &permit.access.resource;
@@ -145,7 +145,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     async fn attributes_at(&self, resource: &Resource, caller: &Caller) -> Result<ResourceAttributes> {
         if let Some(client) = self.client_of(resource) {
             let Resource::Secret(uri) = resource else { return Ok(ResourceAttributes::default()) };
-            // On another engine, the metadata path could refer to something else.
+            // Verify the engine first: on a non-KVv2 mount, the metadata path could refer to something else.
             self.verify_mount(client, resource).await?;
             return kv2::attributes(client, uri.uri()).await;
         }

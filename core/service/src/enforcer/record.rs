@@ -13,8 +13,8 @@ use crate::policy::{Basis, Store};
 use crate::purpose::Purpose;
 use crate::resource::Resource;
 
-/// The caller and the denying decision, as far as they are known during the checks. Used to audit a request that gets
-/// no permit.
+/// The caller's identity and the PDP's denial, filled in as the checks run. Used to audit a request that gets no
+/// permit.
 pub(super) struct Progress(Mutex<(Arc<Caller>, Option<Basis>)>);
 
 impl Progress {
@@ -47,7 +47,7 @@ pub(super) struct Completion {
 }
 
 impl Completion {
-    /// The operation was cancelled, so its outcome is unknown.
+    /// Creates the completion for a cancelled operation, whose outcome is unknown.
     pub fn cancelled() -> Self {
         Self { code: Some(Code::Core(CoreCode::Indeterminate)), ..Self::default() }
     }

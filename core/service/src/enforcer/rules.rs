@@ -1,4 +1,4 @@
-//! Local access rules, which grant callers purposes below a prefix without a PDP. Anything not granted is denied.
+//! Local access rules, which allow callers specific purposes under a prefix, without a PDP. Everything else is denied.
 
 mod mistakes;
 
@@ -31,7 +31,7 @@ pub(super) struct Rule {
     client: Option<String>,
     role: Option<String>,
     issuer: Option<String>,
-    /// A secret, or a prefix, which ends in a slash.
+    /// The resource that the rule covers: a single secret, a prefix ending in a slash, or the tenant.
     prefix: Resource,
     purposes: Vec<Purpose>,
 }

@@ -57,7 +57,7 @@ impl<'a> Who<'a> {
         Self { state, verified: None, anonymous }
     }
 
-    /// Returns what is known about the caller so far.
+    /// Returns the caller's identity. It is anonymous while the credentials are unverified, and after a rejection.
     #[must_use]
     pub fn caller(&self) -> &Caller {
         self.shared()
@@ -71,7 +71,7 @@ impl<'a> Who<'a> {
         }
     }
 
-    /// Whether the caller is authenticated.
+    /// Returns `true` if the caller has been authenticated.
     pub(super) fn is_identified(&self) -> bool {
         matches!(self.state, State::Verified(..) | State::Admitted(_))
     }

@@ -15,7 +15,7 @@ use crate::error::{Code, Error, Result};
 /// The maximum number of tracked leases. Any more are treated like leases from another process.
 const MAX_LEASES: usize = 20_000;
 
-/// The service's own token, as of one lookup.
+/// A snapshot of the service's own token, which is the parent of the leases that it creates.
 #[derive(Clone, Debug)]
 pub(crate) struct ParentToken {
     accessor: String,
@@ -38,9 +38,9 @@ impl ParentToken {
                           leases need token_num_uses=0";
             return Err(Error::new(Code::OperationNotSupported).because(reason));
         }
-        // OpenBao itself limits the leases of a batch token, which has no accessor.
+        // Batch tokens, which have no accessor, need no correction: OpenBao already caps their leases.
         let needs_limit = token.ttl() > 0 && !token.accessor().is_empty();
-        // OpenBao rounds the TTL to the nearest second.
+        // Subtract half a second, since OpenBao rounds the TTL to the nearest second.
         let ttl = Duration::from_secs(token.ttl()).saturating_sub(Duration::from_millis(500));
         Ok(Self { accessor: token.accessor().to_owned(), expires_at: needs_limit.then(|| sent.saturating_add(ttl)) })
     }
@@ -52,7 +52,7 @@ struct Lease {
     expires_at: Duration,
 }
 
-/// The parents of the leases that this process created, by lease ID.
+/// The parent tokens of the leases that this process created, by lease ID.
 #[derive(Debug, Default)]
 pub(crate) struct Leases(Mutex<BTreeMap<String, Lease>>);
 
@@ -62,13 +62,13 @@ impl Leases {
         self.limit(response, now, |_| Some(token));
     }
 
-    /// Corrects the duration in the `response` to a renewal by `token`.
+    /// Corrects the lease duration in a renewal `response`. `token` is the token that sent the renewal.
     pub fn renewed(&self, response: &mut SecretValue, token: ParentToken, now: Duration) {
         self.limit(response, now, |parent| match parent {
             Some(parent) if parent.accessor != token.accessor => Some(parent),
             Some(_) => Some(token),
-            // Another process created the lease. Assume that its token is like ours: if ours expires, that one could
-            // expire at any moment, so the parent is unknown.
+            // Another process created the lease, presumably with the same kind of token as ours. If such tokens expire,
+            // the parent could expire at any moment, so report its lifetime as unknown.
             None => token.expires_at.is_none().then_some(token),
         });
     }

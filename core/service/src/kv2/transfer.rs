@@ -7,8 +7,8 @@ use super::{CREATED_AT, CREATED_BY, OWNER, OnBehalfOf, require_whole_secret, sta
 use crate::error::{Code, Error, Result};
 use crate::resource::Resource;
 
-/// Copies a secret and stamps a new destination, except in a move, where [`finish_move`] stamps it. The source of a
-/// move must be a whole secret, not a single version or key.
+/// Copies a secret. If the destination is new, this records its creator and owner; for a move, [`finish_move`] does
+/// that instead. The source of a move must be a whole secret, not a single version or key.
 pub(crate) async fn copy<H: Host>(
     client: &Client<H>,
     from: &Resource,
@@ -56,7 +56,8 @@ pub(crate) async fn finish_move<H: Host>(
     })
 }
 
-/// Copies the stamp from `from` to `to`. An unowned secret stays unowned.
+/// Copies the creator, creation time and owner from `from` to `to`, keeping any that `to` already has. An unowned
+/// secret stays unowned.
 async fn copy_stamp<H: Host>(client: &Client<H>, from: &SecretUri, to: &SecretUri) -> baokit_core::Result<()> {
     let source = match client.metadata(from.as_str()).await {
         // If the source's metadata is unreadable, the PDP never saw its owner either, so skip the stamp.

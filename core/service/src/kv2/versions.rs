@@ -11,7 +11,7 @@ use crate::audit::rfc3339;
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
 
-/// The length of an RFC 3339 timestamp without fractional seconds, which servers format differently.
+/// The length of an RFC 3339 timestamp up to whole seconds. Fractions aren't compared, since their format varies.
 const TO_THE_SECOND: usize = "2026-01-01T00:00:00".len();
 
 /// Executes a delete, undelete or destroy, unless it would change nothing.
@@ -23,7 +23,7 @@ pub(super) async fn change<H: Host>(
 ) -> Result<Outcome> {
     match operation {
         Operation::Delete if uri.fragment().is_none() => {}
-        // The client rejects these without sending a request.
+        // Skip the metadata check for an invalid version list, which the client rejects without sending a request.
         Operation::Undelete(versions) | Operation::Destroy(versions)
             if versions.is_empty() || versions.contains(&0) =>
         {
@@ -73,7 +73,7 @@ async fn has_effect<H: Host>(
 }
 
 fn would_change(existing: &Versions, uri: &SecretUri, operation: &Operation, now: &str) -> bool {
-    // The deletion time may be in the future.
+    // A version with a future deletion time is still live.
     let is_deleted = |version: &Version| {
         version.deletion_time().is_some_and(|time| time.get(..TO_THE_SECOND) <= now.get(..TO_THE_SECOND))
     };

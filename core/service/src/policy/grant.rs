@@ -28,7 +28,7 @@ use crate::settings::Settings;
 /// - issuer, subject, client, audience, and the claims sent to the PDP;
 /// - the token's `jti`, or its hash if it has none;
 /// - the workflow run, node and system IDs;
-/// - the sender key. If only this differs, the request is rejected until the grant expires.
+/// - the sender key. A request that differs only in this is rejected until the grant expires.
 ///
 /// A grant never outlives the token. The correlation ID, trace ID and secret metadata are not bound, so a grant stays
 /// valid after the secret's owner changes.
@@ -65,7 +65,7 @@ impl Binding {
             (None, Some(hash)) => Some(Key::from_bytes(hash).to_hex()),
             (None, None) => sender.map(|key| key.to_hex()),
         };
-        // Without a token, a host can pass the same subject with different claims on each request.
+        // Bind the claims too: without a token, a host can pass the same subject with different claims on each request.
         let claims = (!caller.claims.is_empty()).then(|| Value::from(caller.claims.clone()).to_string());
         let parts = [
             Some(tenant_id),
@@ -103,18 +103,18 @@ impl fmt::Debug for Binding {
 /// The decision about a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Permitted for this request, which consumed one use of the grant.
+    /// The request is permitted, and has consumed one use of the grant.
     Granted(Basis),
-    /// Denied.
+    /// The PDP denied the request, either just now or in a stored decision.
     Denied(Basis),
 }
 
 /// The PDP's decision behind a permit or a denial.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Basis {
-    /// The PDP's decision ID.
+    /// The decision ID that the PDP reported, if any.
     pub decision_id: Option<String>,
-    /// The policy version.
+    /// The policy version that the PDP reported, if any.
     pub policy_version: Option<String>,
     /// Whether the decision came from the store rather than the PDP.
     pub is_remembered: bool,
@@ -137,7 +137,7 @@ pub struct Grants {
 }
 
 impl Grants {
-    /// Takes the limits from `GRANT_TTL_DEFAULT`, `GRANT_MAX_USES_DEFAULT` and `NEGATIVE_CACHE_TTL_S`.
+    /// Reads the default limits from `GRANT_TTL_DEFAULT`, `GRANT_MAX_USES_DEFAULT` and `NEGATIVE_CACHE_TTL_S`.
     #[must_use]
     pub fn new(settings: &Settings) -> Self {
         Self { ttl: settings.grant_ttl, max_uses: settings.grant_max_uses, negative_ttl: settings.negative_ttl }

@@ -159,7 +159,7 @@ impl Pdp {
             }
             let response = send(host, request, "the PDP").await?;
             match (response.status(), remembered) {
-                // The token may have been revoked. Discard it, unless another request has already replaced it.
+                // The token may have been revoked, so discard it and retry. A newer cached token is kept.
                 (401, Some(until)) if attempts == 1 => self.token.forget(until),
                 (200, _) => return json(response, "the PDP"),
                 (status, _) => return Err(with_retry_after(self.refusal(status), &response)),

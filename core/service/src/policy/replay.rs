@@ -35,7 +35,7 @@ pub async fn check_proof<S: Store>(
     now: Now,
 ) -> Result<()> {
     if until <= now.wall {
-        // The store would drop the entry immediately.
+        // Reject an expired proof: the store would drop its entry immediately, so it could be replayed.
         return Err(Error::new(Code::ProofInvalid).because("the proof is too old"));
     }
     let key = Key::of("proof", &[Some(jkt), Some(jti)]);

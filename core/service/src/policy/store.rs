@@ -37,9 +37,9 @@ pub struct Remembered {
     pub uses: Option<u32>,
     /// The expiry time, relative to the Unix epoch.
     pub until: Duration,
-    /// The PDP's decision ID.
+    /// The decision ID that the PDP reported, if any.
     pub decision_id: Option<String>,
-    /// The policy version.
+    /// The policy version that the PDP reported, if any.
     pub policy_version: Option<String>,
 }
 
@@ -69,8 +69,8 @@ pub trait Store {
         true
     }
 
-    /// Stores `key` until `until`, and returns whether it was absent. Among concurrent calls with the same key, exactly
-    /// one returns `true`.
+    /// Stores `key` with the expiry time `until`, and returns `true` if it wasn't stored already. Among concurrent
+    /// calls with the same key, exactly one returns `true`.
     ///
     /// `by` identifies the caller, so that the store can enforce a quota. `until` is the same in every call for a key.
     ///

@@ -107,7 +107,7 @@ impl ForeignUri {
         self.text.get(..self.reference).unwrap_or_default()
     }
 
-    /// Returns the pinned version, in the provider's own syntax.
+    /// Returns the pinned version in the provider's own syntax, or `None` if the URI has no version.
     #[must_use]
     pub fn version(&self) -> Option<&str> {
         self.text.get(self.reference..).and_then(|query| query.strip_prefix("?version="))

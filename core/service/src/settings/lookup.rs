@@ -18,7 +18,7 @@ const MIN_SALT: usize = 16;
 struct Lookup<'a>(&'a dyn Fn(&str) -> Option<String>);
 
 impl Lookup<'_> {
-    /// Treats an empty value as unset, because that is how Compose expands an undefined `${KEY}`.
+    /// Returns the value of `key`, treating an empty one as unset: Docker Compose expands an undefined `${KEY}` to "".
     fn text(&self, key: &str) -> Option<String> {
         (self.0)(key).filter(|text| !text.is_empty())
     }
@@ -65,7 +65,7 @@ fn invalid(key: &str, reason: impl Into<Cow<'static, str>>) -> Error {
     Error::new(Code::InvalidSetting).about(key.to_owned()).because(reason)
 }
 
-/// Creates an error without a key, which [`Lookup::parsed`] or [`Lookup::each`] adds.
+/// Creates an error that doesn't name its setting. [`Lookup::parsed`] or [`Lookup::each`] adds the name.
 fn invalid_value(reason: &'static str) -> Error {
     Error::new(Code::InvalidSetting).because(reason)
 }

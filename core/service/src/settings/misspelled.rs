@@ -10,10 +10,10 @@ use super::Settings;
 
 /// Variables of other software that resemble a setting.
 const UNRELATED: [&str; 3] = ["BAO_UI", "VAULT_UI", "OPENBAO_UI"];
-/// Settings up to this length match typos of only one edit, since two edits would likely give an unrelated name.
+/// For settings up to this length, only one edit counts as a typo, since two edits would likely give an unrelated name.
 const SHORT_NAME: usize = 7;
-/// If a setting's first word is at most this long, a typo must have the same letters in that word. So `PHP_URL` is not
-/// a typo of `PDP_URL`. The same applies to all short names, so `KIND` is not a typo of `BIND`.
+/// If a setting's first word is at most this long, a typo must have the same letters in that word, so `PHP_URL` is not
+/// a typo of `PDP_URL`. Settings up to `SHORT_NAME` long follow the same rule, so `KIND` is not a typo of `BIND`.
 const SHORT_WORD: usize = 3;
 
 /// Returns a warning for each variable that is not a setting, but is one or two edits from one. `host_settings` are the
@@ -40,7 +40,7 @@ pub fn misspelled(variables: impl IntoIterator<Item = impl AsRef<str>>, host_set
     variables.into_iter().filter_map(|variable| warning(variable.as_ref())).collect()
 }
 
-/// Returns the number of edits between the two, if `variable` can be a typo of `setting`.
+/// Returns the edit distance from `variable` to `setting`, or `None` if `variable` isn't a plausible typo of it.
 fn typo_distance(variable: &str, setting: &str) -> Option<usize> {
     let max_edits = if setting.len() <= SHORT_NAME { 1 } else { 2 };
     if variable.len().abs_diff(setting.len()) > max_edits {
@@ -54,7 +54,7 @@ fn typo_distance(variable: &str, setting: &str) -> Option<usize> {
     Some(strsim::osa_distance(variable, setting)).filter(|edits| *edits <= max_edits)
 }
 
-/// Records the names that the client and the service look up, so that there is no second list to maintain.
+/// Returns all setting names. They are collected by recording lookups, so that there is no second list to maintain.
 fn setting_names() -> BTreeSet<String> {
     // Added explicitly, because looking it up needs a client.
     let names = RefCell::new(BTreeSet::from(["SECRETS_STORE".to_owned()]));
@@ -62,7 +62,7 @@ fn setting_names() -> BTreeSet<String> {
         if !name.starts_with('\u{feff}') {
             names.borrow_mut().insert(name.to_owned());
         }
-        // Other settings are only read if these are set.
+        // Supply these values so that the settings that depend on them are looked up too.
         match name {
             "ENABLE_AUTHORIZATION" | "VAULT_ENABLE_FALLBACK" => Some("true".to_owned()),
             "PDP_URL" => Some("https://localhost".to_owned()),

@@ -62,7 +62,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         if prefix.ends_with('/') {
             return if suspicion.is_some() && has_entries(client, prefix).await { None } else { suspicion };
         }
-        // The service's token may be allowed to list the folder but not to read metadata at its path.
+        // If the lookup is denied, still try listing: the token may be allowed to list but not to read metadata.
         let is_missing = client.metadata(prefix).await.err()?.code() == Code::SecretNotFound;
         let stays_missing = is_missing && !rule.purposes.contains(&Purpose::Write);
         if suspicion.is_some() {
@@ -110,7 +110,7 @@ fn name_mistake(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns the purposes of the operations on a resource, or `None` if the host's provider decides.
+/// Returns the purposes that apply to `resource`, or `None` if they depend on a host-registered provider.
 fn supported_purposes(resource: &Resource) -> Option<&'static [Purpose]> {
     use Purpose::*;
     Some(match (resource, resource.provider()) {

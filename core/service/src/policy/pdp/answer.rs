@@ -92,7 +92,7 @@ fn parse_decision(response: &Value) -> Result<Evaluation> {
     if !permit {
         return Ok((denial, None));
     }
-    // Any other type could contain obligations that would go unnoticed.
+    // Reject a non-object `context`, since it could hold obligations that would go unnoticed.
     if !(context.is_object() || context.is_null()) {
         return Err(malformed());
     }

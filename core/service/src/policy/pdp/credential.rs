@@ -28,7 +28,8 @@ const REFRESH_MARGIN: Duration = Duration::from_secs(30);
 /// The `Authorization` header for a PDP request.
 pub(super) struct Authorization {
     pub value: SecretString,
-    /// The token's expiry time, if it came from the cache. A 401 is then worth retrying with a new token.
+    /// The token's cache expiry time, or `None` if it is static or newly fetched. Only a cached token is replaced and
+    /// retried after a 401.
     pub remembered: Option<Duration>,
 }
 
@@ -74,7 +75,7 @@ async fn fetch<H: Host>(host: &H, settings: &PdpSettings) -> Result<(SecretStrin
         return Err(pdp_error("no client is configured"));
     };
     let sent = host.now().monotonic;
-    // Both are form-encoded before they are joined (RFC 6749, section 2.3.1).
+    // The ID and secret are form-encoded before they are joined (RFC 6749, section 2.3.1).
     let pair = Zeroizing::new(format!("{}:{}", *form(id), *form(secret.expose_secret())));
     let basic = Zeroizing::new(Base64::encode_string(pair.as_bytes()));
     let mut body = "grant_type=client_credentials".to_owned();

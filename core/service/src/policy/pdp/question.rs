@@ -45,7 +45,8 @@ use crate::purpose::Purpose;
 pub struct Question<'a> {
     /// The tenant: `context.tenant_id`.
     pub tenant_id: &'a str,
-    /// The caller: `subject.id` is its subject, or [`Caller::ANONYMOUS`]. The rest is in `context`.
+    /// The caller. Its subject, or [`Caller::ANONYMOUS`], is sent as `subject.id`, its claims as `subject.properties`,
+    /// and the rest in `context`.
     pub caller: &'a Caller,
     /// The purpose: `action.name`.
     pub purpose: Purpose,
@@ -56,10 +57,10 @@ pub struct Question<'a> {
     pub attributes: ResourceAttributes,
 }
 
-/// Attributes of a secret, from its `custom_metadata`. Each may be absent.
+/// Attributes of a secret, from its `custom_metadata`. A field is `None` if its key isn't set there.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct ResourceAttributes {
-    /// The owner.
+    /// The secret's owner, which defaults to the subject that created it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// The subject that wrote the first version.
@@ -95,7 +96,7 @@ fn evaluation(question: &Question<'_>, has_opaque_id: bool) -> Value {
     });
     let (uri, key, version) = parts(resource);
     let id = if has_opaque_id { lower::encode_string(&Sha256::digest(uri)) } else { uri.to_owned() };
-    // Other providers may have non-numeric versions.
+    // Send the version as a number if possible. Host-registered providers may have non-numeric versions.
     let version = version.map(|text| parse::whole(text).map_or_else(|_| json!(text), |number| json!(number)));
     let known = |object: Value| Some(without_nulls(object)).filter(|object| *object != json!({}));
     json!({

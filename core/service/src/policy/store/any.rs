@@ -15,13 +15,13 @@ use crate::policy::Key;
 /// The setting that configures the shared store.
 const KEY: &str = "SECRETS_STORE";
 
-/// A store in memory, or in OpenBao.
+/// One of the built-in stores, selected at runtime.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum AnyStore<H> {
-    /// In memory.
+    /// A store in the memory of this process.
     Memory(MemoryStore),
-    /// In OpenBao.
+    /// A store in a KVv2 mount, shared between processes.
     OpenBao(OpenBaoStore<H>),
 }
 

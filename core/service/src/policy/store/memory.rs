@@ -132,7 +132,8 @@ impl Uses {
 
     fn insert(&mut self, key: &Key, by: &Key, until: Duration, now: Now, capacity: usize) -> Result<bool> {
         self.sweep(now);
-        // If the clock was set back or the caller was delayed, the entry may already have been evicted.
+        // Treat anything as old as an evicted entry as used. This can happen if the clock was set back or the caller
+        // was delayed.
         if until <= self.forgotten || self.table.get(key).is_some() {
             return Ok(false);
         }
@@ -169,7 +170,7 @@ impl MemoryStore {
     }
 
     fn tables(&self) -> MutexGuard<'_, Tables> {
-        // Nothing can panic while the lock is held.
+        // Nothing can panic while the lock is held, so poisoning can be ignored.
         self.tables.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -188,7 +189,7 @@ impl Default for MemoryStore {
 impl Store for MemoryStore {
     fn begin(&self, now: Now) -> bool {
         let forgotten = &mut self.tables().proofs.forgotten;
-        // Set the cutoff only once: a store that is already in use knows which proofs it has seen since.
+        // Set the cutoff only once: a store that is already in use has recorded every proof since the first call.
         if forgotten.is_zero() {
             // The cutoff is an expiry time, `iat + LEEWAY`. `iat` is in whole seconds, so subtract 1 ns to accept proofs
             // issued in the current second.

@@ -292,7 +292,7 @@ impl<H: Host> OpenBaoStore<H> {
 
     /// Records a use at `path`. Returns `false` if an unexpired use is already recorded.
     async fn use_once(&self, path: &str, until: Duration, now: Now) -> Result<bool> {
-        // The document almost never exists, so skip the read.
+        // Assume that the document doesn't exist, which is almost always true, to save a read.
         self.change(path, Some(Snapshot::default()), |document| match document {
             Some(document) if document.kind != Kind::Used => Err(store_error(MALFORMED)),
             Some(document) if now.wall < document.until() => Ok((false, None)),
@@ -314,7 +314,8 @@ fn decision_of(document: Option<&Document>) -> Result<Option<Remembered>> {
     document.map(|document| document.decision().ok_or_else(malformed)).transpose()
 }
 
-/// Returns `true` if the mount may not exist. That includes a denial, because OpenBao checks policies first.
+/// Returns `true` if the error could mean that the mount doesn't exist. That includes a denial, because OpenBao checks
+/// policies before it looks up the mount.
 fn may_be_missing_mount<T>(result: &baokit_core::Result<T>) -> bool {
     result.as_ref().is_err_and(|error| matches!(error.code(), CoreCode::MountNotFound | CoreCode::PermissionDenied))
 }

@@ -91,7 +91,7 @@ impl Sweeper {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<&'static str, Plan>> {
-        // The queued paths are still valid after a panic.
+        // Ignore poisoning: the queued paths are still valid after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -103,8 +103,8 @@ async fn delete<H: Host>(client: &Client<H>, mount: &str, paths: &[String]) -> R
     Ok(())
 }
 
-/// Lists a page of names in the oldest expired window. If `inside` is set, it starts at a random position, so that
-/// processes don't all delete the same documents.
+/// Returns a page of document paths from the oldest expired window. If `inside` is set, the page starts at a random
+/// position, so that processes don't all delete the same documents.
 async fn find_expired<H: Host>(
     client: &Client<H>,
     mount: &str,
