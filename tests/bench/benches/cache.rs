@@ -1,4 +1,4 @@
-//! Measures the latency of a hit in a small and a large cache, and the memory used per secret.
+//! Measures cache hit latency in a small and a large cache, and the memory used per secret.
 //! The results are informational and never fail a run. Run with `tests/bench/run --times`.
 
 #![allow(missing_docs, reason = "benchmark binary")]
@@ -80,7 +80,7 @@ fn main() {
 
     let (texts, parsed) = uris(0..FEW);
     println!("\n{:<44}{:>10}{:>18}{:>13}", "cached read", "of 100", "of 100,000", "ratio");
-    // The same 100 secrets in both caches: a small working set among everything the application has read.
+    // Read the same 100 secrets from both caches, like an application with a small working set.
     let from_parsed = |cache: &Cached, uri: &SecretUri| drop(black_box(cache.read_uri(uri)));
     row("100 secrets, parsed URIs", compare([(&few, &parsed[..]), (&many, &parsed[..])], from_parsed));
     let from_text = |cache: &Cached, text: &String| drop(black_box(cache.read(text)));

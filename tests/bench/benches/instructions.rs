@@ -44,7 +44,7 @@ fn read((client, uri): (Warm, &'static str)) -> (Warm, Result<Secret>) {
     (client, secret)
 }
 
-/// Returns a cache of `entries` secrets, and the URI of one that has already been read.
+/// Returns a client with `entries` cached secrets, and the URI (string and parsed) of one that has had a cache hit.
 fn cached(entries: usize) -> (Cached, String, SecretUri) {
     let (client, text) = (Cached::new(entries), Cached::uri(entries / 2));
     let uri = SecretUri::parse(&text).expect("valid URI");
@@ -68,7 +68,7 @@ fn cached_text((client, text, uri): (Cached, String, SecretUri)) -> (Cached, Str
     (client, text, uri, secret)
 }
 
-/// Returns a service that has already authorised the typical read.
+/// Returns a service that has already authorised a read of `TYPICAL`.
 fn permitted() -> Permitted {
     let service = Permitted::new(TYPICAL);
     drop((service.known(TYPICAL), service.shown(TYPICAL)));

@@ -67,7 +67,7 @@ async def async_reader(client: str) -> Callable[[], Awaitable[object]]:
 
 
 def shares(count: int, most: int) -> list[int]:
-    """Splits `count` reads into at most `most` equal parts."""
+    """Splits `count` reads into at most `most` equal parts, dropping any remainder."""
     parts = min(count, most)
     return [count // parts] * parts
 

@@ -28,11 +28,11 @@ use zeroize::Zeroizing;
 pub const TYPICAL: &str = "openbao+kv2://secret/app/api#token";
 /// A URI of a whole secret.
 pub const WHOLE: &str = "openbao+kv2://secret/app/api";
-/// One key of a pinned version.
+/// A URI that selects one key of a pinned version.
 pub const PINNED: &str = "openbao+kv2://secret/app/api?version=3#token";
-/// Escapes in the path and in the fragment.
+/// A URI with percent-escapes in its path and fragment.
 pub const ESCAPED: &str = "openbao+kv2://secret/app/api%20key%20%C3%BC#my%20token";
-/// A deep path: 17 segments, 195 bytes.
+/// A 195-byte URI with a deeply nested path.
 pub const LONG: &str = concat!(
     "openbao+kv2://secret/organisation/department/team-seven/environment/production/region-one/cluster-two/namespace",
     "/application/component/subsystem/database/primary/credentials/rotation/current#token",

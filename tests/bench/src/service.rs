@@ -1,6 +1,6 @@
-//! Fixtures for the service's overhead per read: authorising a URI, and verifying a cached or new token.
+//! Fixtures for measuring the service's overhead per read: authorising a URI, and verifying a cached or new token.
 
-// The host is single-threaded.
+// The mock host is single-threaded, so these `Arc`s never cross threads.
 #![allow(clippy::arc_with_non_send_sync)]
 
 use std::sync::Arc;
@@ -78,7 +78,7 @@ pub struct Permitted {
 }
 
 impl Permitted {
-    /// Verifies the caller's token and queries the PDP once.
+    /// Creates the service and fills its token and grant caches for `uri`.
     ///
     /// # Panics
     /// Panics if access is denied, since the benchmark would measure the error path.

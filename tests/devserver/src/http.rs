@@ -75,7 +75,7 @@ struct State {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, State> {
-        // The model is still usable after a panic in a caller's closure.
+        // Ignore poisoning: the model is still usable after a panic in a caller's closure.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -263,7 +263,7 @@ impl Drop for DevServer {
 async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // Most likely out of file descriptors, which is transient.
+            // The process is most likely out of file descriptors, so wait briefly and retry.
             tokio::time::sleep(Duration::from_millis(10)).await;
             continue;
         };

@@ -59,7 +59,7 @@ impl Json {
         Json::object(pairs.iter().map(|(key, value)| (key.as_str(), Json::text(value))))
     }
 
-    /// Returns the value for `key`, if this is an object.
+    /// Returns the value for `key`, or `None` if the key is missing or this is not an object.
     pub fn get(&self, key: &str) -> Option<&Json> {
         match self {
             Json::Object(pairs) => pairs.iter().find(|(k, _)| k == key).map(|(_, v)| v),

@@ -114,7 +114,7 @@ fn oversized_body_is_rejected() {
 #[tokio::test]
 async fn server_responds_while_caller_runtime_is_blocked() {
     let server = DevServer::start().await.unwrap();
-    // This blocks the only thread of the test's runtime; the server has its own.
+    // This call blocks the test runtime's only thread, so it succeeds only if the server runs on another.
     assert!(get(&server, "/v1/sys/health", "").starts_with("HTTP/1.1 200"));
 }
 

@@ -1,6 +1,6 @@
 //! Fuzzes requests to the Secrets API, backed by the dev server's model.
 
-// The host is single-threaded.
+// The mock host is single-threaded, so these `Arc`s never cross threads.
 #![allow(clippy::arc_with_non_send_sync)]
 
 use std::cell::{OnceCell, RefCell};

@@ -35,8 +35,8 @@ fn fixture() -> Fixture {
     }
 }
 
-/// Runs one input. The rest of it is a key set if the first byte is even, and a discovery document if it is odd.
-/// In a key set, `@ed`, `@ec` and `@rsa` expand to JWKs.
+/// Runs one input. If the first byte is even, the remaining bytes are a key set; otherwise they are a discovery
+/// document. In a key set, `@ed`, `@ec` and `@rsa` expand to JWKs.
 pub fn run(data: &[u8]) -> Verdict {
     let Some((mode, data)) = data.split_first() else { return Verdict::Reject };
     FIXTURE.with(|cell| {

@@ -96,7 +96,7 @@ fn signed(fixture: &Fixture, data: &[u8], by_issuer: bool) -> Verdict {
     assert!(["crit", "jku", "x5u", "jwk"].iter().all(|name| header.get(name).is_none()));
     let claims: Value = serde_json::from_str(payload).expect("the payload is JSON");
     assert_eq!(claims["iss"], ISSUER);
-    // Allow a minute of clock skew. Tokens with an unknown key may have advanced the clock.
+    // Allow a minute of clock skew. Read the clock here, because a token with an unknown key may have advanced it.
     let now = fixture.world.now().wall.as_secs_f64();
     assert!(claims["exp"].as_f64().is_some_and(|end| end > now - 61.0), "accepted an expired token");
     for name in ["nbf", "iat"] {
@@ -135,6 +135,6 @@ pub(crate) fn text(data: &[u8], change: bool, tokens: &[String]) -> Option<Strin
         *bytes.get_mut(usize::from(u16::from_be_bytes([*high, *low])) % length)? = *byte;
         text = String::from_utf8(bytes).ok()?;
     }
-    // Hosts reject headers that contain these characters.
+    // Hosts reject headers that contain these characters, so the service never sees them.
     (!text.contains(['\0', '\r', '\n'])).then_some(text)
 }

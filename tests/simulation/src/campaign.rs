@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::run::{Plan, Report, run};
 use crate::tally::Tally;
 
-/// Which seeds to run, and how.
+/// A range of seeds to run, with the options for running them.
 #[derive(Clone, Debug)]
 pub(crate) struct Campaign {
     pub(crate) first: u64,
@@ -31,7 +31,7 @@ pub(crate) struct Verdict {
     pub(crate) seeds: u64,
     /// The lowest failing seed.
     pub(crate) failed: Option<u64>,
-    /// For each invariant, the number of seeds that violate it and the first few of them.
+    /// For each violated invariant, the number of seeds that violate it and up to five of the lowest such seeds.
     pub(crate) violations: BTreeMap<&'static str, (u64, Vec<u64>)>,
     pub(crate) time: Duration,
 }

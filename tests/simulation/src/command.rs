@@ -115,7 +115,7 @@ fn replay(seed: u64, mut plan: Plan) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// Disables each rule in turn and prints the seed that catches it. A rule that no seed catches is untested.
+/// Disables each rule in turn and prints the seed that detects its absence. Fails if any rule goes undetected.
 fn variants(campaign: &Campaign) -> ExitCode {
     if Rule::ALL.is_empty() {
         eprintln!("simulation: --variants needs a build with --features broken-rules");

@@ -277,8 +277,8 @@ fn freeze(world: &Rc<World>, node_id: usize, (least, most): (u64, u64)) {
     });
 }
 
-/// Resumes a frozen node. A leader that was replaced in the meantime may not notice. If `stubborn` is set, it
-/// notices only if there is already another deposed leader.
+/// Resumes a frozen node. A leader that was replaced while frozen may keep acting as the leader. If `stubborn` is set,
+/// it always does, unless there is already another deposed leader.
 fn resume(world: &World, node_id: usize, stubborn: bool) {
     let now = world.now();
     let mut cluster = world.cluster.borrow_mut();
@@ -365,7 +365,7 @@ pub(crate) fn heal(world: &Rc<World>) {
     for node_id in node_ids.clone() {
         cluster.catch_up(node_id, now);
         if let Some(node) = cluster.nodes.get_mut(node_id) {
-            // A deposed leader never notices by itself, so restart it.
+            // A deposed leader never steps down by itself, so restart it.
             let deposed = node.view == LeaderView::Leads && leader != Some(node_id);
             if node.process == ProcessState::Down || node.sealed || deposed {
                 node.starts += 1;

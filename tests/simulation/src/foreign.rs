@@ -77,7 +77,7 @@ fn restore(world: &World, random: &mut Random) {
     }
 }
 
-/// Revokes a client token. Usually picks one from a login, since the client can replace those.
+/// Revokes a client token. Usually picks a token issued by a login, since the client can replace those.
 pub(crate) fn revoke(world: &World, random: &mut Random) {
     let logged_in = |effect: &Effect| match effect {
         Effect::LoggedIn { token } => Some(token.clone()),

@@ -152,11 +152,11 @@ pub(crate) struct Sent {
     pub(crate) node: Option<usize>,
     /// The rotation record in the body, if any.
     pub(crate) record: Option<Record>,
-    /// Whether it was denied for lack of permission.
+    /// Whether the request was denied for lack of permission.
     pub(crate) refused: bool,
-    /// The method and target.
+    /// The HTTP method and request target, such as `GET /v1/secret/data/a`.
     pub(crate) request_line: String,
-    /// When it was sent, and the log length at that time.
+    /// The time at which the request was sent, and the log length at that time.
     pub(crate) at: Duration,
     pub(crate) length: usize,
 }
@@ -168,7 +168,7 @@ pub(crate) struct Notification {
     pub(crate) version: u64,
     /// When the version was written, in simulation time.
     pub(crate) created: Duration,
-    /// When the watcher requested it and when it was delivered.
+    /// The times at which the watcher asked for the next version and received it.
     pub(crate) asked: Duration,
     pub(crate) at: Duration,
     /// The log length at delivery.
@@ -258,7 +258,7 @@ impl History {
         SendId(self.sent.len() - 1)
     }
 
-    /// Returns the operation that sent a request.
+    /// Returns the operation that sent a request, or `None` if it was sent outside any operation.
     pub(crate) fn operation_of(&self, send: SendId) -> Option<OpId> {
         self.sent.get(send.0)?.op
     }

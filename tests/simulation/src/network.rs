@@ -213,8 +213,9 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
     outcome.map(convert)
 }
 
-/// Returns the token from a login response and the time until which it is certainly valid. The lease may have
-/// started when the login was sent, and a client may replace the token during the last third of the lease.
+/// Returns the token from a login response and the time until which the client must not log in again. This is well
+/// before expiry, because the lease may have started when the login was sent, and a client may replace the token during
+/// the last third of the lease.
 fn lease(sent: Duration, response: &model::Response) -> Option<(String, Duration)> {
     let body: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
     let (auth, lease) = (body.get("auth")?, body.pointer("/auth/lease_duration")?.as_u64()?);
@@ -313,7 +314,7 @@ async fn deliver(
             if world.draw(|random| random.chance(0.5)) {
                 broken(FailureKind::Body)
             } else {
-                // Truncated by a proxy that sets its own `Content-Length`.
+                // Simulate a proxy that truncates the body and sets a matching `Content-Length`.
                 let length = world.draw(|random| random.index(response.body.len().saturating_sub(2)));
                 response.body.truncate(length);
                 Ok(response)
@@ -338,7 +339,7 @@ fn choose(world: &World, client: ClientId, request: &Request) -> Option<usize> {
     };
     let kept = world.state_of(client, |state| state.connection).flatten().filter(up);
     let up: Vec<_> = (0..cluster.nodes.len()).filter(up).collect();
-    // Round robin.
+    // The load balancer assigns new connections round-robin.
     let turn = world.balanced_connections.get();
     let next = || {
         world.balanced_connections.set(turn.wrapping_add(1));

@@ -15,7 +15,7 @@ pub(crate) struct Task<'a> {
     pub(crate) key: &'a str,
     /// The marker to include in written values.
     pub(crate) mark: &'a str,
-    /// The cache partition to read for, if the client has a cache.
+    /// The cache partition for a read, or `None` if this isn't a read or the client has no cache.
     pub(crate) partition: Option<u64>,
     pub(crate) external: Database,
     pub(crate) watcher: Watcher,

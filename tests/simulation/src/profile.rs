@@ -17,9 +17,9 @@ pub(crate) const SPARES: usize = 2;
 /// The settings of one client.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientProfile {
-    /// Whether it has every node's address, rather than only the load balancer's.
+    /// Whether the client has every node's address, rather than only the load balancer's.
     pub(crate) knows_nodes: bool,
-    /// Whether it logs in with AppRole, rather than using a static token.
+    /// Whether the client logs in with AppRole, rather than using a static token.
     pub(crate) logs_in: bool,
     pub(crate) deadline: Duration,
     pub(crate) max_concurrent: usize,
@@ -37,7 +37,7 @@ pub(crate) struct Profile {
     pub(crate) lease: u64,
     pub(crate) keys: usize,
     pub(crate) clients: Vec<ClientProfile>,
-    /// The cache TTL and stale-if-error period, in seconds. Only every second client has a cache.
+    /// The cache TTL and stale-if-error period, in seconds, or `None` for no caching. Applies to even-numbered clients.
     pub(crate) cache: Option<(u64, u64)>,
     /// The longest pause between two operations of a task, in milliseconds.
     pub(crate) pause: u64,
@@ -123,7 +123,7 @@ fn client(random: &mut Random) -> ClientProfile {
     }
 }
 
-/// Enables each fault with probability `share`, giving it `weight` times its emphasis. The others get 0.
+/// Returns a weight for each fault: `weight * emphasis(fault)` with probability `share`, and otherwise 0.
 fn random_share(random: &mut Random, share: f64, weight: u32) -> Vec<u32> {
     let weigh = |fault: &Fault| if random.chance(share) { weight * emphasis(*fault) } else { 0 };
     Fault::ALL.iter().map(weigh).collect()
@@ -145,7 +145,7 @@ fn weights(random: &mut Random) -> Vec<u32> {
         0 => vec![0; all],
         1..=3 => {
             let mut weights = vec![0; all];
-            // Each fault includes its own recovery: for example, a crashed node restarts.
+            // A single fault is enough, because each includes its own recovery: for example, a crashed node restarts.
             let emphases = Fault::ALL.iter().map(|fault| emphasis(*fault));
             if let Some(weight) = random.weighted(emphases).and_then(|i| weights.get_mut(i)) {
                 *weight = 4;

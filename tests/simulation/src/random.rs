@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// SplitMix64.
+/// A SplitMix64 pseudorandom number generator.
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);
 

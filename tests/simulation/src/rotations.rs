@@ -24,13 +24,13 @@ pub(crate) const EXTERNAL_GRACE: Duration = STEP.saturating_mul(2);
 #[derive(Clone)]
 pub(crate) struct Recorded {
     rotation: Rotation,
-    /// Whether it resumes an earlier rotation.
+    /// Whether the call resumes an earlier rotation.
     pub(crate) resumes: bool,
-    /// Whether the caller supplies the value, which then contains the marker. Otherwise it is generated.
+    /// Whether the caller supplies the new value, which then contains the marker. Otherwise the client generates it.
     pub(crate) given: bool,
-    /// Whether it replaces the whole secret rather than one field.
+    /// Whether the rotation replaces the whole secret rather than one field.
     pub(crate) whole: bool,
-    /// Whether it also updates the external system.
+    /// Whether the rotation also updates the external system.
     pub(crate) applied: bool,
 }
 
@@ -39,7 +39,7 @@ impl Recorded {
         Self { rotation: client.rotation(), resumes: false, given, whole, applied }.with_value()
     }
 
-    /// Returns a copy for `client` to resume.
+    /// Returns the arguments with which `client` can resume this rotation.
     pub(crate) fn resumed(&self, client: &Client<SimulatedHost>) -> Self {
         Self { rotation: client.resume_rotation(self.id()), resumes: true, ..self.clone() }.with_value()
     }

@@ -23,7 +23,7 @@ use crate::world::World;
 const FAULT_PHASE: Duration = Duration::from_secs(90);
 /// How long to wait after healing for all in-flight requests to finish.
 const SETTLING: Duration = Duration::from_secs(40);
-/// The longest client deadline, plus a margin.
+/// The time allowed for the final operations after healing: the longest client deadline, plus a margin.
 const LAST_READS: Duration = Duration::from_secs(35);
 
 #[cfg(feature = "broken-rules")]
@@ -141,7 +141,7 @@ pub(crate) fn play(profile: Profile, mut random: Random, plan: &Plan) -> (Rc<Wor
     (world, found)
 }
 
-/// Resumes all unfinished rotations.
+/// Resumes all unfinished rotations with the client `by`, and runs the simulation until they end.
 fn finish(world: &Rc<World>, by: Option<&Rc<User>>) {
     let left: Vec<_> = {
         let (cluster, history) = (world.cluster.borrow(), world.history.borrow());

@@ -25,7 +25,7 @@ use crate::tally::{Event, Fault};
 use crate::watches::Watcher;
 use crate::world::{ClientState, World};
 
-/// Longer than any run.
+/// A duration longer than any run, used as the time limit of a full-run watch.
 const FOREVER: Duration = Duration::from_secs(1000);
 
 /// Parses a failed move's error message for the version it created. Returns `None` if it reports no copy.
@@ -165,7 +165,7 @@ impl User {
         }
     }
 
-    /// Starts a recorded rotation or resumes an unfinished one.
+    /// Returns the arguments for either a new recorded rotation or the resumption of an earlier one.
     fn rotation(&self, key: usize, applied: bool) -> Recorded {
         let random = &mut self.random.borrow_mut();
         let history = self.world.history.borrow();
@@ -185,7 +185,7 @@ impl User {
 
     /// Runs and records one operation. Operations after healing (`fresh`) are never interrupted.
     pub(crate) async fn perform(&self, kind: Kind, key: usize, fresh: Option<usize>) {
-        // A rotation takes more polls than other operations.
+        // Interrupt at a poll that the operation is likely to reach. Rotations, transfers and watches take more polls.
         let (is_rotation, profile) = (matches!(kind, Kind::Recorded(_)), &self.world.profile);
         let last = match kind {
             Kind::Recorded(_) => 30,
@@ -329,8 +329,8 @@ impl User {
     }
 }
 
-/// An in-flight operation. It attributes requests to the operation, and injects a cancellation or crash
-/// between two polls, which covers every point at which a future can be dropped.
+/// A future that wraps an in-flight operation. It attributes requests to the operation, and injects a cancellation or
+/// crash between two polls, which covers every point at which a future can be dropped.
 struct TrackedOp<'a> {
     user: &'a User,
     op: OpId,

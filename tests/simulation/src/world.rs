@@ -15,20 +15,20 @@ use crate::profile::Profile;
 use crate::random::Random;
 use crate::tally::{Event, Fault, Tally};
 
-/// A client's tasks, and whether it is still alive.
+/// The simulator's state for one client, including its tasks and whether it has crashed.
 #[derive(Debug, Default)]
 pub(crate) struct ClientState {
     pub(crate) tasks: Vec<TaskId>,
     pub(crate) dead: bool,
     /// The number of logins in flight.
     pub(crate) logging_in: usize,
-    /// The client's latest token, and the time until which the token is certainly valid.
+    /// The client's latest token, and the time until which another login counts as needless.
     pub(crate) token: Option<(String, Duration)>,
-    /// The node behind its connection to the load balancer.
+    /// The node behind the client's load balancer connection, or `None` if there is no open connection.
     pub(crate) connection: Option<usize>,
-    /// The offset of its wall clock, in seconds.
+    /// The offset of the client's wall clock, in seconds.
     pub(crate) clock: i64,
-    /// Whether its tasks were killed and another client has taken over its work.
+    /// Whether the client's tasks were killed and another client has taken over its work.
     pub(crate) is_replaced: bool,
     /// The number of tasks that still have work.
     pub(crate) running: usize,
@@ -177,7 +177,7 @@ impl World {
         self.trace(|| format!("node {} is down", node_id + 1));
     }
 
-    /// Restarts a node, which rejoins as a standby.
+    /// Restarts and unseals a node, which rejoins as a standby.
     pub(crate) fn start(&self, node_id: usize) {
         let now = self.now();
         let mut cluster = self.cluster.borrow_mut();

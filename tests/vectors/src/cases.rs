@@ -52,7 +52,7 @@ pub(crate) struct Scenario {
     pub nodes: usize,
     pub unreachable: Vec<usize>,
     pub any_order: bool,
-    /// The error code with which client creation must fail.
+    /// The error code with which client creation must fail, or `None` if it must succeed.
     pub refusal: Option<String>,
     pub steps: Vec<Step>,
     pub exchanges: Vec<Exchange>,
@@ -299,12 +299,12 @@ impl Scenario {
         json!({"provider": self.provider, "steps": steps})
     }
 
-    /// Returns the environment variable for the node URLs.
+    /// Returns the name of the environment variable that holds the node URLs.
     pub fn url_key(&self) -> &'static str {
         if self.provider == "hashicorp+kv2" { "HASHICORP_URL" } else { "OPENBAO_URL" }
     }
 
-    /// Returns the token from the environment.
+    /// Returns the token from the scenario's environment, if one is set.
     pub fn token(&self) -> Option<String> {
         self.env.get("OPENBAO_TOKEN").or_else(|| self.env.get("HASHICORP_TOKEN")).cloned()
     }

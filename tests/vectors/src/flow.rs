@@ -142,7 +142,7 @@ pub(crate) enum Expectation {
 pub(crate) struct Step {
     pub input: Value,
     pub parallel: usize,
-    /// One for each of the parallel calls, in any order, or one for all of them.
+    /// The expected results: one per parallel call, in any order, or a single one that every call must match.
     pub wants: Vec<Expectation>,
 }
 
@@ -203,7 +203,7 @@ pub(crate) struct Exchange {
     #[serde(default)]
     pub node: Node,
     pub method: String,
-    /// `None` matches any target. Only the tenant cases use that.
+    /// The expected path and query, or `None` to match any target. Only the tenant cases use `None`.
     pub target: Option<String>,
     /// The expected token. Defaults to the environment's token; null means that the request must not have one.
     #[serde(default, deserialize_with = "present")]
@@ -212,7 +212,7 @@ pub(crate) struct Exchange {
     /// Whether the request must ask for response wrapping.
     #[serde(default)]
     pub wrap: bool,
-    /// The expected `X-Vault-Index` header.
+    /// The expected `X-Vault-Index` header, or `None` if the request must not have one.
     pub index: Option<String>,
     /// Additional headers, or overrides for those implied by the fields above. A null value forbids the header.
     #[serde(default)]

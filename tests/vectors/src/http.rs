@@ -14,7 +14,7 @@ const MAX_BODY: usize = 48 * 1024 * 1024;
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub method: String,
-    /// Path and query, byte for byte.
+    /// The path and query, exactly as received.
     pub target: String,
     headers: Vec<(String, String)>,
     pub body: Vec<u8>,
@@ -107,7 +107,7 @@ impl Connection {
 
     /// Closes the connection gracefully.
     pub async fn finish(mut self) {
-        // The peer may have disconnected already.
+        // Ignore errors: the peer may have disconnected already.
         let _ = self.stream.shutdown().await;
     }
 

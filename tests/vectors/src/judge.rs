@@ -43,7 +43,7 @@ impl Outcome {
     }
 }
 
-/// Compares two JSON values. Numbers are compared by value, since JavaScript has only one number type.
+/// Returns `true` if two JSON values are equal. Numbers are compared by value, since JavaScript has one number type.
 pub(crate) fn same(one: &Value, other: &Value) -> bool {
     match (one, other) {
         (Value::Number(one), Value::Number(other)) => one == other || one.as_f64() == other.as_f64(),
@@ -174,7 +174,7 @@ pub(crate) fn check_settings(case: &Value, got: &Value) -> Result<(), String> {
     check(&Expectation::Fields(expect), &got)
 }
 
-/// Converts a decimal string to a number.
+/// Converts `value` to a number in place if it is a decimal string.
 fn into_number(value: &mut Value) {
     if let Some(number) = value.as_str().and_then(|text| text.parse::<f64>().ok()) {
         *value = number.into();

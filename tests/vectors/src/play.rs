@@ -26,7 +26,8 @@ const STRANGER: &str = "{stranger}";
 pub(crate) struct MockCluster {
     script: Arc<Shared>,
     tasks: Vec<AbortHandle>,
-    /// Bound but not listening, so that connections are refused and no other process takes the port.
+    /// The unreachable nodes' sockets. They are bound but not listening, so that connections are refused and no other
+    /// process takes the port.
     _unreachable: Vec<TcpSocket>,
 }
 
@@ -94,7 +95,7 @@ impl MockCluster {
         self.script.origins.join(",")
     }
 
-    /// Replaces the node placeholders in a setting's value by their origins.
+    /// Replaces the node placeholders in a setting's value with the nodes' origins.
     pub fn resolve(&self, value: &str) -> String {
         resolve(value, &self.script)
     }
@@ -206,7 +207,7 @@ fn compose(answer: &Response, shared: &Shared) -> (String, Vec<u8>) {
     (head, body)
 }
 
-/// Replaces `{nodeN}` and `{stranger}` by their origins.
+/// Replaces `{nodeN}` and `{stranger}` in `value` with the corresponding origins.
 fn resolve(value: &str, shared: &Shared) -> String {
     let value = value.replace(STRANGER, &shared.stranger);
     shared

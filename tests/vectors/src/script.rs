@@ -8,7 +8,7 @@ use crate::flow::{Exchange, Node};
 use crate::http::Request;
 use crate::judge::same;
 
-/// The progress of one flow.
+/// The expected requests of one flow, and how many of them have arrived.
 #[derive(Debug)]
 pub(crate) struct Script {
     expected: Vec<Expected>,
@@ -71,7 +71,8 @@ impl Script {
         None
     }
 
-    /// Responds to a mount lookup with KVv2, unless the flow scripts mount lookups itself.
+    /// Returns a default exchange that reports the mount as KVv2, if `request` is a mount lookup and the flow doesn't
+    /// script those itself.
     fn mount(&self, request: &Request) -> Option<Exchange> {
         const MOUNTS: &str = "/v1/sys/internal/ui/mounts/";
         let mount = request.target.strip_prefix(MOUNTS).filter(|_| request.method == "GET")?;
@@ -87,7 +88,7 @@ impl Script {
     }
 
     pub fn problem(&mut self, problem: String) {
-        // The first few are enough to diagnose a failure.
+        // Keep only the first few problems, which are enough to diagnose a failure.
         if self.problems.len() < 8 {
             self.problems.push(problem);
         }

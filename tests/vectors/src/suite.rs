@@ -96,7 +96,8 @@ impl Suite {
         }
     }
 
-    /// Records a binding's outcome. Returns a description of the mismatch, if any.
+    /// Records a binding's outcome and stops the case's servers. Returns a description of the mismatch, or `None` if
+    /// the case passed or was skipped.
     ///
     /// # Errors
     /// Returns [`Misuse`] for an unknown or finished case, or for a malformed outcome, which leaves the case open.

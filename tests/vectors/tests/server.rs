@@ -57,7 +57,7 @@ async fn suite_rejects_unknown_repeated_or_malformed_cases() {
     assert_eq!(suite.finish("flow-calls-1", json!({"results": [{}]})).unwrap().unwrap(), "it was not started");
 }
 
-/// Case names must be unique, and README.md must document every need and operation.
+/// Case names must be unique within each kind, and README.md must document every `needs` value and operation.
 #[test]
 fn case_names_are_unique_and_requirements_are_documented() {
     let readme = include_str!("../README.md");

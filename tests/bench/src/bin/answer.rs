@@ -26,7 +26,7 @@ fn serve(mut connection: TcpStream, response: &[u8]) -> io::Result<()> {
             0 => return Ok(()),
             more => length += more,
         }
-        // Read requests have no body.
+        // The benchmarks send no request bodies, so a blank line ends the request.
         if request[..length].ends_with(b"\r\n\r\n") {
             connection.write_all(response)?;
             length = 0;

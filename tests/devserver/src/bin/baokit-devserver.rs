@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs `command` against `server` and returns its exit code.
+/// Runs `command` with its environment pointing at `server`, and returns the command's exit code.
 fn run(command: &mut Command, server: &DevServer) -> ExitCode {
     let settings =
         [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];

@@ -26,9 +26,9 @@ pub(crate) struct Body {
     pub(crate) wrap_info: Json,
     pub(crate) warnings: Vec<String>,
     pub(crate) lease: u64,
-    /// Also copy `data` to the top level, as the legacy `sys` endpoints do.
+    /// Whether to also copy `data` to the top level, as the legacy `sys` endpoints do.
     pub(crate) flat: bool,
-    /// The response was unwrapped, so it is sent as stored, without the trailing newline.
+    /// Whether this is an unwrapped response, which is sent as stored, without a trailing newline.
     pub(crate) unwrapped: bool,
 }
 
@@ -103,17 +103,17 @@ impl ApiError {
         ApiError::new(400, text)
     }
 
-    /// An error in the multierror format that OpenBao uses for errors from its inner layers.
+    /// Creates an error in the multierror format that OpenBao uses for errors from its inner layers.
     pub(crate) fn wrapped(status: u16, text: impl AsRef<str>) -> ApiError {
         ApiError::new(status, format!("1 error occurred:\n\t* {}\n\n", text.as_ref()))
     }
 
-    /// The token is unknown, expired or revoked.
+    /// Returns the error for a missing, unknown, expired or revoked token.
     pub(crate) fn no_token() -> ApiError {
         ApiError::new(403, "permission denied")
     }
 
-    /// The token lacks a required capability.
+    /// Returns the error for a token that lacks a required capability.
     pub(crate) fn denied() -> ApiError {
         ApiError::wrapped(403, "permission denied")
     }

@@ -334,7 +334,7 @@ impl Role {
             return Err(ApiError::bad_request("'token_ttl' cannot be greater than 'token_max_ttl'"));
         }
         if !self.bind_secret_id {
-            // Without a secret ID, the role would need a CIDR constraint, and those aren't modelled.
+            // A role without a secret ID needs a CIDR constraint. Those aren't modelled, so always reject it.
             return Err(ApiError::wrapped(500, "at least one constraint should be enabled on the role"));
         }
         Ok(())

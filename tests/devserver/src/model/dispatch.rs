@@ -26,7 +26,7 @@ impl Call {
         self.known = Some(schema.iter().map(|(name, _)| *name).collect());
         let listed = matches!(self.op, Op::Read | Op::List | Op::Scan | Op::Delete);
         self.fields.check(schema).map_err(|e| {
-            // Lists in a query string can only contain strings.
+            // OpenBao decodes a list in a query string as `[]string`, so name that type in the error.
             let e = if listed { e.replace("[]interface {}", "[]string") } else { e };
             ApiError::bad_request(format!("Field validation failed: {e}"))
         })
@@ -84,7 +84,7 @@ impl Model {
         let used = if self.needs_no_token(&call.path) { None } else { self.authorize(&call)? };
         let outcome = self.route(&mut call);
         if let Some(token) = used.filter(|token| self.tokens.get(token).is_some_and(|t| t.num_uses < 0)) {
-            // This request consumed the token's last use.
+            // Revoke the token, because this request consumed its last use.
             self.revoke_tree(&token);
         }
         match outcome? {
@@ -109,7 +109,7 @@ impl Model {
             || login.is_some_and(|mount| matches!(mount.backend, Backend::AppRole(_)))
     }
 
-    /// Checks the token and its policies, and returns its ID. Consumes one use, even if access is denied.
+    /// Checks the token and its policies, and returns the token ID. Consumes one token use, even if access is denied.
     fn authorize(&mut self, call: &Call) -> Result<Option<String>, ApiError> {
         let id = call.token.clone().ok_or_else(ApiError::no_token)?;
         let acl = self.acl_of(&id).ok_or_else(ApiError::no_token)?;
@@ -169,7 +169,7 @@ impl Model {
         Ok(Reply::NoContent)
     }
 
-    /// Splits `path` into its mount and the remainder.
+    /// Splits `path` into its mount and the remainder. Returns `None` if no mount matches.
     fn mount_of<'a>(&self, path: &'a str) -> Option<(String, &'a str)> {
         let slashed = format!("{path}/");
         let name = self.mounts.keys().filter(|name| slashed.starts_with(*name)).max_by_key(|name| name.len())?;

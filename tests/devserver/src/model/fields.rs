@@ -102,7 +102,7 @@ impl Fields {
     }
 }
 
-/// The Go name of a value's type.
+/// Returns the Go name of a value's type.
 fn type_name(value: &Json) -> &'static str {
     match value {
         Json::Null => "<nil>",
@@ -173,7 +173,7 @@ pub(crate) fn text(value: &Json, location: &str) -> Result<String, String> {
     }
 }
 
-/// Converts to a map. `null` gives `None`, and a list of zero or more maps gives their union.
+/// Converts `value` to a map. Returns `None` for `null`, and merges a list of maps into one.
 pub(crate) fn map(value: &Json) -> Result<Option<Vec<(String, Json)>>, String> {
     const MAP: &str = "map[string]interface {}";
     match value {

@@ -206,14 +206,14 @@ impl Store {
         }
     }
 
-    /// Looks up a key, ignoring a trailing slash. The flag is `false` if there was one: OpenBao then finds the key's
-    /// metadata but not its version data.
+    /// Looks up a key, ignoring a trailing slash. The returned flag is `false` if `path` had such a slash, in which
+    /// case OpenBao finds the key's metadata but not its version data.
     pub(crate) fn find(&self, path: &str) -> Option<(&Key, bool)> {
         let bare = path.strip_suffix('/').unwrap_or(path);
         self.keys.get(bare).map(|key| (key.as_ref(), bare == path))
     }
 
-    /// Returns the requested version, which defaults to the current one.
+    /// Returns the requested version (by default the current one) with its key and number, or `None` if it is missing.
     fn requested_version(&self, call: &Call, path: &str) -> Result<Option<(&Key, u64, &Version)>, ApiError> {
         let Some((key, found)) = self.find(path) else { return Ok(None) };
         let asked = call.fields.int("version").and_then(|n| u64::try_from(n).ok()).filter(|n| *n > 0);
@@ -342,7 +342,7 @@ impl Store {
 }
 
 impl Config {
-    /// Applies the parameters present in `fields`. Returns `true` if there were any.
+    /// Applies the settings in `fields`. Returns `true` if at least one setting was given.
     pub(crate) fn update(&mut self, fields: &Fields) -> bool {
         let max = fields.int("max_versions").and_then(|n| u32::try_from(n & 0xffff_ffff).ok());
         let (cas, metadata_cas) = (fields.boolean("cas_required"), fields.boolean("metadata_cas_required"));
@@ -365,7 +365,7 @@ fn given_value(fields: &Fields) -> Result<Json, ApiError> {
     Ok(map.map_or(Json::Null, Json::Object).with_float_numbers())
 }
 
-/// JSON merge patch (RFC 7396).
+/// Applies a JSON merge patch (RFC 7396) to `target`.
 pub(crate) fn merge(target: Json, patch: Json) -> Json {
     let Json::Object(changes) = patch else { return patch };
     let mut all: BTreeMap<String, Json> = match target {

@@ -136,7 +136,7 @@ pub(crate) enum Op {
 }
 
 impl Op {
-    /// Returns the capability that the operation requires. A write to a new path requires `create` instead.
+    /// Returns the capability that the operation requires. For a write to a new path, `authorize` uses `create`.
     fn capability(self) -> &'static str {
         match self {
             Op::Write => "update",

@@ -151,7 +151,7 @@ const MOUNT: &[(&str, Kind)] = &[
 /// Reserved paths, which can't be unmounted or have a secrets engine mounted at or below them.
 const PROTECTED: [&str; 4] = ["sys/", "cubbyhole/", "identity/", "auth/"];
 
-/// The mounts of a new dev server.
+/// Returns the mounts of a new dev server.
 pub(crate) fn initial(ids: &mut Ids) -> BTreeMap<String, Mount> {
     let mut all = BTreeMap::new();
     let mut add = |name: &str, mut info: MountInfo, backend: Backend| {

@@ -67,7 +67,7 @@ pub(crate) struct Rule {
     prefix: bool,
     /// The number of `+` segments.
     wildcards: usize,
-    /// Templated rules never match, because the model has no identity store.
+    /// Whether the pattern contains a template. Such rules never match, because the model has no identity store.
     is_template: bool,
     pub(crate) capabilities: Capabilities,
 }
@@ -121,8 +121,8 @@ impl Rule {
         self.prefix || found.next().is_none()
     }
 
-    /// Returns the rule's priority; the highest wins. In order: a later first wildcard, no trailing `*`, fewer
-    /// `+` segments, a longer pattern, a lexicographically greater pattern.
+    /// Returns the rule's priority; the highest wins. The criteria, in order, are a later first wildcard, no trailing
+    /// `*`, fewer `+` segments, a longer pattern, and a lexicographically greater pattern.
     fn rank(&self) -> (usize, bool, std::cmp::Reverse<usize>, usize, &str) {
         let first_wildcard = self.path.find('+').unwrap_or(self.path.len());
         let length = self.path.len() + usize::from(self.prefix);
@@ -134,7 +134,7 @@ impl Rule {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Acl<'a> {
     root: bool,
-    /// Keyed by the pattern's path and whether it is a prefix.
+    /// The merged rules, keyed by the pattern's path and whether the pattern ends in `*`.
     rules: BTreeMap<(&'a str, bool), (&'a Rule, Capabilities)>,
 }
 

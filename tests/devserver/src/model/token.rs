@@ -110,7 +110,7 @@ pub(crate) fn later(now: Duration, seconds: i64) -> Duration {
     now.saturating_add(Duration::from_secs(u64::try_from(seconds).unwrap_or(0)))
 }
 
-/// Normalises policy names: lowercase, sorted and deduplicated. `root` replaces all others, including `default`.
+/// Lowercases, sorts and deduplicates policy names, adding `default` if requested. `root` replaces all other names.
 pub(crate) fn policy_names(names: Vec<String>, with_default: bool) -> Vec<String> {
     let mut names: Vec<String> = names.iter().map(|n| n.trim().to_lowercase()).filter(|n| !n.is_empty()).collect();
     if names.iter().any(|n| n == "root") {
@@ -194,7 +194,7 @@ impl Model {
         }
     }
 
-    /// Revokes a token and all its descendants.
+    /// Revokes a token and all its descendants, and deletes their cubbyholes and wrapped responses.
     pub(crate) fn revoke_tree(&mut self, id: &str) {
         let mut pending = vec![id.to_owned()];
         while let Some(id) = pending.pop() {

@@ -37,7 +37,7 @@ fn respond(model: &mut Model, now: Duration, request: &Request) -> Response {
         return Response { status: 400, headers, body: b"400 Bad Request".to_vec() };
     };
     if request.body.len() > MAX_BODY {
-        // OpenBao's listener rejects this before the layer that sets the other headers.
+        // Keep only `Content-Type`: OpenBao's listener rejects the body before the other headers are set.
         let mut refused = errors(413, Some("http: request body too large"));
         refused.headers.retain(|(name, _)| name == "Content-Type");
         return refused;

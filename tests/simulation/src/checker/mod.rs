@@ -244,7 +244,7 @@ pub(crate) fn deadlines(case: &Case<'_>, is_alive: impl Fn(&Operation) -> bool) 
 
 /// Checks that reads after healing return the cluster's current state, and that a repeated read takes one request.
 fn agreement(it: &CheckedOp<'_, '_>) {
-    // A static token may have been revoked, and the client can't replace it.
+    // Skip authentication failures: a static token may have been revoked, and the client can't replace it.
     let has_token = it.op.code() != Some("AUTHENTICATION_FAILED");
     if it.op.fresh.is_none() || matches!(it.op.kind, Kind::Recorded(_)) || !has_token {
         return;

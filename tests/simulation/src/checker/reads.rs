@@ -12,13 +12,13 @@ use crate::history::{ClientId, Invariant, Kind, Operation, Outcome, Transfer};
 pub(super) struct Observation<'a> {
     client: ClientId,
     key: &'a str,
-    /// The log entry observed. Anything older is stale.
+    /// The log position of the observed entry. Anything older is stale for this client.
     entry: usize,
     /// Whether the entry is the client's own deletion.
     is_deletion: bool,
     at: Duration,
-    /// Whether this revealed the key's latest version. A pinned read doesn't, and a write reveals only its
-    /// version number.
+    /// Whether the observation revealed the key's latest value or metadata. A pinned read doesn't, and a write reveals
+    /// only the version number.
     shows_newest: bool,
     /// Whether this was a pinned read, whose version could belong to any epoch of the key.
     is_pinned: bool,
@@ -39,7 +39,7 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
     if partition.is_some() && matches!(it.op.kind, Kind::ReadPinned(_)) {
         return;
     }
-    // After a deletion, a not-found result doesn't expose the deleted value.
+    // A not-found result can't expose a deleted value, so it is never stale relative to a deletion.
     let shows = matches!(it.op.outcome, Outcome::Read { .. } | Outcome::Versions { .. });
     let newer = newer(it).filter(|newer| can_detect(it, newer.entry) && (shows || !newer.is_deletion));
     if let Some(Observation { entry, is_deletion, .. }) = newer {
@@ -64,8 +64,8 @@ fn was_fetched(it: &CheckedOp<'_, '_>, partition: u64) -> bool {
     it.case.operations().any(|other| is_source(&other) && other.requests().next().is_some())
 }
 
-/// Returns the latest entry that the client has seen for any secret, if this read is behind it. Applies only to
-/// servers that send an index, and not to not-found responses, which have none.
+/// Returns the latest entry that the client has seen for any secret, if this read is behind that entry. Always
+/// returns `None` for servers older than 2.7 and for not-found responses, because neither provides an index.
 fn behind_index(it: &CheckedOp<'_, '_>) -> Option<usize> {
     let has_index = !matches!(it.op.code(), Some("SECRET_NOT_FOUND" | "VERSION_NOT_FOUND"));
     if it.case.era == Era::Unindexed || !has_index || !is_read(it.op) {
@@ -92,11 +92,11 @@ pub(super) fn is_absent(code: &str) -> bool {
     matches!(what, "SECRET" | "VERSION") && matches!(state, "NOT_FOUND" | "DELETED" | "DESTROYED")
 }
 
-/// Returns the client's latest earlier observation of the key if this read is older, meaning that its outcome
-/// matches no state from that observation to the end of the read.
+/// Returns the client's latest earlier observation of the key, if this read is older than that observation. A read is
+/// older if its outcome matches no state between the observation and the end of the read.
 fn newer<'c>(it: &CheckedOp<'c, '_>) -> Option<&'c Observation<'c>> {
-    // A version's value is immutable, and before 2.7 a client can't detect that someone else pruned, deleted
-    // or undeleted it.
+    // Exempt pinned reads before 2.7: a version's value is immutable, and the client can't detect that another client
+    // pruned, deleted or undeleted the version.
     let of_others = matches!(it.op.kind, Kind::ReadPinned(_)) && it.case.era == Era::Unindexed;
     if !is_read(it.op) || of_others {
         return None;
@@ -119,8 +119,8 @@ fn can_detect(it: &CheckedOp<'_, '_>, seen: usize) -> bool {
     known_to_be_over(it, it.op.start, origin, version).is_some_and(|later| !it.matches_since(later))
 }
 
-/// Returns the later-epoch entry that the client saw before `before`, if it proves that `version` at `entry`
-/// belongs to an epoch that has ended.
+/// Returns an entry from a later epoch that the client saw before time `before`, if that entry proves that `version`
+/// (at log position `entry`) belongs to an epoch that has ended.
 ///
 /// There is no proof if `version` is higher than any the client has seen, because it looks like the next version
 /// in the new epoch. The same applies once the client has accepted such a version from the old epoch.
@@ -188,7 +188,7 @@ fn seen_of_source<'a>(it: &CheckedOp<'_, 'a>) -> Vec<(&'a str, usize, bool)> {
     let is_deletion = |entry: &crate::cluster::Entry| matches!(entry.effect, Effect::Deleted { .. });
     let deletion = it.entries().find(|(pos, _, entry)| *pos < it.op.end_length && is_deletion(entry));
     let request_line = format!("POST /v1/secret/delete/{from}");
-    // As in `seen`, a deletion counts as observed only if the server sends an index and it was sent once.
+    // As in `seen`, a deletion counts as observed only if the server sends an index and the delete was sent once.
     let is_observed =
         it.case.era == Era::Indexed && it.requests().filter(|sent| sent.request_line == request_line).count() == 1;
     let deleted = deletion.filter(|_| is_observed).map(|(pos, ..)| (from.as_str(), pos, true));
@@ -206,8 +206,8 @@ fn seen(it: &CheckedOp<'_, '_>) -> Option<(usize, bool)> {
         Outcome::Rotated { new, .. } => {
             Some(((0..it.op.end_length).find(|pos| it.case.is_version(*pos, &it.op.key, new))?, false))
         }
-        // Before 2.7, a delete response doesn't reveal the node's position in the log.
-        // If the delete was sent twice, the response may be from the attempt that was a no-op.
+        // A delete counts as observed only on 2.7, whose response reveals the node's log position, and only if it was
+        // sent once. Otherwise the response may come from an attempt that was a no-op.
         Outcome::Done if it.case.era == Era::Indexed && it.requests().count() == 1 => {
             // An entry committed after the operation ended hasn't been observed.
             let mut made = it.entries().filter(|(pos, ..)| *pos < it.op.end_length);
@@ -217,7 +217,7 @@ fn seen(it: &CheckedOp<'_, '_>) -> Option<(usize, bool)> {
     }
 }
 
-/// Returns the entry that wrote the value that was read.
+/// Returns the entry that wrote the version that was read, or `None` if the operation read no committed version.
 fn source(it: &CheckedOp<'_, '_>) -> Option<usize> {
     let (version, read) = match &it.op.outcome {
         Outcome::Read { version, value } => (*version, Some(value)),

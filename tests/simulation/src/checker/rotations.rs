@@ -15,8 +15,8 @@ use crate::tally::{Fault, Tally};
 struct RotationVersions {
     /// The operation ID for each log entry that wrote such a version.
     ids: BTreeMap<usize, String>,
-    /// The IDs of rotations with a request that executed after the key was deleted or restored from a snapshot,
-    /// although its call started earlier. Check-and-set can't prevent this, because version numbers are reused.
+    /// The IDs of rotations whose call started before the key was deleted or restored from a snapshot, but whose
+    /// request executed afterwards. Check-and-set can't prevent this, because version numbers are reused.
     late: BTreeSet<String>,
 }
 
@@ -115,7 +115,7 @@ fn version(case: &Case<'_>, written: &RotationVersions, pos: usize) {
         Effect::Metadata { record: Some(record), .. } => is_intent(record),
         _ => false,
     });
-    // Without permission on the metadata, no record can be written.
+    // Exempt denied calls: without permission on the metadata, a rotation can't record its intent.
     if !is_announced && !was_refused(&it) {
         it.violate(Invariant::IntentLast, format!("entry {pos} was written without a recorded intent"));
     }
@@ -154,7 +154,7 @@ fn failed(it: &CheckedOp<'_, '_>, written: &RotationVersions, recorded: &Recorde
             if !before.is_empty() && !is_restored && !written.late.contains(id) {
                 it.violate(Invariant::FalseConflict, format!("its own version was written by entries {before:?}"));
             }
-            // The conflict applies only to the epoch that the call saw. In the next one, another call may start over.
+            // A conflict applies only to the epoch that the call saw. In a new epoch, another call may start over.
             if !after.is_empty() && !is_restored {
                 it.violate(
                     Invariant::FailedButExecuted,

@@ -12,7 +12,7 @@ const DEFAULT_VERSIONS: u64 = 10;
 
 #[derive(Clone, Debug)]
 struct Version {
-    /// The entry that wrote it.
+    /// The position of the log entry that wrote this version.
     entry: usize,
     deleted: bool,
     destroyed: bool,
@@ -21,15 +21,15 @@ struct Version {
 /// The state of a key at one log position.
 #[derive(Clone, Debug, Default)]
 struct State {
-    /// Changes when the whole key is deleted or a snapshot is restored, after which version numbers are
-    /// reused.
+    /// The log position at which the key was last deleted entirely or restored from a snapshot, or 0 if neither has
+    /// happened. Each such event starts a new epoch, in which version numbers are reused.
     epoch: usize,
     exists: bool,
     current: u64,
     oldest: u64,
     max: u64,
     versions: BTreeMap<u64, Version>,
-    /// The entries that wrote its versions, including pruned ones.
+    /// The entries that wrote the key's versions, including pruned ones.
     writes: Vec<usize>,
     /// The record of the last rotation.
     record: Option<Record>,
@@ -122,7 +122,7 @@ impl Timeline {
         (!held.deleted && !held.destroyed).then_some(held.entry)
     }
 
-    /// Returns the entry that wrote the latest listed version of `key` as of `pos`.
+    /// Returns the entry that wrote the latest version of `key` as of `pos`, even if that version has been deleted.
     pub(crate) fn newest(&self, key: &str, pos: usize) -> Option<usize> {
         self.at(key, pos)?.versions.last_key_value().map(|(_, version)| version.entry)
     }

@@ -8,7 +8,7 @@ use crate::cluster::effect::Effect;
 use crate::history::{Invariant, Kind, Outcome, Transfer};
 use crate::workload::{copied, number_after};
 
-/// One copy or move.
+/// The checks for a single copy or move.
 struct TransferCheck<'c, 'a> {
     it: CheckedOp<'c, 'a>,
     transfer: &'a Transfer,
@@ -31,7 +31,7 @@ impl<'a> TransferCheck<'_, 'a> {
         self.it.case.wrote(pos).map(|(.., value)| value)
     }
 
-    /// Returns the entry that wrote the source's value as of `pos`.
+    /// Returns the entry that wrote the source's `version` (by default the latest), if it is readable as of `pos`.
     fn held(&self, pos: usize, version: Option<u64>) -> Option<usize> {
         self.it.case.timeline.holds(&self.transfer.from, pos, version)
     }
@@ -76,8 +76,8 @@ impl<'a> TransferCheck<'_, 'a> {
         if !is_guarded || copied.is_empty() {
             self.it.violate(Invariant::AcknowledgedWriteLost, "no such copy of that version was committed");
         }
-        // A source written during the call only counts from its write onwards. If several entries match this
-        // version number, it is enough that one was deleted.
+        // If the source version was written during the call, check it only from that write onwards. If several entries
+        // have this version number, only one of them has to be deleted.
         let stays = |entry: &usize| {
             let mut since = self.it.span().filter(|pos| pos >= entry);
             since.all(|pos| self.held(pos, Some(source)) == Some(*entry))

@@ -11,8 +11,8 @@ use crate::history::{ClientId, Invariant, Kind, Notification, Operation, Outcome
 /// Time allowed beyond two intervals for the latest version to arrive after healing.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The maximum poll requests per second for one client and key. Polls are a second apart, and one with a doubtful
-/// result makes ten attempts, 100 ms apart, at two nodes: the suspect node and the leader.
+/// The maximum poll requests per second for one client and key. Polls are a second apart. A poll with a possibly stale
+/// result makes ten attempts, 100 ms apart, each at two nodes: the suspect node and the leader.
 const MAX_POLL_REQUESTS: usize = 20;
 
 pub(super) fn check(it: &CheckedOp<'_, '_>) {
@@ -59,7 +59,7 @@ pub(super) fn shared_polls(case: &Case<'_>) {
             polls.windows(count).filter_map(span).any(|span| span < time)
         };
         let from = rest.map_or(polls.len(), |rest| polls.partition_point(|at| *at <= rest));
-        // A watcher that stops during a poll hands it to another, which may then poll early.
+        // Ignore polls after the first watcher ends: if it stops during a poll, another takes over and may poll early.
         let to = polls.partition_point(|at| *at < first_end);
         let at_rest = polls.get(from..to).unwrap_or_default();
         let text = if come_within(&polls, MAX_POLL_REQUESTS + 1, Duration::from_secs(1)) {
@@ -85,7 +85,7 @@ fn rest(case: &Case<'_>) -> Option<Duration> {
     ends.max().filter(|_| has_healed)
 }
 
-/// Returns the entry that wrote the notified version.
+/// Returns the entry that wrote the notified version, or `None` if no write has that number and creation time.
 pub(super) fn source(case: &Case<'_>, key: &str, notified: &Notification) -> Option<usize> {
     let is_then = |pos: usize| case.log.get(pos).is_some_and(|entry| entry.at == notified.created);
     (0..notified.length).find(|pos| case.is_version(*pos, key, notified.version) && is_then(*pos))

@@ -1,5 +1,5 @@
-//! Write checks: an acknowledged change executed exactly once, a failed one didn't execute, and a conflict
-//! was caused by another writer.
+//! Write checks: an acknowledged write is applied exactly once, a failed write is never applied, and every conflict
+//! is caused by another writer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ pub(super) fn check(it: &CheckedOp<'_, '_>) {
         return;
     }
     match it.op.code() {
-        // A move that failed after copying has completed the write checked here.
+        // A move that failed after copying did write its destination, so it doesn't count as a failed write.
         Some(_) if is_half_done(it.op) => {}
         Some("CAS_CONFLICT") => conflict(it),
         Some("INDETERMINATE") | None => {}
@@ -57,8 +57,8 @@ fn acknowledged(it: &CheckedOp<'_, '_>) {
     }
 }
 
-/// Checks that at most one of the operation's requests executed per epoch. A request that the network
-/// duplicates counts once. No guard can stop a request that executes late, after the key was recreated.
+/// Checks that at most one of the operation's requests was applied per epoch. A request that the network duplicates
+/// counts once. The limit is per epoch because check-and-set can't stop a request delayed until the key is recreated.
 fn once(it: &CheckedOp<'_, '_>, invariant: Invariant) {
     let mut requests: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
     for (pos, send, _) in changes(it) {
@@ -79,7 +79,8 @@ fn late(it: &CheckedOp<'_, '_>) {
     }
 }
 
-/// Checks that a failed change never executes, as every error except `INDETERMINATE` promises.
+/// Checks that a failed write or delete was never applied at or after log position `from`, in the epoch in which the
+/// operation ended. Every error except `INDETERMINATE` guarantees this.
 fn not_executed(it: &CheckedOp<'_, '_>, from: usize) {
     let end = it.op.end_length.saturating_sub(1);
     let is_it = |pos: usize| pos >= from && it.epoch(pos) == it.epoch(end);
@@ -91,7 +92,7 @@ fn not_executed(it: &CheckedOp<'_, '_>, from: usize) {
 
 fn conflict(it: &CheckedOp<'_, '_>) {
     let own = changes(it).find(|(pos, ..)| *pos < it.op.end_length);
-    // After a snapshot restore, the client may see the old base version followed by another writer's.
+    // After a snapshot restore the conflict may be genuine: another writer can build on the restored base version.
     let is_restored = |pos: usize| {
         let mut since = it.case.log.iter().take(it.op.end_length).skip(pos);
         since.any(|entry| matches!(entry.effect, Effect::Restored { .. }))

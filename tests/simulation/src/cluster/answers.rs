@@ -14,12 +14,12 @@ fn errors(status: u16, text: &str) -> Response {
     json(status, serde_json::json!({ "errors": [text] }).to_string())
 }
 
-/// The node has no leader to forward the request to.
+/// Returns the error from a node that has no leader to forward the request to.
 pub(crate) fn no_leader() -> Response {
     errors(500, "local node not active but active cluster node not found")
 }
 
-/// The node lost leadership while executing the request.
+/// Returns the error from a node that lost leadership while executing the request.
 pub(crate) fn lost_leadership() -> Response {
     errors(500, "1 error occurred:\n\t* node is not the leader\n\n")
 }
@@ -28,14 +28,14 @@ pub(crate) fn sealed() -> Response {
     errors(503, "Vault is sealed")
 }
 
-/// A standby is behind the request's index and wasn't asked to forward it.
+/// Returns the 429 from a standby that is behind the request's index and wasn't asked to forward the request.
 pub(crate) fn behind() -> Response {
     let mut response = json(429, r#"{"errors":[]}"#);
     response.headers.push(("Retry-After".to_owned(), "1".to_owned()));
     response
 }
 
-/// A rate limit quota was exceeded. Most such responses have no `Retry-After`.
+/// Returns the 429 for an exceeded rate limit quota. Most such responses have no `Retry-After`.
 pub(crate) fn quota(path: &str, retry_after: Option<Duration>) -> Response {
     let mut response = errors(429, &format!("request path \"{path}\": rate limit quota exceeded"));
     if let Some(wait) = retry_after {
@@ -44,12 +44,12 @@ pub(crate) fn quota(path: &str, retry_after: Option<Duration>) -> Response {
     response
 }
 
-/// A standby got a request that needs the leader's storage but can't be forwarded.
+/// Returns the error from a standby for a request that needs the leader's storage but can't be forwarded.
 pub(crate) fn internal_error() -> Response {
     errors(500, "internal error")
 }
 
-/// A proxy can't reach any server.
+/// Returns the 503 from a proxy that can't reach any server.
 pub(crate) fn unavailable(retry_after: Option<Duration>) -> Response {
     let mut headers = vec![("Content-Type".to_owned(), "text/html".to_owned())];
     if let Some(wait) = retry_after {
@@ -58,23 +58,23 @@ pub(crate) fn unavailable(retry_after: Option<Duration>) -> Response {
     Response { status: 503, headers, body: b"<html><body>503 Service Unavailable</body></html>".to_vec() }
 }
 
-/// A standby's redirect to the leader's address, with an empty body.
+/// Returns a 307 redirect to `target` on the node at `address`, with an empty body.
 pub(crate) fn redirect(address: &str, target: &str) -> Response {
     let location = ("Location".to_owned(), format!("{address}{target}"));
     Response { status: 307, headers: vec![location], body: Vec::new() }
 }
 
-/// A standby hasn't replicated the policy yet.
+/// Returns the 403 from a standby that hasn't replicated the policy yet.
 pub(crate) fn denied() -> Response {
     errors(403, "1 error occurred:\n\t* permission denied\n\n")
 }
 
-/// A standby hasn't replicated the mount yet.
+/// Returns the 404 from a standby that hasn't replicated the mount yet.
 pub(crate) fn no_route(path: &str) -> Response {
     errors(404, &format!("no handler for route \"{path}\". route entry not found."))
 }
 
-/// `sys/health`: 200 if the node is active, 429 if it is a standby, 503 if it is sealed.
+/// Returns the `sys/health` response: 200 if the node is active, 429 if it is a standby, 503 if it is sealed.
 pub(crate) fn health(sealed: bool, standby: bool) -> Response {
     let status = if sealed {
         503
@@ -90,7 +90,7 @@ pub(crate) fn health(sealed: bool, standby: bool) -> Response {
     json(status, body.to_string())
 }
 
-/// `sys/leader`: the node's own view of the leader.
+/// Returns the `sys/leader` response, which reports the node's own view of the leader.
 pub(crate) fn leader(is_self: bool, address: &str) -> Response {
     let body = serde_json::json!({
         "ha_enabled": true, "is_self": is_self, "leader_address": address, "leader_cluster_address": "",
@@ -98,7 +98,7 @@ pub(crate) fn leader(is_self: bool, address: &str) -> Response {
     json(200, body.to_string())
 }
 
-/// `sys/seal-status`, which is available even while sealed.
+/// Returns the `sys/seal-status` response, which is available even while the node is sealed.
 pub(crate) fn seal_status(sealed: bool) -> Response {
     let body = serde_json::json!({ "type": "shamir", "initialized": true, "sealed": sealed, "t": 1, "n": 1 });
     json(200, body.to_string())

@@ -32,9 +32,9 @@ const EPOCH: Duration = Duration::from_secs(1_800_000_000);
 /// Whether the simulated OpenBao version reports its replication index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Era {
-    /// 2.7: `X-Vault-Index` in both directions.
+    /// OpenBao 2.7, which sends `X-Vault-Index` in responses and honours it in requests.
     Indexed,
-    /// 2.6 and earlier: no index.
+    /// OpenBao 2.6 and earlier, which neither send nor honour an index.
     Unindexed,
 }
 
@@ -42,7 +42,7 @@ pub(crate) enum Era {
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) at: Duration,
-    /// The request that caused it, or `None` for an operator or a foreign client.
+    /// The request that caused the change, or `None` if an operator or a third-party client made it.
     pub(crate) by: Option<SendId>,
     pub(crate) effect: Effect,
 }
@@ -121,7 +121,7 @@ impl Cluster {
         self.leader = None;
     }
 
-    /// Deposes the node if it is the leader, and returns whether it was.
+    /// Deposes the node if it is the leader. Returns `true` if it was the leader.
     pub(crate) fn depose_if_leader(&mut self, node_id: usize, now: Duration) -> bool {
         let led = self.leader == Some(node_id);
         if led {
@@ -189,7 +189,7 @@ impl Cluster {
         }
     }
 
-    /// Restores the state after `length` entries. As with `raft snapshot restore`, the log keeps growing.
+    /// Rolls the state back to the first `length` entries. As with `raft snapshot restore`, the log keeps growing.
     pub(crate) fn restore(&mut self, now: Duration, length: usize) {
         let Some(mut state) = length.checked_sub(1).and_then(|pos| self.states.get(pos)).cloned() else { return };
         state.reseed(self.random.next());
@@ -254,7 +254,8 @@ impl Cluster {
     }
 }
 
-/// Converts a server timestamp to simulation time. Ignores the date, since no run lasts a day.
+/// Converts a server timestamp to simulation time, or returns `None` if it is malformed. Ignores the date, since no run
+/// lasts a day.
 pub(crate) fn simulation_time(created_time: &str) -> Option<Duration> {
     const DAY: u64 = 24 * 60 * 60;
     let time = created_time.split_once('T')?.1.strip_suffix('Z')?;

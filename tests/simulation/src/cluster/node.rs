@@ -8,7 +8,7 @@ pub(crate) enum ProcessState {
     Up,
     /// Connections are refused.
     Down,
-    /// Paused: it accepts connections but doesn't respond until it resumes.
+    /// The process is paused: it accepts connections but doesn't respond until it resumes.
     Frozen,
 }
 
@@ -38,28 +38,28 @@ pub(crate) struct Node {
     /// The number of restarts. Responses that were pending before a restart are never sent.
     pub(crate) starts: u32,
     pub(crate) sealed: bool,
-    /// Whether it is in the cluster's configuration.
+    /// Whether the node is in the cluster's Raft configuration.
     pub(crate) member: bool,
-    /// Whether it is partitioned from its Raft peers.
+    /// Whether the node is partitioned from its Raft peers.
     pub(crate) isolated: bool,
-    /// Whether it can still forward requests while partitioned, as a removed node can.
+    /// Whether the node can still forward requests to the leader while it is partitioned or removed.
     pub(crate) forwards: bool,
-    /// Whether it is partitioned from the clients.
+    /// Whether the node is partitioned from the clients.
     pub(crate) unreachable: bool,
     pub(crate) view: LeaderView,
-    /// The number of log entries it has applied.
+    /// The number of log entries that the node has applied.
     pub(crate) applied: usize,
     /// The replication delay.
     pub(crate) lag: Duration,
-    /// When replication to it last resumed.
+    /// The time at which replication to the node last resumed.
     pub(crate) linked: Duration,
     /// Extra latency for every request.
     pub(crate) slow: Duration,
     pub(crate) storm: Option<Storm>,
-    /// The times until which it lacks the clients' policy and mount.
+    /// The times until which the node lacks the clients' policy and mount, respectively.
     pub(crate) no_policy: Duration,
     pub(crate) no_mount: Duration,
-    /// Whether it crashes after its next commit, before responding.
+    /// Whether the node will crash after its next commit, before responding.
     pub(crate) dies_at_commit: bool,
 }
 

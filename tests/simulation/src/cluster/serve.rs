@@ -170,7 +170,7 @@ fn at_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
         return at_deposed(world, node_id, inbound);
     }
     if inbound.reads {
-        // A leader ignores any index.
+        // A leader ignores the request's index, so serve the read without checking it.
         let response = cluster.read_local(node_id, now, &inbound.request);
         return Decision::Respond(cluster.add_index(node_id, response));
     }
@@ -241,7 +241,7 @@ fn at_standby(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     }
     let mut cluster = world.cluster.borrow_mut();
     let response = cluster.read_local(node_id, now, &inbound.request);
-    // On a real cluster a new token is valid on every node immediately, so let the leader check it.
+    // On a real cluster a new token is valid on every node immediately, so let the leader decide on any 403.
     if response.status == 403 && behind && !alone {
         drop(cluster);
         return to_leader(world, node_id, inbound);
@@ -258,7 +258,7 @@ fn to_leader(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     let Some(node) = cluster.node(node_id) else { return Decision::Hang };
     let cut_off = node.isolated || !node.member;
     let leader = match node.view {
-        // A removed node finds the leader through its old configuration.
+        // A removed or partitioned node that still forwards finds the leader through its old configuration.
         _ if cut_off && node.forwards => cluster.leader,
         LeaderView::Follows(leader) if !cut_off => Some(leader),
         _ => None,

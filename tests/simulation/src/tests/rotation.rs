@@ -22,7 +22,7 @@ const ROTATION: OpId = OpId(1);
 /// Longer than any lease in these tests.
 const LEASE: Duration = Duration::from_secs(45);
 
-/// How the rotation is interrupted, and what else happens.
+/// A test scenario: the kind of rotation, how it is interrupted, and whether another rotation competes with it.
 #[derive(Clone, Copy, Debug)]
 struct Case {
     era: Era,
@@ -32,13 +32,13 @@ struct Case {
     delivery: Option<(usize, Delivery)>,
     /// The poll at which the caller drops the future.
     dropped_at: Option<u64>,
-    /// Start a second rotator after the first has sent this many requests.
+    /// If set, a second rotator starts after the first has sent this many requests.
     second_after: Option<usize>,
-    /// Instead of resuming the rotation, start a new one after its lease expires.
+    /// Whether to start a new rotation after the lease expires, instead of resuming the interrupted one.
     is_abandoned: bool,
 }
 
-/// The result of a case.
+/// The outcomes and version counts from running a [`Case`].
 struct CaseResult {
     /// Whether the planned interruption happened.
     was_interrupted: bool,
@@ -105,7 +105,7 @@ fn play(case: Case) -> CaseResult {
             other.clock.sleep(LEASE).await;
             perform(&third, Kind::Recorded(begin(&third, &case))).await;
         } else {
-            // If it was interrupted before recording its intent, there is nothing to resume.
+            // A rotation interrupted before it recorded its intent can't be resumed, so start a new one in that case.
             match perform(&third, Kind::Recorded(resumed.resumed(&third.client))).await {
                 Outcome::Failed("ROTATION_UNKNOWN", _) if case.second_after.is_none() => {
                     perform(&third, Kind::Recorded(begin(&third, &case))).await;

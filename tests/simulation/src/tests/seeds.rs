@@ -45,8 +45,8 @@ fn fault_free_run_has_no_unexpected_indeterminate_results() {
         let tally = world.tally.borrow();
         assert!(tally.of(Event::OperationSucceeded) > 10);
         assert_eq!(tally.of(Event::OperationCancelled), 0);
-        // Before 2.7, a delete of the latest version followed by another client's write is indistinguishable
-        // from a delete that a standby ignored.
+        // Exempt deletes before 2.7: a delete of the latest version followed by another client's write is
+        // indistinguishable from a delete that a standby ignored.
         let in_doubt =
             |op: &&Operation| op.code() == Some("INDETERMINATE") && !(era == Era::Unindexed && op.kind == Kind::Delete);
         assert_eq!(world.history.borrow().operations.iter().filter(in_doubt).count(), 0);
