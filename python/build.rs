@@ -4,7 +4,7 @@ use baokit_codegen::{Core, Result, python, write_to_out_dir};
 
 fn main() -> Result<()> {
     let core = Core::parse()?;
-    // maturin moves the Python files in a source distribution, where there is nothing to update.
+    // Skip missing files: maturin moves them in a source distribution, which doesn't need the check.
     for (path, text) in python::files(&core)?.into_iter().filter(|(path, _)| path.exists()) {
         println!("cargo::rerun-if-changed={}", path.display());
         // Compare line by line, because git may check the file out with CRLF.

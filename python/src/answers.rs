@@ -106,7 +106,7 @@ macro_rules! direct {
 /// A JSON object, returned as a dict.
 pub struct JsonObject(pub Value);
 
-/// The content of a file.
+/// Binary data, returned as `bytes`.
 pub struct Bytes(pub Vec<u8>);
 
 const NONE: PyStaticExpr = PyStaticExpr::Constant { value: PyStaticConstant::None };

@@ -18,7 +18,7 @@ use crate::errors::{with_cause, with_code, wrong_type, wrong_value};
 use crate::rotation::Rotation;
 use crate::values::{SecretValue, from_json, secret_value};
 
-/// Converts an argument. The label and the code are used in errors.
+/// A function that converts an argument. It takes a label and an error code to use in exceptions.
 pub type Converter<T> = fn(&str, &Bound<'_, PyAny>, Code) -> PyResult<T>;
 
 /// Converts a str. Lone surrogates get a custom error, because Python's would contain the whole string, which may be a
@@ -95,7 +95,7 @@ fn unsigned_list(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<
     sequence(label, "a list of int", value, code, unsigned)
 }
 
-/// Converts each item of an iterable. Rejects str and bytes, which are iterable but always passed by mistake.
+/// Converts each item of an iterable. Rejects str and bytes, which are iterable but almost certainly a mistake.
 fn sequence<T>(
     label: &str,
     expected: &str,

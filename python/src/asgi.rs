@@ -28,7 +28,7 @@ use crate::run::{ObjectResult, coroutine};
 pub struct SecretsApi {
     api: baokit::SecretsApi,
     router: Router,
-    /// Declared last so that it is dropped last.
+    /// Declared last so that it outlives the clones of the enforcer in `api` and `router`.
     _enforcer: Py<Enforcer>,
 }
 
@@ -84,7 +84,7 @@ impl SecretsApi {
 /// Builds the error response for a request that reaches no endpoint.
 fn error_response(api: &baokit::SecretsApi, code: Code) -> Response {
     let mut response = baokit::axum::to_axum(api.turn_away(code));
-    // The router normally adds this header.
+    // Set `Content-Length` here, because this response may bypass the router, which normally adds it.
     if let Some(length) = response.body().size_hint().exact() {
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }

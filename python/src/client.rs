@@ -104,7 +104,7 @@ macro_rules! client {
             }
 
             /// Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
-            /// must_exist, a missing key isn't created, and the error suggests the closest existing key.
+            /// must_exist, a missing key is an error, which suggests the closest existing key.
             #[pyo3(signature = (uri, value, *, must_exist = None, timeout = None))]
             fn rotate(
                 &self,
@@ -122,9 +122,9 @@ macro_rules! client {
                 })
             }
 
-            /// Prepares a rotation for rotate_with that any process can resume by its operation_id. Without value, it
-            /// generates length characters (default: 32) from alphabet (default: letters and digits). To resume a
-            /// rotation, pass its operation_id and the same arguments as before.
+            /// Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
+            /// arguments as before. If value is omitted, the new value has length random characters (default: 32) from
+            /// alphabet (default: letters and digits).
             #[pyo3(signature = (value = None, *, length = None, alphabet = None, must_exist = None, operation_id = None))]
             fn rotation(
                 &self,
@@ -138,8 +138,8 @@ macro_rules! client {
                 rotation(py, &self.0.get(py)?, value, length, alphabet, must_exist, operation_id)
             }
 
-            /// Runs a rotation, by default to 32 random letters and digits. Its progress is recorded in the secret's
-            /// custom_metadata, so it creates one new version no matter how often it is interrupted and resumed.
+            /// Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
+            /// secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
             #[pyo3(signature = (uri, rotation = None, *, timeout = None))]
             fn rotate_with(
                 &self,

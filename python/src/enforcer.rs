@@ -32,7 +32,7 @@ pub struct Enforcer {
 impl Drop for Enforcer {
     fn drop(&mut self) {
         if self.process != std::process::id() {
-            // Leak it in a forked child: dropping it would close the parent's connections.
+            // Leak the enforcer in a forked child: dropping it would close the parent's connections.
             std::mem::forget(self.enforcer.clone());
         }
     }
@@ -224,7 +224,7 @@ impl FromPyObject<'_, '_> for CallerState {
         const CODE: baokit::Code = baokit::Code::InvalidValue;
         let attribute = |name| Ok::<_, PyErr>(state.getattr_opt(name)?.filter(|value| !value.is_none()));
         let one = |name| attribute(name)?.map(|value| text(name, &value, CODE)).transpose();
-        // IDs may have other types than str, such as UUID.
+        // Convert IDs with `str()`, since they may be of another type, such as UUID.
         let id = |name| attribute(name)?.map(|value| text(name, value.str()?.as_any(), CODE)).transpose();
         let several = |name| match attribute(name)? {
             Some(value) if value.is_instance_of::<PyString>() => Ok(Some(vec![text(name, &value, CODE)?])),

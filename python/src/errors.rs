@@ -51,7 +51,7 @@ pub fn wrong_value(py: Python<'_>, label: &str, reason: &str, code: Code) -> PyE
 /// Returns a built-in exception with a `code` attribute.
 pub fn with_code<E: PyTypeInfo>(py: Python<'_>, message: String, code: Code) -> PyErr {
     let error = PyErr::new::<E, _>(message);
-    // Built-in exceptions accept attributes. Even if this failed, the exception would still be usable.
+    // Ignore a failure to set the attribute: the exception is usable without it.
     let _ = error.value(py).setattr("code", code.as_str());
     error
 }

@@ -29,7 +29,7 @@ struct ProcessState {
 impl Drop for ProcessState {
     fn drop(&mut self) {
         if self.process != std::process::id() {
-            // Leak it in a forked child: dropping it would close the parent's connections.
+            // Leak the client in a forked child: dropping it would close the parent's connections.
             std::mem::forget(self.client.clone());
         }
     }
@@ -60,7 +60,7 @@ impl ProcessClient {
             state.settings.clone()
         };
         let closed = || raise(py, Error::new(Code::ClientClosed).about("client"));
-        // Create it outside the lock, because logging its warnings lets other threads run.
+        // Create the client outside the lock, because logging its warnings lets other threads run.
         let created = ProcessState::new(py, settings.ok_or_else(closed)?)?;
         let mut state = self.lock();
         if state.process != created.process {
@@ -85,15 +85,15 @@ impl ProcessClient {
         Ok(client)
     }
 
-    /// Returns the client if its token should be revoked on close. A forked child doesn't revoke its parent's token.
-    /// In either case, processes forked afterwards see the client as closed.
+    /// Returns the client if its token should be revoked on close, which is never the case for a parent's token in a
+    /// forked child. Also marks the client as closed for processes that are forked afterwards.
     pub fn to_revoke(&self) -> Option<baokit::Client> {
         let mut state = self.lock();
         state.settings = None;
         (self.revokes && state.process == std::process::id()).then(|| state.client.clone())
     }
 
-    /// Closes this process's client. A forked child has none until its first call.
+    /// Closes this process's client. In a forked child, leaves the parent's client open.
     pub fn close(&self) {
         let mut state = self.lock();
         state.settings = None;

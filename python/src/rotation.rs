@@ -14,7 +14,7 @@ pub struct Rotation(pub baokit::Rotation);
 
 #[pymethods]
 impl Rotation {
-    /// The operation ID. Save it before the rotation starts; rotation(operation_id=…) resumes it.
+    /// The operation ID. Save it before starting, so that you can resume with rotation(operation_id=…).
     #[getter]
     fn operation_id(&self) -> &str {
         self.0.operation_id()
@@ -29,7 +29,7 @@ impl Rotation {
     }
 }
 
-/// Builds a rotation to `value`, or to a generated value if that is `None`.
+/// Builds a rotation that writes `value`, or a generated value if `value` is `None`.
 pub fn rotation(
     py: Python<'_>,
     client: &Client,

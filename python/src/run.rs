@@ -30,9 +30,9 @@ const SIGNAL_CHECK: Duration = Duration::from_millis(50);
 /// The runtimes and background threads of one process.
 struct Threads {
     process: u32,
-    /// Runs blocking calls.
+    /// The runtime for blocking calls.
     connections: Connections,
-    /// Runs the calls of tasks and greenlets.
+    /// The runtime for calls from asyncio, trio and gevent.
     runtime: Runtime,
     /// The channel to the wake thread. Each message is a loop's thread-safe scheduling function and a waiter to wake.
     done: Sender<(Py<PyAny>, Waiter)>,
@@ -61,7 +61,7 @@ pub fn attached<T>(call: impl FnOnce(Python<'_>) -> T) -> Option<T> {
     result
 }
 
-/// The `atexit` hook: waits until none of our threads holds the GIL.
+/// The `atexit` hook: waits up to [`EXIT_TIMEOUT`] until none of our threads holds the GIL.
 #[pyfunction]
 fn _let_threads_finish(py: Python<'_>) -> PyResult<()> {
     EXITING.store(true, Ordering::SeqCst);
@@ -128,7 +128,7 @@ pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send +
 ) -> ObjectResult {
     static WAIT: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     if Handle::try_current().is_ok() {
-        // For example, from a logging handler that is processing one of our records.
+        // A nested blocking call, for example from a logging handler that is processing one of our records.
         return Err(PyRuntimeError::new_err(
             "a blocking call can't run inside another one, such as in a logging handler",
         ));
@@ -242,7 +242,7 @@ struct WakeOnDrop {
 
 impl Drop for WakeOnDrop {
     fn drop(&mut self) {
-        // In any other stage, the waiter is gone.
+        // Wake only if the call is still running. In any other stage, nothing is waiting for it.
         if let Stage::Running(_, soon, waiter) = self.call.take() {
             *self.call.stage() = self.convert.take().map_or(Stage::Over, Stage::Done);
             match soon {
@@ -323,7 +323,7 @@ pub fn set_up(py: Python<'_>) -> PyResult<()> {
              `WSGIApplicationGroup %{GLOBAL}` for all applications that use it, or give each its own WSGIDaemonProcess",
         ));
     }
-    // This fails on a second import, and the first logger stays in place.
+    // Ignore the error from a second import: the first logger stays in place.
     let _ = log::set_logger(&PythonLogging);
     log::set_max_level(LevelFilter::Info);
     py.import("atexit")?.call_method1("register", (wrap_pyfunction!(_let_threads_finish, py)?,))?;
@@ -355,7 +355,7 @@ impl Log for PythonLogging {
     fn flush(&self) {}
 }
 
-/// Enables debug records only if the Python logger does: there is one per request, and each needs the GIL.
+/// Enables debug records only if the Python logger accepts them, since each request logs one and that needs the GIL.
 fn follow_log_level(py: Python<'_>) -> PyResult<()> {
     static LOGGER: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     const DEBUG: u8 = 10;

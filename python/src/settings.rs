@@ -16,7 +16,7 @@ use crate::token;
 
 const CODE: Code = Code::InvalidSetting;
 
-/// Arguments of hvac and requests, and what replaces them.
+/// Keyword arguments of hvac and requests, each with the baokit equivalent to suggest.
 const FOREIGN_NAMES: [(&str, &str); 3] = [
     ("verify", "ca_path= for a private CA, or verify_tls= for a bool"),
     ("cert", "client_certificate_pem= and client_key_pem="),

@@ -185,7 +185,7 @@ operations! {
     /// Administrative operations.
     Sys AsyncSys |handle| sys = handle.sys()?;
     {
-        /// Returns these operations for one node, which must be one of the client's: sys.at(url).health().
+        /// Returns a handle that targets a single node, which must be one of the client's: sys.at(url).health().
         fn at(&self, py: Python<'_>, url: Url) -> PyResult<Self> {
             let handle = self.0.clone().at(url.0);
             handle.with_client(handle.client().get(py)?).sys().map_err(|error| raise(py, error))?;
@@ -239,8 +239,8 @@ operations! {
     /// which threshold are needed to unseal. Continue with rekey().
     start_rekey(shares: Shares, threshold: Threshold) -> sys::Rekey = sys.start_rekey(shares.0, threshold.0);
 
-    /// Submits one share to a rekey: first the current key's shares, then the new ones, which activates the new key.
-    /// Each result has the nonce for the next share.
+    /// Submits one key share to a rekey. Submit the current key's shares first, then the new key's shares to activate
+    /// it. Each result has the nonce for the next share.
     rekey(share: Share, nonce: Nonce) -> sys::Rekey = sys.rekey(share.0, &nonce.0);
 
     /// Reads the progress of a rekey.

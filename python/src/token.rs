@@ -32,7 +32,7 @@ async fn fetch(function: Arc<Py<PyAny>>) -> Result<String, String> {
         })?;
         py.import("baokit._token")?.getattr("fetch")?.call1((&*function, event_loop(py), reply)).map(drop)
     };
-    // Waiting for the GIL must not block a runtime worker.
+    // Use the blocking pool, so that waiting for the GIL doesn't block a runtime worker.
     spawn_blocking(|| attached(begin));
     receiver.await.unwrap_or_else(|_| Err("it could not be called".to_owned()))
 }

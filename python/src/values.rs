@@ -154,7 +154,7 @@ impl SecretValue {
     }
 }
 
-/// Implements `__eq__` by identity, with a warning if the caller probably meant to compare the content.
+/// Implements `__eq__` by identity, and warns if the caller probably meant to compare the secret's value.
 pub fn compare_with_warning(this: &Bound<'_, PyAny>, other: &Bound<'_, PyAny>) -> PyResult<Py<PyAny>> {
     let py = this.py();
     if !this.is(other) && is_comparable_content(other) {

@@ -138,7 +138,7 @@ def test_uvicorn_streams_events_until_client_disconnects(port: int) -> None:
     assert other.getresponse().status == 200
     lines = iter(stream.readline, b"")
     assert next(line for line in lines if line.startswith(b"event:")).split()[1] == b"SECRET_ROTATED"
-    # On shutdown the server waits for open requests, so this one must end on disconnect.
+    # Shutdown waits for open requests, so the fixture's teardown checks that the stream ends on disconnect.
     events.close()
     other.close()
 

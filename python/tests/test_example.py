@@ -56,7 +56,7 @@ def test_secret_is_rotated_read_and_listed(send: Send) -> None:
     assert [it["version"] for it in send("versions", uri=uri)[1]["versions"]] == [1, 2]
     assert send("value", uri=f"{uri}/missing")[0] == 404
     assert send("value", uri="openbao+kv2://other/app")[0] == 400
-    # Unescaped, as curl sends it: `+` becomes a space and the fragment is dropped.
+    # Simulate an unescaped URI from curl, in which `+` is decoded as a space and the fragment is dropped.
     assert send("value", uri=uri.replace("+", " "))[1]["value"] == {"token": "two"}
 
 

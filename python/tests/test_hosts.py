@@ -137,7 +137,7 @@ def test_slow_call_does_not_block_gevent_worker(
     command = [*GUNICORN, "--worker-class=gevent", "--workers=1", "--timeout=3"]
     env = {**environment(role), "SILENT_URL": silent.url}
     with running(command, tmp_path, env, r"Listening at: (\S+)") as found, ThreadPoolExecutor(COUNT) as pool:
-        # More calls than gevent's pool has threads.
+        # Start more calls than gevent's thread pool has threads.
         slow = [pool.submit(get, found[1], "slow") for _ in range(COUNT)]
         assert silent.asked.wait(LIMIT)
         value, _, worker = get(found[1], "1")

@@ -63,7 +63,7 @@ def test_node_calls_reach_first_url_and_snapshots_reach_leader(nodes: list[str])
     wait_until(lambda: first.sys.read_leader_status()["is_self"])
 
     client = connect(standby, leader, token=first.token)
-    # The first node can't serve this, so the client fails over and stays with the leader.
+    # The first node is uninitialized, so the client fails over to the leader and stays there.
     client.sys.create_or_update_policy("before", 'path "a" { capabilities = ["read"] }')
     assert not client.sys.is_initialized()
     client.sys.join_raft_cluster(leader)

@@ -34,7 +34,7 @@ def session(**settings: object) -> requests.Session:
 
 @pytest.fixture
 def ca(server: Server, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The server's certificate. `other.crt` and `other.key` are next to it."""
+    """Returns the path of the server's certificate. Also creates an unrelated `other.crt` and `other.key` beside it."""
     for name in ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE"):
         monkeypatch.delenv(name, raising=False)
     server.certify("other")

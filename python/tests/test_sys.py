@@ -122,7 +122,7 @@ def canned() -> Iterator[Server]:
 
 @pytest.fixture(params=[Client, AsyncClient])
 def operate(request: pytest.FixtureRequest) -> Operate:
-    """Runs an operation with each client class: operate(url, lambda sys: sys.health())."""
+    """Returns a function that runs a sys operation with either client class: operate(url, lambda sys: sys.health())."""
     def operate(url: str, call: Callable[[Any], Any]) -> Any:  # noqa: ANN401
         if request.param is Client:
             with Client(url=url, token="root") as client:

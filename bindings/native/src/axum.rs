@@ -33,7 +33,7 @@ use crate::service::SecretsApi;
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Memory budget in bytes, shared by all large request bodies.
 const MAX_BODY_MEMORY: usize = 256 * 1024 * 1024;
-/// The bytes of each body that are exempt from the budget, so that slow large uploads can't block small requests.
+/// The size up to which a body is exempt from the memory budget, so that slow large uploads can't block small requests.
 const SMALL_BODY: usize = 64 * 1024;
 /// How long a read keeps running after its caller disconnects.
 const ABANDONED_READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,9 +49,9 @@ pub struct ClientCertificate(pub Arc<[u8]>);
 /// put them under a prefix.
 ///
 /// The router reads these request extensions if present: [`ConnectInfo`] for the peer address, [`ClientCertificate`],
-/// and [`Caller`], with which an earlier layer that has authenticated the caller skips token validation. It rejects
-/// bodies that exceed [`api::Request::MAX_BODY`] bytes or take more than 30 s to arrive, and bodies over 64 KiB while
-/// large bodies already use 256 MiB in total.
+/// and [`Caller`]. A layer that has already authenticated the caller can insert a [`Caller`] to skip token validation.
+/// The router rejects bodies that exceed [`api::Request::MAX_BODY`] bytes or take more than 30 s to arrive, and bodies
+/// over 64 KiB while large bodies already use 256 MiB in total.
 ///
 /// A write runs to completion even if the caller disconnects, so that it isn't left half done. Wait for such requests
 /// with [`SecretsApi::finished`] before the runtime shuts down.
@@ -76,8 +76,8 @@ pub fn router(api: SecretsApi) -> Router {
 /// Like [`router`], but serves at most `most` concurrent requests. Excess requests get a 503 immediately, since
 /// queueing would only add load. Only paths under `/api/` are limited, so health checks are always served.
 ///
-/// A request holds a slot from the arrival of its body, so that slow senders don't block others, until its caller
-/// disconnects. Up to `most` abandoned requests then finish in a separate pool; any more keep their original slot.
+/// A request takes a slot only once its body has arrived, so that slow senders don't block others. If its caller
+/// disconnects, it moves to a separate pool of `most` slots, or keeps its original slot if that pool is full.
 pub fn limited(api: SecretsApi, most: usize) -> Router {
     limited_to(api, most, Duration::MAX)
 }
@@ -146,7 +146,8 @@ async fn serve(State(RouterState { api, requests, time, memory }): State<RouterS
 struct RunToCompletion {
     work: Option<Pin<Box<dyn Future<Output = api::Response> + Send>>>,
     is_read: bool,
-    /// The slot held while the caller is connected, and the pool to switch to when it disconnects.
+    /// The concurrency permit. When the caller disconnects, it is exchanged for one from `abandoned_slots`, if any is
+    /// free.
     permit: Option<OwnedSemaphorePermit>,
     abandoned_slots: Option<Arc<Semaphore>>,
 }

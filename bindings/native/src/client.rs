@@ -1,5 +1,5 @@
 //! The Rust client, which runs the core client on the native host. This module has its constructors and the methods
-//! whose signatures differ from the core's; [`crate::watch`] adds one more.
+//! whose signatures differ from the core's, except for `watch`, which is in [`crate::watch`].
 
 mod send;
 
@@ -297,8 +297,8 @@ impl FromSettings for Client {
         Self::new(settings)
     }
 
-    /// Converts non-Unicode values lossily, so that they aren't treated as unset. No setting accepts the replacement
-    /// character.
+    /// Reads an environment variable. Non-Unicode values are converted lossily, so that they are rejected instead of
+    /// treated as unset: no setting accepts the replacement character.
     fn variable(name: &str) -> Option<String> {
         // Avoid a copy: the value may be a credential, and the caller zeroizes only what is returned.
         let value = std::env::var_os(name)?;

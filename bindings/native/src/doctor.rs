@@ -55,13 +55,13 @@ pub enum Severity {
 pub struct Finding {
     /// The check's stable code, such as `NODE_SEALED`.
     pub code: &'static str,
-    /// The severity.
+    /// The severity of this finding, which may differ from the check's default.
     pub severity: Severity,
     /// What is wrong, and where.
     pub what: String,
-    /// Why it matters.
+    /// Why the problem matters.
     pub reason: &'static str,
-    /// The command or configuration that fixes it.
+    /// The command or configuration change that fixes the problem.
     pub fix: String,
 }
 

@@ -47,7 +47,7 @@ impl NativeHost {
         Ok(Self { clients, start: Instant::now(), dpop_key })
     }
 
-    /// Sends the request and reads the response.
+    /// Sends the request once. Streams a successful download into its sink, and buffers any other response body.
     async fn send_once(&self, request: &Request) -> Result<Response, Failure> {
         require_runtime()?;
         let clients = self.clients.current();
@@ -97,7 +97,8 @@ impl Host for NativeHost {
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
         if require_runtime().is_err() {
-            // Without a runtime there are no tasks to block. The next request reports the missing runtime.
+            // Without a runtime there are no tasks to block, so read the file directly. The request then fails with
+            // `NoRuntime`.
             return credential(path);
         }
         let path = path.to_owned();

@@ -18,8 +18,8 @@ use crate::pages::Pages;
 /// before anything is sent.
 ///
 /// Values are returned as OpenBao stores them: arbitrary JSON, with keys reordered and numbers as `float64`. Writes
-/// therefore reject an integer beyond 2^53 that wouldn't round-trip; store it as a string. If another client wrote one,
-/// OpenBao has silently rounded it.
+/// therefore reject an integer beyond 2^53 that wouldn't round-trip; store it as a string. OpenBao silently rounds such
+/// integers when other clients write them.
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -426,7 +426,7 @@ impl Kv2 {
     }
 
     /// Like [`Kv2::list`], but includes each key's metadata. Endpoint: `LIST mount/detailed-metadata/folder`, with
-    /// `after` and `limit`. A policy on `mount/metadata/…` doesn't cover it.
+    /// `after` and `limit`. A policy on `mount/metadata/…` doesn't grant access to this endpoint.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")]

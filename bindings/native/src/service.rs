@@ -36,7 +36,7 @@ use crate::host::{NativeHost, read_text};
 #[derive(Clone)]
 pub struct SecretsApi {
     api: baokit_service::SecretsApi<NativeHost, policy::AnyStore<NativeHost>>,
-    /// Has one receiver for each request in progress.
+    /// Tracks in-flight requests, each of which holds a receiver.
     in_progress: watch::Sender<()>,
 }
 
@@ -103,7 +103,7 @@ fn read_file(file: File) -> io::Result<Zeroizing<String>> {
     Ok(text)
 }
 
-/// Returns `true` if `bytes` is ASCII text encoded as UTF-16. Without a byte-order mark, that also passes as UTF-8.
+/// Returns `true` if `bytes` is ASCII text encoded as UTF-16. Without a byte-order mark, such text is also valid UTF-8.
 fn is_ascii_in_utf16(bytes: &[u8]) -> bool {
     let is_all = |is_unit: fn(&[u8]) -> bool| !bytes.is_empty() && bytes.chunks(2).all(is_unit);
     is_all(|unit| matches!(unit, [1..=0x7F, 0])) || is_all(|unit| matches!(unit, [0, 1..=0x7F]))

@@ -68,7 +68,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut all = Vec::new();
     for entry in fs::read_dir(path)? {
         let path = entry?.path();
-        // Follow symlinks, and skip other files such as keys or scripts.
+        // Follow symlinks, and skip files that aren't CA certificates, such as keys or scripts.
         if fs::metadata(&path).is_ok_and(|file| file.is_file() && file.len() <= MAX_FILE)
             && let Ok(text) = fs::read(&path).map(Zeroizing::new).map(without_bom)
             && has_only_ca_certificates(&text)
@@ -133,7 +133,7 @@ fn secure_config(tls: &Tls) -> Result<ClientConfig> {
         }
     };
     if can_change {
-        // Resumption skips certificate verification, so a session could outlive the removal of its CA from the file.
+        // Disable resumption, which skips certificate verification: a session could outlive the removal of its CA.
         config.resumption = Resumption::disabled();
     }
     Ok(config)

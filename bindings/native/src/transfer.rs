@@ -37,7 +37,8 @@ pub(crate) async fn download(mut response: reqwest::Response, sink: &Sink) -> Re
 pub(crate) struct Upload {
     source: Source,
     left: u64,
-    /// The pending read. Dropping the upload cancels it if it hasn't started, leaving the source to the next attempt.
+    /// The pending read. Dropping the upload cancels a read that hasn't started, so that it can't consume data from the
+    /// next attempt.
     chunk: JoinSet<Result<Vec<u8>, Failure>>,
 }
 

@@ -12,7 +12,7 @@ use serde_json::json;
 
 const CALLS: usize = 3000;
 const URI: &str = "openbao+kv2://secret/app/api#token";
-/// Allowed growth of the allocator and the runtime. Small enough to detect a leak of 400 bytes per call.
+/// The allowed growth in resident memory. Small enough to detect a leak of 400 bytes per call.
 const SLACK_KIB: u64 = 1200;
 
 /// Returns the process's resident set size.
@@ -35,7 +35,7 @@ async fn repeated_and_cancelled_reads_do_not_leak_memory() {
                 let _ = tokio::time::timeout(Duration::from_micros(200), client.read(URI)).await;
             }
         }
-        // The server runs in this process, so its request log would look like a leak.
+        // Clear the server's request log, which is in this process and would look like a leak.
         server.clear_requests();
     };
     round().await;

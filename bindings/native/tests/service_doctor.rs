@@ -1,4 +1,4 @@
-//! `doctor --env-file` reports what would stop the service, and likely mistakes.
+//! Tests that `doctor --env-file` reports likely mistakes and settings that would prevent startup.
 
 #![cfg(feature = "doctor")]
 #![allow(clippy::unwrap_used)]

@@ -40,7 +40,7 @@ fn rotated(audit: &Audit) -> Event {
     event
 }
 
-/// Records each write. While its flag is set, it simulates a full disk: it accepts five bytes and then fails.
+/// A writer that records each write. While its flag is set, it simulates a full disk by failing after five bytes.
 #[derive(Clone, Default)]
 struct Writer(Arc<Mutex<(Vec<Vec<u8>>, bool)>>);
 

@@ -28,7 +28,8 @@ async fn read(server: Arc<ServerConfig>, ca: String) -> Result<Secret> {
     builder(&server.url).ca_pem(ca).deadline(Duration::from_secs(20)).build()?.read(URI).await
 }
 
-/// Creates a certificate like `openssl req -x509` does: self-signed and marked as a CA.
+/// Creates a self-signed certificate that is marked as a CA, like `openssl req -x509` does. It expires on 1 January of
+/// `last_year`. Returns its PEM and a server configuration that presents it.
 fn self_signed(name: &str, last_year: i32) -> (String, Arc<ServerConfig>) {
     let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

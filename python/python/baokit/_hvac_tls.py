@@ -46,7 +46,7 @@ class Tls(NamedTuple):
         return cls(os.fsdecode(verify) if verify and not isinstance(verify, int) else bool(verify), files, revisions)
 
     def settings(self) -> Settings:
-        """Reads the files, and returns the keyword arguments of a client."""
+        """Reads the certificate files, and returns the TLS keyword arguments for `Client`."""
         return {
             "verify_tls": bool(self.verify),
             "ca_path": self.verify if isinstance(self.verify, str) else None,

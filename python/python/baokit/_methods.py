@@ -26,7 +26,7 @@ class CoroutineMethod:
 
     # Calls go straight to the native method, without a Python frame.
     __call__ = property(attrgetter("_method"))
-    # mock.create_autospec() checks for a function with isinstance().
+    # Pass as a function, which mock.create_autospec() checks with isinstance().
     __class__ = FunctionType  # type: ignore[assignment]
 
     def __init__(self, method: MethodDescriptorType) -> None:

@@ -50,7 +50,7 @@ class SecretsApi:
         try:
             return cls(lambda: _SecretsApi(_Enforcer(AsyncClient.from_env(env, **settings), env, [])))
         except Exception as error:
-            # Tracebacks can show local variables, and these contain credentials.
+            # Delete the credentials, because tracebacks can show local variables.
             del env, settings
             raise error.with_traceback(None) from error.__cause__
 
@@ -76,7 +76,7 @@ class SecretsApi:
 
     @property
     def _api(self) -> _SecretsApi:
-        # Connections can't be shared between processes, and servers may fork after loading the application.
+        # Recreate the API after a fork, because connections can't be shared between processes.
         if self._cached[0] != os.getpid():
             self._cached = (os.getpid(), self._make())
         return self._cached[1]

@@ -83,7 +83,7 @@ def _operation(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any
                 kind = VaultTimeoutError
             raised = kind(str(error))
             vars(raised).update(vars(error))
-            # Tracebacks can show local variables, and these may be secrets.
+            # Delete the arguments, which may be secrets, because tracebacks can show local variables.
             del args, kwargs
             raise raised from error.with_traceback(None)
         except (TypeError, ValueError) as error:
@@ -181,7 +181,7 @@ class OpenBaoVaultStrategy(_OnClient):
 
     @_operation
     async def list_credentials(self) -> list[str]:
-        """Lists the top of each allowed mount, as `mount/name`. A folder ends in a slash."""
+        """Lists the top-level names of each allowed mount, as `mount/name`. Folder names end in a slash."""
         # Entries with a colon, such as azure:vault, belong to other providers.
         mounts = [mount for mount in self._client.settings["allowed_mounts"] if ":" not in mount]
         return [f"{mount}/{name}" for mount in mounts for name in await self.list_keys(mount)]

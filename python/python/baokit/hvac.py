@@ -36,7 +36,7 @@ from ._hvac_tls import Cert, Tls, Verify, check_mounted, is_path
 
 __all__ = ["Adapter", "RawAdapter", "install"]
 
-# baokit's transport sets these itself.
+# Headers that aren't forwarded, because baokit's transport sets them itself.
 _CONNECTION_HEADERS = {"accept-encoding", "connection", "content-length", "host", "transfer-encoding"}
 _TOKEN_ADVICE = "a token has only visible ASCII characters; remove line breaks, spaces and other characters from it"
 _ERRORS = {"DEADLINE_EXCEEDED": requests.Timeout, "TLS_FAILED": requests.exceptions.SSLError}
@@ -55,14 +55,14 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         **kwargs: object,
     ) -> None:
         super().__init__(base_uri, token, cert, verify, *args, **kwargs)
-        # hvac lets a session's default, verify=True, override the CA, and would trust the system's CAs instead.
+        # Restore the CA path: hvac overrides it with a session's default, verify=True, which trusts the system's CAs.
         if verify and is_path(verify) and self._kwargs["verify"] is True:
             # take_raft_snapshot() reads the session's setting.
             self._kwargs["verify"] = self._session.verify = verify
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         self.__dict__.update(state)
-        # A pickled session keeps only the attributes that requests knows.
+        # Reattach the transport, because pickling a session drops attributes that requests doesn't define.
         self._attach(self._session)
 
     @property
@@ -73,23 +73,23 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
     @session.setter
     def session(self, session: requests.Session) -> None:
         transport = session.adapters.get("")
-        # from_adapter() passes the session of another adapter.
+        # from_adapter() passes another adapter's session. In that case, keep the application's original session.
         self._original: requests.Session = transport.adapter._original if isinstance(transport, _Transport) else session
         self._attach(session)
 
     def _attach(self, session: requests.Session) -> None:
-        # Copy it, because the application may also use its session for other servers.
+        # Copy the session, because the application may also use it for other servers.
         self._session = copy.copy(session)
         self._session.adapters = {"": _Transport(self)}
         self._session.prepare_request = self._prepare
 
     def _prepare(self, request: requests.Request) -> requests.PreparedRequest:
-        # take_raft_snapshot() uses this session with hvac's own adapter, whose URL starts with all nodes.
+        # Keep only the first node: take_raft_snapshot() uses hvac's own adapter, whose URL starts with the node list.
         nodes = self.base_uri.strip("/")
         if request.url.startswith(f"{nodes}/"):
             request.url = self.urljoin(self.base_uri) + request.url.removeprefix(nodes)
         token = request.headers.get("X-Vault-Token")
-        # requests also rejects leading whitespace and line breaks, but its error message quotes the token.
+        # Reject leading whitespace and line breaks before requests does, because its error message quotes the token.
         if isinstance(token, str | bytes) and re.search(r"^\s|[\r\n]", _text(token)):
             raise requests.exceptions.InvalidHeader(f"Invalid header value in X-Vault-Token: {_TOKEN_ADVICE}")
         return type(self._session).prepare_request(self._session, request)
@@ -115,7 +115,7 @@ def install() -> None:
 
 
 class _RejectedToken(requests.exceptions.InvalidHeader, hvac.exceptions.InvalidRequest):  # type: ignore[misc]
-    """A token that hvac would send and the server would reject. As an `InvalidRequest`, it makes `is_authenticated()` False."""
+    """The error for a malformed token. It is also an `InvalidRequest`, so that `is_authenticated()` returns False."""
 
     def __str__(self) -> str:
         return f"invalid header value in X-Vault-Token: {_TOKEN_ADVICE}"
@@ -169,7 +169,7 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
             other = requests.RequestException if error.family == "caller" else requests.ConnectionError
             raise _ERRORS.get(error.code, other)(str(error), request=request) from error
         if 300 <= reply.status < 400:
-            # requests would follow the redirect and resend a write that may already have been applied.
+            # Raise, or requests would follow the redirect and resend a write that may already have been applied.
             raise requests.ConnectionError("the server redirected to a node that isn't listed in url", request=request)
         response = requests.Response()
         response.status_code = reply.status

@@ -122,7 +122,7 @@ impl DevServer {
     /// Stops the server.
     fn close(&self, py: Python<'_>) {
         let server = self.lock().take();
-        // Dropping the server joins its thread.
+        // Release the GIL, because dropping the server joins its thread.
         py.detach(|| drop(server));
     }
 

@@ -52,7 +52,7 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     found
 }
 
-/// Returns the policies that can't be parsed.
+/// Returns an [`Unchecked`] entry for each policy that can't be parsed.
 pub(super) fn unparsable(facts: &Facts) -> impl Iterator<Item = Unchecked> {
     let unparsable = facts.policies.iter().filter(|(_, text)| policy::parse(text).is_none());
     unparsable.map(|(name, _)| Unchecked {
@@ -142,7 +142,7 @@ fn tokens(facts: &Facts) -> Vec<Finding> {
 
 /// Returns the commands that replace these tokens with short-lived ones.
 fn shorten(tokens: &[&Token]) -> String {
-    // Without -policy and -orphan, the new token would get the operator's policies and expire with the operator's token.
+    // Pass -policy and -orphan, or the new token would inherit the operator's policies and expire with their token.
     let mut fix = "have the application log in with AppRole, or create a token that expires: \
                    bao token create -orphan -policy=POLICY -ttl=1h -explicit-max-ttl=24h\n\
                    find the old one: bao list auth/token/accessors, and bao token lookup -accessor ACCESSOR\n\
@@ -178,7 +178,7 @@ fn groups(tokens: &[&Token]) -> String {
 fn check_role(role: &Role, facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     let path = shell_quote(&role.path);
-    // OpenBao requires either a secret ID or bound CIDRs, but the CIDRs may match every address.
+    // A role without a secret ID must have bound CIDRs, but a /0 matches every address and so doesn't count as bound.
     let is_bound = |cidrs: &Option<Vec<String>>| {
         let mut cidrs = cidrs.iter().flatten().peekable();
         cidrs.peek().is_some() && cidrs.all(|cidr| !cidr.ends_with("/0"))

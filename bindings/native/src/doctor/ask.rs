@@ -41,7 +41,7 @@ impl Facts {
         let shown = join_all(nodes.iter().map(|node| certificate::of_node(client, node))).await;
         self.certificates = shown.into_iter().flatten().collect();
         self.certificates.extend(certificate::latest_ca(client.settings()));
-        // Probe the leader last: the client prefers the most recent node, and only the leader serves every endpoint.
+        // Probe the leader again so that the client prefers it: only the leader serves every endpoint.
         let leads = |node: &&Node| node.health.as_ref().is_some_and(|health| !health.sealed && !health.standby);
         if let Some(leader) = self.nodes.iter().find(leads).and_then(|node| Origin::parse(&node.url).ok()) {
             probe(client, &leader).await;
@@ -72,7 +72,7 @@ async fn probe(client: &Client, node: &Origin) -> Node {
     };
     match response {
         Ok(health) => {
-            // The node reports whole seconds, sampled at some point between `start` and `end`.
+            // Use the smallest possible skew: the node reports whole seconds, sampled between `start` and `end`.
             let least = i128::from(health.server_time_utc) - i128::from(end.as_secs()) - 1;
             let most = i128::from(health.server_time_utc) + 1 - i128::from(start.as_secs());
             let ahead = if least > 0 { least } else { most.min(0) };
@@ -89,7 +89,7 @@ async fn probe(client: &Client, node: &Origin) -> Node {
 struct Collector<'a> {
     client: Client,
     facts: &'a mut Facts,
-    /// The cluster is unavailable, so further requests would only time out.
+    /// Set if the cluster is unavailable or the login failed. Further requests are then skipped.
     is_down: bool,
 }
 
@@ -145,7 +145,7 @@ impl Collector<'_> {
         if responses.len() < all && !self.is_down {
             self.facts.left_out.push(format!("{} of {all} {what}", all - responses.len()));
         }
-        // Tokens and secret IDs may expire between the list and the lookup.
+        // Ignore missing items: tokens and secret IDs may expire between the list and the lookup.
         let is_gone = |error: &Error| matches!(error.code(), Code::NotFound | Code::RequestRejected);
         if let Some(Err(error)) = responses.iter().find(|it| it.as_ref().is_err_and(|error| !is_gone(error))) {
             self.failed(what, permission, error);

@@ -8,7 +8,7 @@ use super::{Finding, Severity};
 #[derive(Clone, Copy, Debug, Serialize)]
 #[non_exhaustive]
 pub struct Check {
-    /// The stable code.
+    /// The check's stable code, such as `NODE_SEALED`.
     pub code: &'static str,
     /// The default severity. Individual findings may differ.
     pub severity: Severity,

@@ -184,7 +184,7 @@ fn members(facts: &Facts) -> Vec<Finding> {
     };
     let non_members: Vec<&HaNode> =
         facts.ha_nodes.iter().filter(|node| !members.servers.iter().any(|server| is_same(node, server))).collect();
-    // A node whose cluster_addr was changed is still a member under its old address.
+    // Don't report a node as removed if only its cluster_addr changed: it is still a member under its old address.
     let is_alive = |server: &&RaftServer| {
         let health = facts.autopilot.as_ref().and_then(|autopilot| autopilot.servers.get(&server.node_id));
         health.is_some_and(|health| health.healthy) && !facts.ha_nodes.iter().any(|node| is_same(node, server))
@@ -310,7 +310,8 @@ fn audit(facts: &Facts) -> Vec<Finding> {
         0 => found.push(AUDIT_OFF.found("no audit device is enabled", stanza)),
         1 => {
             let finding = AUDIT_ONE_DEVICE.found("there is only one audit device", stanza);
-            // On a single machine the data is usually on the same disk, so a second device wouldn't help.
+            // Only a note on a single machine, where the data is usually on the same disk and a second device
+            // wouldn't help.
             found.push(if facts.is_one_machine() { finding.into_note() } else { finding });
         }
         _ if working().all(|(_, device)| device.kind == "file" && !path_of(device).eq_ignore_ascii_case("stdout")) => {

@@ -78,7 +78,8 @@ pub(super) fn parse(name: &str, text: &str) -> Variables {
     all
 }
 
-/// Returns the offset just past the closing quote, or `None` if there is none. Only double quotes can be escaped.
+/// Returns the offset just past the closing quote, or `None` if it is missing. Backslash escapes apply only inside
+/// double quotes.
 fn end_of(value: &str, quote: char) -> Option<usize> {
     let mut is_escaped = false;
     for (at, c) in value.char_indices().skip(1) {

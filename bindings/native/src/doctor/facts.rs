@@ -27,7 +27,7 @@ pub struct Facts {
     /// The client's configured nodes.
     pub(super) nodes: Vec<Node>,
     pub(super) certificates: Vec<Certificate>,
-    /// A node reported that there is no leader.
+    /// Whether a node reported that there is no leader.
     pub(super) has_no_leader: bool,
     pub(super) seal: Option<SealStatus>,
     pub(super) members: Option<RaftConfiguration>,
@@ -94,7 +94,7 @@ pub(super) struct Auth {
 #[derive(Debug, Default, serde::Deserialize)]
 #[serde(default)]
 pub(super) struct Role {
-    /// Its path, such as `auth/approle/role/app`.
+    /// The role's API path, such as `auth/approle/role/app`.
     pub path: String,
     pub bind_secret_id: bool,
     pub secret_id_ttl: i64,
@@ -140,7 +140,7 @@ pub(super) struct Snapshot {
     pub is_whole: bool,
 }
 
-/// The maximum age of the newest snapshot: one day, plus two hours to take it.
+/// The maximum age of the newest snapshot, in seconds: one day, plus two hours for the backup to run.
 const MAX_SNAPSHOT_AGE: i64 = 26 * 60 * 60;
 
 pub(super) fn seconds_since_1970(time: SystemTime) -> i64 {

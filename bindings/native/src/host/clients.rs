@@ -50,8 +50,8 @@ impl HttpClients {
                 None => builder,
             }
         };
-        // Don't substitute the name if a proxy needs the real host in the URL, or if it is an IP address, which SNI
-        // doesn't allow.
+        // Don't put the TLS server name in the URL if a proxy needs the real host there, or if the name is an IP
+        // address, which SNI doesn't allow.
         let works_as_sni = |name: &&str| proxy.is_none() && name.parse::<std::net::IpAddr>().is_err();
         let server_name = server_name.filter(works_as_sni);
         let mut per_node = Vec::new();

@@ -87,7 +87,7 @@ pub struct Write {
 }
 
 impl Write {
-    /// Enables check-and-set: writes only if `version` is the current version, or 0 for a new secret.
+    /// Enables check-and-set: writes only if `version` is the current version. Use 0 to create a new secret.
     ///
     /// This also makes the write safe to retry. Without it, the write is sent once, and fails with
     /// [`Indeterminate`](crate::Code::Indeterminate) if the response is lost and a read can't confirm it.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use crate::{Code, Error, Result};
 
 /// Calls `read` and collects all settings errors, whereas `from_lookup` stops at the first. Each missing or invalid
-/// value is replaced by a placeholder and the settings are read again, until they are valid or no placeholder fits.
-/// The returned settings are `None` in the latter case. Don't use them if there are errors.
+/// value is replaced by a placeholder, and the settings are read again until they are valid. Returns `None` for the
+/// settings if no placeholder is accepted. If there are errors, the settings contain placeholders and must not be used.
 pub fn with_faults<T>(
     lookup: impl Fn(&str) -> Option<String>,
     read: impl Fn(&dyn Fn(&str) -> Option<String>) -> Result<T>,

@@ -132,7 +132,7 @@ fn open(folder: &Path, name: &str) -> Result<File> {
 
 /// Opens a resolved path one segment at a time, so that a symlink created after it was resolved can't leave the folder.
 fn open_without_symlinks(folder: &Path, relative: &Path) -> io::Result<File> {
-    // NONBLOCK, since a pipe would wait for a writer; NOCTTY, so that a terminal can't become the controlling one.
+    // NONBLOCK keeps a pipe from waiting for a writer. NOCTTY keeps a terminal from becoming the controlling terminal.
     let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::NOCTTY | OFlags::CLOEXEC;
     let mut opened = openat(CWD, folder, flags | OFlags::DIRECTORY, Mode::empty())?;
     for segment in relative {

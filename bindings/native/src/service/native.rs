@@ -148,7 +148,7 @@ pub struct EnforcerBuilder {
 impl EnforcerBuilder {
     /// Reads the host-specific settings: the CA for the issuer and the PDP, and the store.
     pub(super) fn with_lookup(mut self, lookup: &dyn Fn(&str) -> Option<String>) -> crate::Result<Self> {
-        // All other client settings apply only to OpenBao.
+        // Read only the CA bundle variables: all other client settings apply to OpenBao alone.
         let bundle = |key: &str| if CA_BUNDLE_VARIABLES.contains(&key) { lookup(key) } else { None };
         self.issuer_and_pdp = SettingsBuilder::from_lookup(Provider::OpenBao, bundle);
         self.store = AnyStore::from_lookup(&self.client.core, lookup)?;
@@ -251,7 +251,7 @@ impl EnforcerBuilder {
 #[must_use]
 pub fn variable_names() -> Vec<String> {
     let names = std::env::vars_os().map(|(name, value)| {
-        // `vars_os` copies each value, which may be a credential.
+        // Zeroize the copy that `vars_os` makes of each value, which may be a credential.
         value.into_encoded_bytes().zeroize();
         name.to_string_lossy().into_owned()
     });

@@ -28,7 +28,7 @@ pub struct ServerSettings {
     pub max_requests: usize,
     /// The time limit for responding to a request.
     pub request_timeout: Duration,
-    /// The cache that serves secrets during an outage of OpenBao.
+    /// The cache that serves secrets during an OpenBao outage, or `None` if `CACHE_STALE_IF_ERROR` is 0.
     pub cache: Option<CacheConfig>,
     /// How long a connection may be idle, or take to send a request's headers.
     pub idle_timeout: Duration,
@@ -67,11 +67,11 @@ impl ServerSettings {
             bind: from.parsed("BIND", local, "an address and a port, such as 127.0.0.1:8000", |text| text.parse().ok()),
             max_connections: from.number("MAX_CONNECTIONS", 1024, 1..=100_000),
             max_requests: from.number("MAX_CONCURRENT_REQUESTS", 256, 1..=100_000),
-            // Most proxies time out after 60 s, and their own response would not say what failed.
+            // Respond before the usual proxy timeout of 60 s, since a proxy's error wouldn't say what failed.
             request_timeout: from.seconds("REQUEST_TIMEOUT", 55, 1..=3600),
             // Cache secrets for one second, and serve stale ones for up to `stale` during an outage.
             cache: (!stale.is_zero()).then(|| CacheConfig::new(Duration::from_secs(1)).stale_if_error(stale)),
-            // Proxies keep connections for 60 to 90 s, and must not reuse one that is just being closed.
+            // Outlast the proxies' idle timeouts of 60 to 90 s, so that they never reuse a connection as it closes.
             idle_timeout: from.seconds("IDLE_TIMEOUT", 95, 1..=3600),
             shutdown_delay: from.seconds("SHUTDOWN_DELAY", 0, 0..=3600),
             shutdown_timeout: from.seconds("SHUTDOWN_TIMEOUT", 10, 1..=3600),
@@ -85,9 +85,9 @@ impl ServerSettings {
         (settings, from.errors)
     }
 
-    /// Checks that authentication is enabled, except in development. There it may be off if the server listens on
-    /// loopback or `ENVIRONMENT` is set explicitly. Outside development even loopback is unsafe, since a proxy may
-    /// forward to it.
+    /// Checks that authentication is enabled. In development, it may be disabled if the server listens on loopback or
+    /// `ENVIRONMENT` is set explicitly. Outside development even loopback is unsafe, since a proxy may forward requests
+    /// to it.
     ///
     /// # Errors
     /// [`Code::InvalidSetting`] for `SECRETS_API_REQUIRE_AUTH`.

@@ -34,7 +34,7 @@ pub struct JsonLines<W>(Arc<Mutex<Lines<W>>>);
 
 struct Lines<W> {
     writer: W,
-    /// The last write failed and may have left a partial line.
+    /// Whether the last write failed and may have left a partial line.
     is_torn: bool,
 }
 
@@ -153,7 +153,7 @@ impl Sink for TracingSink {
     }
 }
 
-/// A macro, since `tracing` needs the level at compile time.
+/// Emits an audit event at `$level`. This is a macro because `tracing` needs the level at compile time.
 macro_rules! emit {
     ($level:expr, $event:ident) => {
         tracing::event!(

@@ -20,7 +20,7 @@ use crate::{Client, Credential, Error, Provider, Result, Settings as ClientSetti
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Validation {
-    /// The server settings.
+    /// The server settings, with defaults in place of invalid values.
     pub server: ServerSettings,
     /// The client settings, or `None` if they can't be read even with placeholders.
     pub client: Option<ClientSettings>,

@@ -89,7 +89,7 @@ impl Strategy for YamlStrategy {
 fn document(path: &Path) -> Result<SecretValue> {
     let document = text(path).and_then(|text| {
         let mut document = parse(&text)?;
-        // A tagged number (`!!int`) aborts this pass, so only the literals before it are restored.
+        // Ignore errors. A tagged number (`!!int`) aborts this pass, and only the literals before it are restored.
         let _ = with_deserializer_from_str_with_options(&text, options(), |yaml| {
             RestoreLiterals(document.expose_mut()).deserialize(yaml)
         });

@@ -25,7 +25,7 @@ pub(super) struct TrustRoots {
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     algorithms: WebPkiSupportedAlgorithms,
-    /// `None` if `VAULT_VERIFY_SSL=false`, which accepts any certificate.
+    /// The trusted CAs, or `None` to accept any certificate (`VAULT_VERIFY_SSL=false`).
     trust_roots: Option<Reloading<TrustRoots>>,
     /// The expected server name, if it differs from the host in the URL.
     name: Option<ServerName<'static>>,

@@ -58,7 +58,7 @@ impl Lifetime {
         }
     }
 
-    /// Only an explicit maximum limits a periodic token; `token_max_ttl` and the mount's limit don't.
+    /// Returns the lifetime of a periodic token. Only an explicit maximum limits it, not `token_max_ttl` or the mount.
     fn periodic(explicit_max_ttl: i64) -> Self {
         if explicit_max_ttl > 0 { Self::Seconds(explicit_max_ttl) } else { Self::Unlimited }
     }

@@ -43,7 +43,7 @@ fn is_read_as_null(value: &str) -> bool {
     matches!(value, "" | "~") || value.eq_ignore_ascii_case("null")
 }
 
-/// Checks if the text after a key is `: #word`. A `#` followed by a space is treated as a real comment.
+/// Returns `true` if the text after a key looks like `: #word`. A `#` followed by a space is treated as a real comment.
 fn starts_with_tight_comment(after_key: &str) -> bool {
     let value = after_key.trim_start_matches(' ').strip_prefix(':').map(|value| value.trim_start_matches([' ', '\t']));
     value.and_then(|value| value.strip_prefix('#')).is_some_and(|rest| rest.starts_with(|c: char| !c.is_whitespace()))

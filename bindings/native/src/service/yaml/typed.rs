@@ -20,7 +20,7 @@ impl<'de> DeserializeSeed<'de> for RestoreLiterals<'_> {
                 Ok(())
             }
             Value::Bool(_) => {
-                // The parser ignores case, but YAML 1.2 has only these spellings.
+                // Keep spellings such as `tRuE` as strings: the parser ignores case, but YAML 1.2 doesn't.
                 let typed = String::deserialize(deserializer)?;
                 if !matches!(typed.as_str(), "true" | "True" | "TRUE" | "false" | "False" | "FALSE") {
                     *self.0 = typed.into();
