@@ -38,7 +38,7 @@ TIMEOUT = 120
 
 
 class CheckFailed(Exception):
-    """A test failure."""
+    """Raised when a client, a cluster command or a consistency check fails."""
 
 
 class History:
@@ -49,7 +49,7 @@ class History:
         self._shared = itertools.count()
 
     def shared(self) -> str:
-        """Returns the path of the secret that all clients currently write to."""
+        """Returns the path for the next write to a shared secret, moving to a new secret every `VERSIONS` calls."""
         return f"changes/shared/{next(self._shared) // VERSIONS}"
 
     def add(self, path: str, version: int, key: str, value: str) -> None:
@@ -58,7 +58,7 @@ class History:
             raise CheckFailed(f"{path}: version {version} was reported for {other} and for {(key, value)}")
 
     async def compare(self, client: AsyncClient) -> int:
-        """Checks that the cluster holds exactly the acknowledged writes. Returns their number."""
+        """Checks that the cluster holds exactly the acknowledged writes, and returns how many there are."""
         secrets = iter(self.written.items())
 
         async def some() -> None:
@@ -102,7 +102,7 @@ class Worker:
         return int(response[0]), response[1]
 
     async def change(self, operation: str, path: str, key: str, value: str) -> None:
-        """Writes or rotates a value, then immediately reads it back."""
+        """Writes or rotates a value, records it in the history, and checks that an immediate read returns it."""
         version, _ = await self.call(operation, path, key, value)
         self.history.add(path, version, key, value)
         found, now = await self.call("read", path, key)

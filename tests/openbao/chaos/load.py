@@ -119,7 +119,7 @@ class Tally:
 
 
 async def work(operations: Operations, path: str, tally: Tally, end: asyncio.Event) -> None:
-    """Writes, rotates and reads a secret that has no other writer."""
+    """Writes, rotates and reads a secret that has no other writer until `end` is set, counting wrong reads."""
     number, possible = 0, {NOTHING}
     while not end.is_set():
         for change in (operations.write, operations.rotate):
@@ -142,7 +142,7 @@ FAILED = object()
 
 
 async def call(pending: Any, tally: Tally) -> object:  # noqa: ANN401
-    """Returns the result of a call, or FAILED."""
+    """Awaits a call, records it in `tally` and pauses. Returns its result, or `FAILED` if it raised."""
     tally.calls += 1
     start = time.monotonic()
     try:
@@ -166,7 +166,7 @@ async def cluster(folder: str, *words: str) -> str:
 
 
 async def kill_leader(folder: str) -> str:
-    """Kills the leader. Retries for a minute, since a busy machine may already be in an election."""
+    """Kills the leader. Retries up to 60 times, since on a busy machine an election may already be in progress."""
     for _ in range(60):
         with suppress(SystemExit):
             return (await cluster(folder, "kill", "leader")).split(";")[0]

@@ -24,11 +24,11 @@ use std::path::{Path, PathBuf};
 /// An OpenBao version that tests can start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Version {
-    /// 2.7.2
+    /// OpenBao 2.7.2, the current version.
     V2_7_2,
-    /// 2.6.2
+    /// OpenBao 2.6.2, the last version without consistency headers.
     V2_6_2,
-    /// 2.6.1, the oldest available. `tests/openbao/fetch` only downloads it on request.
+    /// OpenBao 2.6.1, the oldest version available. `tests/openbao/fetch` only downloads it on request.
     V2_6_1,
 }
 

@@ -109,7 +109,7 @@ impl Server {
         Self::start_node(version, "one", settings)
     }
 
-    /// Starts a standby, joins it to the Raft cluster of `leader` and unseals it. As a non-voter, it never leads.
+    /// Starts a standby, joins it to `leader`'s Raft cluster as a non-voter so that it never leads, and unseals it.
     pub fn start_standby(leader: &Server, unsealing: &Unsealing, settings: &Settings) -> io::Result<Server> {
         let standby = Self::start_node(leader.version, "two", settings)?;
         let join = serde_json::json!({ "leader_api_addr": leader.url, "non_voter": true }).to_string();
@@ -127,7 +127,7 @@ impl Server {
             let cluster = free_address()?;
             let data = folder.0.join("data");
             fs::create_dir_all(&data)?;
-            // The first node elects itself after 2 s instead of 7. A standby keeps the default timeouts.
+            // Shorter Raft timeouts let the first node elect itself in 2 s instead of 7. A standby keeps the defaults.
             let multiplier = if node == "one" { "1" } else { "5" };
             // Use JSON so that paths don't need manual escaping.
             let mut config = serde_json::json!({
@@ -151,7 +151,7 @@ impl Server {
         })
     }
 
-    /// Initialises a server with one key share. It stays sealed.
+    /// Initialises the server with one key share and returns its credentials. The server stays sealed.
     pub fn initialize(&self) -> io::Result<Unsealing> {
         let body = br#"{"secret_shares":1,"secret_threshold":1}"#;
         let reply = wire::exchange(self.address, "PUT", "/v1/sys/init", &[], body)?;
@@ -210,7 +210,7 @@ impl Server {
         self.address
     }
 
-    /// Returns the root token of a server from [`Server::start`]. [`Server::initialize`] generates a different one.
+    /// Returns the root token of a dev mode server. Other servers get theirs from [`Server::initialize`].
     pub fn root_token(&self) -> &str {
         "root"
     }
@@ -249,7 +249,7 @@ impl Server {
         let end = Instant::now() + READY_TIMEOUT;
         while Instant::now() < end {
             if let Some(status) = server.child.try_wait()? {
-                // Most likely the port was taken between choosing and binding it.
+                // Most likely another process took the port before the server bound it. `AddrInUse` triggers a retry.
                 return Err(io::Error::new(
                     io::ErrorKind::AddrInUse,
                     format!("the server exited with {status}: {}", last_lines(&server.log())),
@@ -275,7 +275,7 @@ impl Server {
         wire::exchange(self.address, "GET", "/v1/sys/health", &[], b"").ok().map(|reply| reply.status)
     }
 
-    /// A dev server is healthy a moment before it mounts `secret/`.
+    /// Returns `true` once `secret/` is mounted, which in dev mode happens shortly after the server reports healthy.
     fn has_secret_mount(&self) -> bool {
         let token = [("X-Vault-Token".to_owned(), "root".to_owned())];
         wire::exchange(self.address, "GET", "/v1/secret/config", &token, b"").is_ok_and(|reply| reply.status == 200)

@@ -5,7 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Longer than a local server takes to respond to any request.
+/// The connect, read and write timeout, which is longer than any request to a local server takes.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An HTTP response.
@@ -20,7 +20,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// Returns the value of a header. `name` must be lowercase.
+    /// Returns the value of the first header called `name`, if any. `name` must be lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
@@ -46,7 +46,7 @@ pub fn exchange(
     }
     head.push_str("\r\n");
     socket.write_all(head.as_bytes())?;
-    // A server that rejects the body may respond and close the connection before reading all of it.
+    // Defer write errors: a server that rejects the body may respond and close the connection before reading all of it.
     let sent = socket.write_all(body);
     let mut response = Vec::new();
     let received = socket.read_to_end(&mut response);

@@ -118,7 +118,7 @@ fn read_enforces_min_version() {
     }
 }
 
-/// A provider whose secrets have two versions.
+/// A provider that reports the requested version of any secret, or version 2 by default.
 struct Versioned;
 
 impl Strategy for Versioned {
@@ -263,7 +263,7 @@ fn destroy_requires_its_own_scope() {
 }
 
 #[test]
-fn creator_is_recorded_by_first_write_rotation_or_copy_only() {
+fn creator_is_recorded_only_when_secret_is_created() {
     let service = Service::new(&[]);
     let send = |who: &str, req: TestRequest| service.send(&req.bearer(&service.token(json!({"sub": who})))).ok();
     let stamp = |who: &str, at: &str| json!({"created_by": who, "created_at": at, "owner": who});

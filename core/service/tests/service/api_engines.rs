@@ -16,7 +16,7 @@ use support::scenario::{Reply, Seen, World, json as reply};
 
 const ROLE: &str = "openbao+database://database/app";
 
-/// The requests to OpenBao and the PDP: a label (`METHOD target`, or `question` for the PDP) and the body.
+/// The requests sent to OpenBao and the PDP, each as a label (`METHOD target`, or `question` for the PDP) and a body.
 type RequestLog = Rc<RefCell<Vec<(String, Value)>>>;
 
 struct Engines {
@@ -79,7 +79,7 @@ impl Engines {
         Self::serving(move |seen| if is_lost(seen) { Reply::Fail(FailureKind::AfterSend) } else { openbao(seen) })
     }
 
-    /// Like `new`, but `lookup` responds to lookups of the service's token.
+    /// Like `new`, but `lookup` provides the responses to `auth/token/lookup-self`.
     fn with_token(lookup: impl Fn(&Seen) -> Reply + 'static) -> Self {
         Self::serving(move |seen| if seen.target.ends_with("/lookup-self") { lookup(seen) } else { openbao(seen) })
     }
@@ -110,7 +110,7 @@ impl Engines {
         Self { world, api, requests }
     }
 
-    /// Sends a POST request as a caller with `scope`.
+    /// Sends a POST request as a caller with `scope`, and returns the response's status and body.
     fn send(&self, path: &str, body: Value, scope: &str) -> (u16, Value) {
         let req = TestRequest::post(path, body);
         let mut request = req.request();
@@ -122,7 +122,7 @@ impl Engines {
         (response.status, serde_json::from_slice(&bytes).unwrap())
     }
 
-    /// Creates or renews a lease, and returns `lease_duration` and `renewable`.
+    /// Creates a lease, or renews it if `renew` is set. Returns the response's `lease_duration` and `renewable`.
     fn lease(&self, renew: bool) -> (u64, bool) {
         let (path, body) = match renew {
             true => ("/api/secrets/lease/renew", json!({"uri": ROLE, "lease_id": "database/creds/app/abc"})),
@@ -284,7 +284,7 @@ fn transit_and_pki_operations_require_scope_and_are_audited() {
 #[test]
 fn role_aliases_that_could_bypass_policy_are_rejected() {
     let engines = Engines::new();
-    // OpenBao also issues certificates for the role `web` at `team/pki/issuer/default/issue/web`.
+    // The PKI URI would map to `team/pki/issuer/default/issue/web`, which OpenBao treats as an alias of the role `web`.
     for (path, uri, mut body) in [
         ("issue", "openbao+pki://team/pki/issuer/default/web", json!({"common_name": "a.example"})),
         ("encrypt", "openbao+transit://transit/keys/rotate", json!({"plaintext": "aGk="})),

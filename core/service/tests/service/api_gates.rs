@@ -12,13 +12,14 @@ use support::keys::{Key, hash};
 use support::provider::{FakeProvider, providers};
 use support::{APP, OPEN, PUBLIC, SCOPES, Service, TestRequest, TestResponse, Upstream, is_metadata_read};
 
-/// Builds a URI with the scheme that the endpoint serves.
+/// Prefixes `rest` with a URI scheme that the endpoint supports.
 fn uri(path: &str, method: &str, rest: &str) -> String {
     let scheme = if (method, path) == ("GET", "/api/secrets") { "yaml" } else { "openbao+kv2" };
     format!("{scheme}://{rest}")
 }
 
-/// Builds a sample request for `uri`. Panics on an unknown endpoint, so that new ones must be added here.
+/// Builds a sample request for `uri`, or returns `None` if the endpoint is public or needs another engine. Panics on an
+/// unknown endpoint, so that new ones must be added here.
 fn sample_request(method: &str, path: &str, uri: &str) -> Option<TestRequest> {
     let versions = json!({"uri": uri, "versions": [1]});
     let transfer = json!({"fromUri": uri, "toUri": format!("{uri}-copy"), "overwrite": true});
@@ -140,7 +141,7 @@ impl Endpoint {
     }
 }
 
-/// A service and its fake provider.
+/// A service with the secret `app` and a fake `yaml` provider.
 pub struct Fixture {
     pub service: Service,
     provider: FakeProvider,
@@ -155,12 +156,13 @@ impl Fixture {
         Self { service, provider: there }
     }
 
-    /// Asserts that no provider was called, apart from at most `metadata_reads` metadata reads for the PDP.
+    /// Asserts that neither OpenBao nor the fake provider was called, except for up to `metadata_reads` metadata reads
+    /// on behalf of the PDP.
     #[track_caller]
     pub fn assert_untouched(&self, metadata_reads: usize, endpoint: &Endpoint) {
         let mut asked = self.service.requests_to(Upstream::Bao);
         if metadata_reads > 0 {
-            // The mount type is checked once, before the first metadata read.
+            // Ignore the mount type check, which precedes the first metadata read.
             asked.retain(|seen| seen.target != "/v1/sys/internal/ui/mounts/secret");
         }
         let is_look = asked.iter().all(|seen| is_metadata_read(seen, "app"));
@@ -260,7 +262,7 @@ fn replayed_or_mismatched_proof_is_rejected() {
         let moved = service.proof(&Key::ed(8), &req, &token, "p0");
         endpoint.expect(&service.send(&req.clone().dpop(&token, &moved)), 401, "SENDER_KEY_MISMATCH", "invalid_token");
         endpoint.expect(&service.send(&req.clone().bearer(&token)), 401, "DPOP_PROOF_INVALID", "invalid_dpop_proof");
-        // A proof issued before startup may already have been used.
+        // A proof issued before startup is rejected, since the previous process may have accepted it.
         let claims = json!({
             "jti": "old", "htm": req.method, "htu": format!("{PUBLIC}{}", req.path), "iat": service.wall() - 1,
             "ath": hash(token.as_bytes()),
@@ -373,7 +375,7 @@ fn valid_tokens_are_accepted_during_45_minute_issuer_outage() {
     for _ in 0..45 {
         service.pass(60);
         service.send(&TestRequest::value(APP).bearer(&token)).ok();
-        // A token that the service hasn't seen before.
+        // Tokens that the service hasn't seen before are accepted too.
         service.alice(&TestRequest::value(APP)).ok();
     }
     let response = service.send(&TestRequest::get("/api/secrets/events").bearer(&token));

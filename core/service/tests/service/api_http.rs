@@ -163,7 +163,7 @@ fn status_401_has_challenge_and_503_has_retry_after() {
         Some("Bearer realm=\"secrets\""),
         "DPoP isn't offered without a public URL"
     );
-    // One caller may fill half of the store, so with a capacity of four, its third proof is rejected.
+    // One caller may fill only half of the replay store, so with a capacity of four, the third proof is rejected.
     let mut open = Service::new(&[]);
     let client = Arc::new(open.world.client(support::client()));
     let store = baokit_service::policy::MemoryStore::with_capacity(4);
@@ -190,7 +190,7 @@ fn openbao_rate_limit_returns_429_with_retry_after() {
     let req = TestRequest::value(APP);
     let response = world.run(api.handle(req.request()));
     assert_eq!(response.status, 429);
-    // OpenBao rounds down, so one second is added.
+    // The service adds one second, because OpenBao rounds `Retry-After` down.
     assert!(response.headers.contains(&("retry-after", "61".to_owned())), "{:?}", response.headers);
 }
 
@@ -437,7 +437,7 @@ fn openapi_description_matches_routes_and_bulk_request_validation() {
         assert_eq!(service.send(&TestRequest::post("/api/secrets/bulk", body)).status, 200);
     }
     check(document, &schema, &json!({"operations": []})).unwrap_err();
-    // Both the schema and the API reject these. In particular, a `destroy` without versions must not destroy them all.
+    // Both the schema and the API reject these operations. A `destroy` without `versions` must not mean all versions.
     for operation in [
         json!({"op": "read", "uri": APP}),
         json!({"op": "set", "uri": APP}),

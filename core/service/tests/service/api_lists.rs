@@ -62,7 +62,7 @@ fn list_and_search_are_paginated() {
     assert_eq!(service.send(&metadata().query("mount", "other")).error(), (400, "TENANT_MOUNT_MISMATCH"));
 }
 
-/// Fetches pages until one is marked complete, and returns all items.
+/// Fetches pages until one is marked complete, and returns all items. `page` builds each request from the items so far.
 fn all(service: &Service, page: impl Fn(&[Value]) -> TestRequest) -> Vec<Value> {
     let mut names = Vec::new();
     for _ in 0..20 {

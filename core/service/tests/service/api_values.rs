@@ -54,7 +54,7 @@ fn no_op_delete_or_undelete_is_reported_and_audited_as_unchanged() {
         }
     };
     removals("openbao+kv2://secret/none", 1).into_iter().for_each(expect_unchanged);
-    // The latest version is destroyed, and the first was never deleted.
+    // Each operation is a no-op, because version 2 is already destroyed and version 1 was never deleted.
     for (req, operation) in removals(APP, 2).into_iter().filter(|(_, operation)| operation["op"] != "destroy-all") {
         expect_unchanged((req, operation));
     }
@@ -144,7 +144,7 @@ fn object_can_be_stored_in_one_key() {
     assert_eq!(service.send(&TestRequest::value(TOKEN)).ok()["value"], json!({"token": 1, "more": 2}));
 }
 
-/// Returns an object with one string value per number in `keys`.
+/// Returns an object with a string field `key{n}` for each `n` in `keys`.
 fn string_map(keys: std::ops::Range<usize>) -> Value {
     Value::Object(keys.map(|key| (format!("key{key}"), json!("text"))).collect::<Map<_, _>>())
 }

@@ -253,7 +253,7 @@ fn subscriber_resumes_from_last_event_id() {
         audit.record(permit(&audit));
     }
     let mut first = audit.subscribe(Some("elsewhere-3"));
-    // Resuming with another process's ID delivers all of this process's events.
+    // An ID from another process replays all of this process's events.
     let deliveries: Vec<_> = std::iter::from_fn(|| first.try_next()).collect();
     assert_eq!(
         deliveries.iter().map(|one| (one.recorded.sequence, one.missed)).collect::<Vec<_>>(),
@@ -261,7 +261,7 @@ fn subscriber_resumes_from_last_event_id() {
     );
     assert_eq!(audit.subscribe(Some(&deliveries[2].id)).try_next().unwrap().recorded.sequence, 4);
     assert!(audit.subscribe(Some(&deliveries[4].id)).try_next().is_none());
-    // The stream sends its position before any event, so that a client can reconnect without missing any.
+    // The stream sends its current ID first, so that a client that reconnects before the first event misses nothing.
     let text = audit.subscribe(None).to_server_sent_event();
     let id = text.strip_prefix("id: ").and_then(|text| text.strip_suffix("\n\n")).unwrap();
     audit.record(permit(&audit));

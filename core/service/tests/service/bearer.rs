@@ -12,7 +12,7 @@ use keys::{Key, encode, with, without};
 use serde_json::{Value, json};
 use world::{START, World, claims, rejection, service, settings};
 
-/// Returns an issuer with one key of each type.
+/// Returns a mock issuer with an RSA, a P-256 and an Ed25519 key.
 fn issuer() -> World {
     World::new([
         Key::rsa().jwk_with(json!({"kid": "rsa", "use": "sig"})),
@@ -112,7 +112,7 @@ fn algorithm_must_match_key() {
         assert_rejected(&format!("{header}.{payload}."), Code::TokenInvalid, "none");
         assert_rejected(&format!("{header}.{payload}.AAAA"), Code::TokenInvalid, "none");
     }
-    // Algorithm confusion: an HMAC with the public key as its secret.
+    // An HS256 header that names the RSA key, as in an algorithm confusion attack.
     assert_rejected(
         &Key::ec(1).sign(&json!({"alg": "HS256", "kid": "rsa"}), &claims()),
         Code::TokenInvalid,
@@ -179,7 +179,7 @@ fn key_supplied_in_token_header_is_not_trusted() {
     ] {
         let header = with(json!({"alg": "ES256", "typ": "at+jwt", "kid": "ec"}), json!({name: value}));
         assert_rejected(&evil.sign(&header, &claims()), Code::TokenInvalid, name);
-        // Rejected even if the signature is valid.
+        // The header is rejected even if the issuer signed the token.
         assert_rejected(&Key::ec(1).sign(&header, &claims()), Code::TokenInvalid, name);
     }
     // Embedded certificates are ignored.
@@ -272,8 +272,8 @@ fn tokens_other_than_access_tokens_are_rejected() {
             rejection(world.bearer(&bearer, &typed(json!("JWT"), &with(claims(), json!({name: value})))));
         assert!(code == Code::TokenInvalid && text.contains(name), "{name}: {text}");
     }
-    // Both access and ID tokens may have a nonce. A token with a nonce and no scope counts as an ID token if it names
-    // no client, or if its client is in the audience.
+    // Both access and ID tokens may have a nonce. A token with a nonce and no scope is treated as an ID token if it
+    // has no client ID, or if its client ID is in the audience.
     let with_nonce = with(claims(), json!({"nonce": "n"}));
     assert!(world.bearer(&bearer, &typed(json!("JWT"), &with_nonce)).is_ok());
     let with_nonce = without(with_nonce, "client_id");

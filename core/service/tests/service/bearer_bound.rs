@@ -308,7 +308,7 @@ fn envoy_header_must_have_exactly_one_hash() {
         ours.to_owned(),
         format!("By=spiffe://mesh/ns/a/sa/secrets;{ours}"),
         format!("By=a;By=b;{ours};Cert=\"-----BEGIN%20CERTIFICATE-----%0A\";{names}"),
-        // Forwarded client input is harmless if it contains no hash.
+        // Header content forwarded from the client is tolerated as long as it contains no hash.
         format!("Subject=\"open,By=a;{ours};{names}"),
         format!(":{CERTIFICATE}:,By=a;{ours}"),
     ] {
@@ -349,7 +349,7 @@ fn certificate_header_is_accepted_only_from_trusted_proxy() {
         assert_eq!(of(Some(2), peer, &[]).unwrap(), None, "{peer}");
         assert_eq!(rejection(of(None, peer, &[&header, &header])).0, Code::InvalidRequest);
     }
-    // The header is ignored from other peers, even if it is malformed. A peer with no address is untrusted.
+    // The header is ignored, even if malformed, when the peer is untrusted or has no address.
     for peer in ["192.0.2.1", "11.0.0.1", "::1", "unknown"] {
         for headers in [&[header.as_str()][..], &["nonsense"], &[&header, &header]] {
             assert_eq!(of(None, peer, headers).unwrap(), None, "{peer}");

@@ -29,7 +29,7 @@ fn concurrent_first_requests_share_one_jwks_fetch() {
         if !wakes {
             world.isolate_tasks();
         }
-        // Use distinct tokens so that the token cache can't hide extra fetches, but only twenty, since signing is slow.
+        // Use distinct tokens so that the token cache can't hide extra fetches. Signing is slow, so create only twenty.
         let token = |number: usize| Key::ec(1).token("k1", &with(claims(), json!({"jti": number.to_string()})));
         let tokens: Vec<_> = (0..20).map(token).collect();
         let callers = world.run_all((0..1000).map(|number| world.authenticate(&bearer, &tokens[number % 20])));
@@ -115,7 +115,7 @@ fn cached_token_does_not_outlive_its_key() {
     world.state().keys = vec![with(jwk(2), json!({"kid": "k1"}))];
     world.pass(60);
     assert!(rejection(world.bearer(&bearer, &token(1))).1.contains("signature"));
-    // The same key with a different use, algorithm or ID.
+    // Changing a key's use, algorithm or ID also invalidates the tokens verified with it.
     for other in [json!({"use": "enc"}), json!({"key_ops": ["sign"]}), json!({"alg": "ES384"}), json!({"kid": "k9"})] {
         let (world, bearer) = (World::new([jwk(1)]), service());
         assert!(world.bearer(&bearer, &token(1)).is_ok());
@@ -146,7 +146,7 @@ fn cached_keys_last_one_hour_during_issuer_outage() {
     world.pass(9);
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.pass(1);
-    // The cache has expired, so the key may have been withdrawn.
+    // Once the cached keys expire, tokens are rejected, since their key may have been withdrawn.
     let (code, text) = rejection(world.bearer(&bearer, &token(1)));
     assert!(code == Code::KeysUnreachable && text.contains("issuer.example"), "{text}");
     world.state().down = false;
@@ -225,7 +225,7 @@ fn next_caller_takes_over_cancelled_fetch() {
     assert!(world.run(waits).is_ok());
     assert!(world.elapsed() <= Duration::from_secs(3));
 
-    // The caller that takes over is cancelled too.
+    // The fetch still completes if the caller that takes over is cancelled too.
     let (world, bearer) = slow_issuer();
     let [mut gone, mut told, mut waits] = [(); 3].map(|()| Box::pin(world.authenticate(&bearer, &one)));
     for caller in [&mut gone, &mut told, &mut waits] {
@@ -237,7 +237,7 @@ fn next_caller_takes_over_cancelled_fetch() {
     assert!(world.run(waits).is_ok());
     assert!(world.elapsed() <= Duration::from_secs(4));
 
-    // A stalled caller loses the fetch to the next one, and its late result is discarded as stale.
+    // If a caller stalls, the next caller takes over the fetch, and the first one's late result is discarded.
     let (world, bearer) = slow_issuer();
     let mut held = Box::pin(world.authenticate(&bearer, &one));
     world.poll_once(&mut held);
@@ -273,7 +273,7 @@ fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
         assert!(world.bearer(&bearer, &token(1)).is_ok());
         assert_eq!(world.elapsed(), began);
         let callers = world.run_all((0..100).map(|number| world.authenticate(&bearer, &others[number % 20])));
-        // Most of them fail fast, so that they can't occupy every request slot.
+        // Most of these callers fail fast, so that they can't occupy every request slot.
         let codes: Vec<_> = callers.into_iter().map(|caller| rejection(caller).0).collect();
         let waited = codes.iter().filter(|code| **code == Code::TokenInvalid).count();
         assert!((1..=33).contains(&waited), "{second}: {waited}");
@@ -281,7 +281,7 @@ fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
         assert!(world.fetches() <= before + 2 && world.elapsed() <= began + Duration::from_secs(2), "{second}");
     }
     assert!(world.fetches() as u64 <= world.elapsed().as_secs() + 2, "{} in {:?}", world.fetches(), world.elapsed());
-    // The same limit applies when the issuer is slow.
+    // The limit on waiting callers also applies when the issuer is slow.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().delay = Duration::from_secs(2);
@@ -294,7 +294,7 @@ fn unknown_key_ids_cause_one_fetch_per_second_without_delaying_new_keys() {
     let waited = callers.into_iter().filter(|caller| caller.as_ref().is_err_and(|it| it.code() == Code::TokenInvalid));
     assert!(waited.count() <= 33 && world.elapsed() > began);
     drop(first);
-    // If the issuer is down, the error reports that instead of an invalid token.
+    // If the issuer is down, an unknown `kid` is reported as an outage, not as an invalid token.
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());
     world.state().down = true;

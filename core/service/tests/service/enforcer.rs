@@ -37,7 +37,7 @@ fn missing_and_denied_secrets_get_identical_responses() {
         assert_eq!(denied.error(), (403, "SECRET_AUTHZ_FAILED"));
         assert_eq!((denied.error(), &denied.body, &denied.headers), (absent.error(), &absent.body, &absent.headers));
     }
-    // The metadata read for authorization is sent only to the PDP.
+    // Metadata that is read for authorization reaches the PDP, but never the caller or the audit log.
     service.bao("POST", "secret/metadata/app", &json!({"custom_metadata": {"owner": "canary-owner"}}));
     service.forbid_in_output("canary-owner");
     assert_eq!(service.alice(&TestRequest::value(APP)).status, 403);
@@ -85,7 +85,7 @@ fn non_kv2_mount_is_rejected_before_use() {
     }
     let questions = &with_pdp.state.borrow().questions;
     assert!(questions.iter().all(|asked| !asked["resource"]["id"].as_str().unwrap().contains("://old/app")));
-    // The check is skipped if the token may not inspect the mount.
+    // The mount check is skipped if the service's token isn't allowed to inspect the mount.
     let policy = r#"path "sys/internal/ui/mounts/*" { capabilities = ["deny"] }
                     path "secret/data/*" { capabilities = ["read"] }"#;
     service.bao("POST", "sys/policies/acl/blind", &json!({"policy": policy}));
@@ -262,7 +262,6 @@ fn custom_provider_failure_returns_502_and_is_counted_by_name() {
     assert_eq!(service.metric("secrets_errors_total{code=\"PROVIDER_FAILED\"}"), 1.0);
 }
 
-/// No `Debug` output of the service's state or results contains a secret.
 #[test]
 fn debug_output_contains_no_secrets() {
     let service = Service::new(&[]);

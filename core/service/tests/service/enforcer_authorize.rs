@@ -36,7 +36,7 @@ fn pdp_decides_in_one_batch_and_each_decision_is_audited() {
     let told: Vec<_> = events.iter().map(|event| (&event["event"], &event["decision_id"], &event["code"])).collect();
     let (permit, deny, none) = (json!("SECRET_PERMIT"), json!("SECRET_DENY"), json!(null));
     assert_eq!(told, [(&permit, &json!("d-1"), &none), (&deny, &json!("d-2"), &json!("SECRET_AUTHZ_FAILED"))]);
-    // Metadata belongs to the whole secret, so the whole secret must be permitted.
+    // Metadata belongs to the whole secret, so the PDP evaluates the URI without its fragment.
     assert!(!authorize(&service, Purpose::ReadMetadata, &[OTHER]).unwrap()[0].permit);
     let asked = service.state.borrow_mut().questions.pop().unwrap();
     assert_eq!(asked["resource"]["id"], "openbao+kv2://secret/other");

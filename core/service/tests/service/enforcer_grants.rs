@@ -26,7 +26,7 @@ fn grant_is_limited_by_use_count_ttl_and_request_attributes() {
     let token = service.token(json!({}));
     let req = TestRequest::value(APP).bearer(&token);
     assert_eq!(service.send(&req).status, 200);
-    // Stay below the capacity of the audit ring buffer.
+    // Send only 900 requests, so that all events fit in the audit log's ring buffer.
     let responses = service.send_all(&vec![req.clone(); 900]);
     assert_eq!(passed(&responses), 4);
     assert_eq!(service.metric("grant_hit_total"), 4.0);
@@ -40,7 +40,7 @@ fn grant_is_limited_by_use_count_ttl_and_request_attributes() {
     service.pass(60);
     assert_eq!(service.send(&req).error(), (403, "SECRET_AUTHZ_FAILED"));
 
-    // A grant is for one purpose, one secret and one token.
+    // A grant is bound to one purpose, URI, token and system ID.
     let service = permitting_once(json!({"max_uses": 100}));
     let token = service.token(json!({}));
     assert_eq!(service.send(&TestRequest::value(APP).bearer(&token)).status, 200);

@@ -12,7 +12,7 @@ use baokit_service::{Caller, Code, Operation, Result, Who};
 use serde_json::{Value, json};
 use support::{APP, ISSUER, Service, TestRequest, Upstream};
 
-/// Returns a service with scopes and the PDP disabled, so that only the check under test can reject.
+/// Returns a service with scopes and the PDP disabled, so that only the check under test can reject a request.
 fn service(more: &[(&str, &str)]) -> Service {
     let open = [("SECRETS_ENFORCE_SCOPES", "0"), ("ENABLE_AUTHORIZATION", "0")];
     let service = Service::new(&[&open, more].concat());
@@ -157,7 +157,7 @@ fn disallowed_resource_is_rejected_even_if_admitted_by_another_guard() {
     assert_eq!(service.bao("GET", "other/data/app", &json!(null)).0, 200);
 }
 
-/// Performs three reads in one request, `apart` seconds apart, and calls `between` after the first.
+/// Returns the results of three reads in one request, spaced by `apart` seconds. Calls `between` after the first read.
 fn three_reads(service: &Service, apart: u64, claims: Value, between: impl Fn()) -> [Result<(), Code>; 3] {
     let header = format!("Bearer {}", service.token(claims));
     let headers = [header.as_str()];

@@ -72,7 +72,7 @@ impl Pep {
         now_or_never(self.grants.keep(&self.store, &bound(caller), decision, now))
     }
 
-    /// Consumes the remaining uses and returns their number.
+    /// Consumes the remaining uses of `caller`'s grant, up to 100, and returns how many there were.
     fn uses(&self, caller: &Caller, now: Now) -> usize {
         (0..100).take_while(|_| matches!(self.find(caller, now), Ok(Some(Verdict::Granted(_))))).count()
     }
@@ -237,7 +237,6 @@ fn proofs_are_always_single_use_and_tokens_only_if_configured() {
     }
 }
 
-/// Returns a caller with the given subject.
 fn named(subject: &str) -> Caller {
     let mut caller = caller();
     caller.subject = Some(subject.to_owned());
@@ -248,7 +247,7 @@ fn named(subject: &str) -> Caller {
 fn one_caller_cannot_fill_replay_store() {
     let store = MemoryStore::with_capacity(100);
     let count = |who: &str| {
-        // Use a different key for each proof.
+        // Use a different key for each proof, to show that the limit is per caller rather than per key.
         let proof =
             |n: usize| now_or_never(check_proof(&store, &named(who), (&n.to_string(), who), at(60).wall, at(0)));
         (0..100).take_while(|n| proof(*n).is_ok()).count()

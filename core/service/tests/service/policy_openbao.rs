@@ -27,15 +27,15 @@ path "pep/metadata/state/*" { capabilities = ["list", "delete"] }
 const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
 
-/// The simulated fate of a request.
+/// How the simulated network handles a request.
 #[derive(Clone, Copy, PartialEq)]
 enum Outcome {
     Success,
-    /// Executed, but the response is lost.
+    /// The server executes the request, but the response is lost.
     ResponseLost,
-    /// Never executed.
+    /// The request is sent, but never reaches the server.
     RequestLost,
-    /// Executed after the next request.
+    /// The request appears to be lost, but the server executes it after the next request.
     Late,
     Refused,
 }
@@ -98,7 +98,7 @@ impl Bao {
         self.inject(move |seen| next.take_if(|_| is_write(seen)).unwrap_or(Outcome::Success));
     }
 
-    /// Simulates a separate process with a least-privilege token.
+    /// Returns a store with its own client and a least-privilege token, which simulates a separate process.
     fn process(&self) -> OpenBaoStore<World> {
         let settings = World::settings(1).credential(Credential::token(self.token.clone()));
         OpenBaoStore::new(Arc::new(self.world.client(settings)), "pep", "state").unwrap()
@@ -151,7 +151,7 @@ fn put(bao: &Bao, grant: Remembered) -> bool {
     bao.world.run(bao.process().put(&key(), grant, bao.now())).unwrap()
 }
 
-/// Runs a thousand concurrent attempts across ten processes.
+/// Runs `attempt` a thousand times concurrently across ten simulated processes, and returns the results.
 fn race<T>(bao: &Bao, attempt: impl AsyncFn(&OpenBaoStore<World>) -> T) -> Vec<T> {
     let stores = bao.processes(10);
     bao.world.run_all((0..1000).map(|i| attempt(&stores[i % 10])))
@@ -174,7 +174,7 @@ fn grant_use_limit_is_exact_across_concurrent_processes() {
     }
 }
 
-/// OpenBao on Raft storage stalls permanently if hundreds of clients read and write one key concurrently.
+/// Requests are serialized because OpenBao on Raft storage deadlocks if hundreds of them access one key concurrently.
 #[test]
 fn process_sends_one_request_per_document_at_a_time() {
     let bao = Bao::new();
@@ -326,7 +326,7 @@ fn later_writes_purge_expired_documents() {
         bao.world.pass(60);
         most = most.max(bao.documents("used").len());
     }
-    // Ten proofs per window and four live windows, plus those awaiting deletion.
+    // Expect ten proofs in each of four live windows, plus expired ones that await deletion.
     assert!((30..=60).contains(&most), "{most}");
     assert!((120..=270).contains(&bao.documents("grants").len()), "{}", bao.documents("grants").len());
     assert_eq!(prove(&bao, &store, "399").unwrap_err().code(), Code::ProofReplayed, "live entries are kept");
@@ -361,7 +361,7 @@ fn store_resolves_nested_mount() {
         let settings = World::settings(1).credential(Credential::token(bao.token.clone()));
         OpenBaoStore::new(Arc::new(bao.world.client(settings)), mount, prefix).unwrap()
     };
-    // The second pair is how `openbao+kv2://team/pep/state` is parsed.
+    // `openbao+kv2://team/pep/state` parses to the second pair, which must resolve to the same location as the first.
     for (i, (mount, prefix)) in [("team/pep", "state"), ("team", "pep/state")].into_iter().enumerate() {
         let store = process(mount, prefix);
         for (jti, is_first) in [("one", i == 0), ("another", true), ("another", false)] {

@@ -330,7 +330,8 @@ fn metadata(point: &str, one: &str, many: Option<&str>) -> Value {
     all
 }
 
-/// Runs two evaluations against a PDP at `url` that publishes `metadata`.
+/// Runs two evaluations against a PDP at `url` that publishes `metadata`. Returns the world, and the first error or
+/// the second decision.
 fn discovered(url: &str, metadata: Value) -> (World, Result<Decision>) {
     let text = metadata.to_string();
     let world = World::new(move |seen| match seen.method {
@@ -455,7 +456,7 @@ fn same_resource_with_different_attributes_is_not_batched() {
     let decisions = world.run(pdp().evaluate_all(&world, &[of("team-a"), of("team-b")])).unwrap();
     assert_eq!(decisions.iter().map(|decision| decision.permit).collect::<Vec<_>>(), [true, false]);
     assert_eq!(world.targets()[1..], ["/access/v1/evaluation", "/access/v1/evaluation"]);
-    // The same applies to two keys of one secret, which share a resource ID.
+    // Two keys of one secret aren't batched either, since they share a resource ID but differ in their properties.
     world.forget();
     let key = Question { resource: "openbao+kv2://secret/app/api#other", ..question(&caller) };
     let decisions = world.run(pdp().evaluate_all(&world, &[question(&caller), key])).unwrap();

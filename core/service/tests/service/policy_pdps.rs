@@ -14,7 +14,7 @@ use serde_json::{Value, json as value};
 const URI: &str = "openbao+kv2://secret/app/api#token";
 const SECRET: &str = "openbao+kv2://secret/app/api";
 
-/// Returns whether the PDP permits alice to read the secret and to rotate it.
+/// Returns the PDP's decisions on whether alice may read the secret and whether she may rotate it, in that order.
 fn decisions(world: &World, settings: &[(&str, &str)]) -> [Result<bool, Code>; 2] {
     let settings = Settings::from_lookup(lookup(&[settings, &[("ENABLE_AUTHORIZATION", "true")]].concat())).unwrap();
     let (pdp, caller) = (Pdp::new(&settings.pdp.unwrap()), caller());
@@ -39,7 +39,7 @@ fn body(seen: &Seen) -> Value {
     serde_json::from_str(&seen.body).unwrap()
 }
 
-/// Formats the question's subject or resource, as selected by `of`, as `type:id`.
+/// Formats `question[of]`, the subject or the resource, as `type:id`.
 fn name(question: &Value, of: &str) -> String {
     format!("{}:{}", question[of]["type"].as_str().unwrap(), question[of]["id"].as_str().unwrap())
 }

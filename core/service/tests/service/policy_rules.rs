@@ -1,4 +1,4 @@
-//! `SECRETS_POLICY` rules: what they permit, and which are rejected at startup.
+//! `SECRETS_POLICY` rules: which requests they permit, and which rules are rejected at startup.
 
 use crate::support;
 

@@ -7,7 +7,8 @@ use crate::support::{self, APP, Service, TestRequest};
 
 use serde_json::{Value, json};
 
-/// Returns the purposes that the PDP evaluates for an endpoint, according to the OpenAPI description.
+/// Returns the purposes that the PDP evaluates for an endpoint, according to the OpenAPI description. Defaults to
+/// `write`, the purpose of the sample bulk operation.
 fn purposes(endpoint: &Endpoint) -> Vec<String> {
     let service = Service::open();
     let told = service.document()["paths"][&endpoint.path][endpoint.method.to_lowercase()]["x-purposes"][0].clone();
@@ -78,7 +79,7 @@ fn moved_secret_keeps_its_owner() {
 fn denial_of_secret_covers_its_keys_and_versions() {
     for endpoint in endpoints().iter().filter(|endpoint| endpoint.has_secret()) {
         for part in ["secret/app#token", "secret/app?version=1", "secret/app#token?version=1"] {
-            // The destination URI is the source plus a suffix, which would be invalid after a version.
+            // Copy and move derive the destination by appending to the source URI, so it can't end in a version.
             let part = if endpoint.is_transfer() { "secret/app#token" } else { part };
             let fixture = Fixture::new(&[]);
             fixture.service.decide(|question| {

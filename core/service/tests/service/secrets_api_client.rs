@@ -34,7 +34,7 @@ enum Fault {
 struct ApiHost {
     service: Rc<Service>,
     key: Option<Key>,
-    /// How long a signature takes.
+    /// How long the host takes to sign a DPoP proof.
     signing: Duration,
     faults: Rc<RefCell<VecDeque<Fault>>>,
     /// Method, path and query of each request.
@@ -295,7 +295,7 @@ fn reads_are_monotonic_unless_secret_is_recreated() {
     assert!(web.sent()[0].ends_with("&minVersion=3"));
     web.service.bao("DELETE", "secret/metadata/app", &Value::Null);
     web.service.put("app", json!({"token": "canary-value"}));
-    // A stale read may only mean that there is no leader, so it doesn't prove that the secret was recreated.
+    // `STALE_READ` can also mean that there is no leader, so the client must not assume that the secret was recreated.
     web.faults.borrow_mut().extend([Fault::Refused(503, "STALE_READ"), Fault::Refused(503, "STALE_READ")]);
     assert_eq!(web.run(client.read(TOKEN)).unwrap_err().code(), Code::StaleRead);
     assert_eq!(web.run(client.read(TOKEN)).unwrap().version(), 1);

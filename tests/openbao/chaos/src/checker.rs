@@ -12,7 +12,7 @@ use baokit::Code;
 
 use crate::history::{Kind, Operation, Outcome, Stored};
 
-/// How far an operation may overrun its deadline, on a machine that also runs three nodes.
+/// How far an operation may overrun its deadline. Generous, because the machine also runs three nodes.
 const SLACK: Duration = Duration::from_secs(3);
 
 /// The rules that every history must satisfy.
@@ -30,18 +30,18 @@ pub enum Rule {
     FalseConflict,
     /// A write that failed with an error other than `Indeterminate` was not applied.
     FailedButExecuted,
-    /// Permissions and mounts never change, so errors about them must not occur, nor may internal errors.
+    /// Permission, mount and internal errors never occur, since no injected fault can cause them.
     FalseRefusal,
     /// Every operation finishes by its deadline.
     Late,
 }
 
-/// A rule violation.
+/// A breach of one [`Rule`] by one operation.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Violation {
     /// The violated rule.
     pub rule: Rule,
-    /// A description of the violation.
+    /// The offending operation and what is wrong with it.
     pub text: String,
 }
 
@@ -54,7 +54,7 @@ impl fmt::Display for Violation {
 /// The violations and statistics of a history.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Verdict {
-    /// The violations found.
+    /// Every violation in the history. Empty if the history is valid.
     pub violations: Vec<Violation>,
     /// The number of acknowledged writes.
     pub acknowledged: usize,
@@ -64,7 +64,7 @@ pub struct Verdict {
     pub indeterminate: (usize, usize),
     /// The number of conflicts with the writer's own earlier `Indeterminate` write.
     pub own_conflicts: usize,
-    /// The other errors, by code.
+    /// The number of failed operations by error code, excluding `Indeterminate`.
     pub errors: BTreeMap<&'static str, usize>,
 }
 
@@ -89,7 +89,7 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// Checks a completed history. `deadline` applies to every operation.
+/// Checks a completed history against `truth`, the cluster's final state. `deadline` applies to every operation.
 #[must_use]
 pub fn check(history: &[Operation], truth: &Stored, deadline: Duration) -> Verdict {
     let mut verdict = Verdict::default();
@@ -198,7 +198,7 @@ fn conflicts(verdict: &mut Verdict, history: &[Operation], index: &ValueIndex<'_
     }
 }
 
-/// When a client first saw a version, the version, and the index of the operation.
+/// A client's first observation of a version: the time, the version, and the operation's index in the history.
 type Step = (Duration, u64, usize);
 
 fn reads(verdict: &mut Verdict, history: &[Operation], index: &ValueIndex<'_>) {
@@ -275,13 +275,13 @@ mod tests {
         let history = [
             cas((0, 10), 0, "a", Outcome::Wrote(1)),
             read(1, (11, 12), found(1, "a")),
-            // Another client has seen nothing yet.
+            // A stale read is allowed here, because client 2 hasn't seen any version yet.
             read(2, (11, 13), Outcome::Absent),
-            // Started before the write was acknowledged.
+            // Version 1 is allowed here, because the read started before version 2 was acknowledged.
             read(1, (15, 30), found(1, "a")),
             cas((14, 20), 1, "b", Outcome::Wrote(2)),
             cas((31, 40), 2, "c", failed(Code::Indeterminate)),
-            // The earlier write was applied late.
+            // This conflict is legitimate, because the `Indeterminate` write of "c" was applied.
             cas((41, 50), 2, "d", failed(Code::CasConflict)),
             cas((51, 60), 3, "e", failed(Code::NoLeader)),
             operation(1, (61, 70), Kind::Rotate("f".to_owned()), Outcome::Wrote(4)),

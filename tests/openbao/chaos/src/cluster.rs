@@ -82,7 +82,7 @@ impl Drop for Guard {
 fn folder() -> PathBuf {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     let name = format!("baokit-chaos-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
-    // The cluster identifies itself by its canonical path.
+    // Canonicalize the path, because the cluster identifies itself by its canonical path.
     let parent = env::temp_dir();
     parent.canonicalize().unwrap_or(parent).join(name)
 }
@@ -105,7 +105,7 @@ async fn interrupted() -> Error {
 async fn keep_versions(cluster: &Cluster) -> Result<()> {
     let body = SecretValue::from(json!({ "max_versions": VERSIONS }));
     let operator = cluster.operator()?;
-    // For its first second, a new mount responds that it is being upgraded.
+    // Retry, because a new mount rejects requests for about a second while OpenBao upgrades it.
     let set = async || operator.request("POST", &format!("{MOUNT}/config"), Some(body.clone())).await;
     until(HEALTH_TIMEOUT, "the mount accepts its configuration", async || Ok(set().await.is_ok())).await
 }
@@ -126,8 +126,8 @@ pub async fn until(limit: Duration, what: &str, mut is_true: impl AsyncFnMut() -
     Ok(())
 }
 
-/// Waits until every node is an unsealed voter and exactly one leads, then returns the leader. Until then, losing
-/// another node would lose quorum.
+/// Waits until every node is an unsealed voter and there is exactly one leader, then returns the leader. Failing
+/// another node any earlier could cost the cluster its quorum.
 ///
 /// # Errors
 /// Times out after two minutes.
@@ -135,7 +135,7 @@ pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
     let mut leader = None;
     until(HEALTH_TIMEOUT, "every node is a healthy voter and one leads", async || {
         let status = cluster.status().await?;
-        // A leader that was deposed while paused still claims leadership.
+        // Require exactly one leader, because a leader that was deposed while paused still claims leadership.
         let leaders: Vec<_> = status.nodes.iter().filter(|node| node.leader == Some(true)).collect();
         leader = match leaders.as_slice() {
             [only] if status.is_healthy() => Some(only.id),
@@ -149,8 +149,8 @@ pub async fn until_healthy(cluster: &Cluster) -> Result<NodeId> {
 
 /// Restores every node that is down, paused or sealed, waits until the cluster is healthy, and returns the leader.
 ///
-/// A leader that was paused during an election can claim leadership for minutes. It is restarted, as an operator would
-/// do.
+/// A leader that was paused during an election can keep claiming leadership for minutes, so this restarts such a node,
+/// as an operator would.
 ///
 /// # Errors
 /// Fails if a node doesn't recover.

@@ -63,8 +63,8 @@ impl Forwarder {
         format!("https://{}", self.address)
     }
 
-    /// Returns the number of connections, plus the chunks received on connections that have had a response. A request
-    /// counts as one or two, so this is an upper bound on the number of requests.
+    /// Returns an upper bound on the number of requests so far: the connections accepted, plus the chunks that clients
+    /// sent after a connection's first response. Each request counts as one or two.
     pub(crate) fn arrived(&self) -> u64 {
         self.arrived.load(Ordering::Relaxed)
     }

@@ -9,15 +9,15 @@ use baokit::Code;
 /// One completed operation of one client.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Operation {
-    /// The client's number. Clones of a client share their state, and so their number.
+    /// The number that identifies the client. Clones of a client share their state, so they have the same number.
     pub client: usize,
     /// The secret's path.
     pub path: String,
-    /// The request.
+    /// The type of operation and its arguments.
     pub kind: Kind,
-    /// The start time.
+    /// When the operation started, relative to the start of recording.
     pub start: Duration,
-    /// The completion time.
+    /// When the operation completed, relative to the start of recording.
     pub end: Duration,
     /// The result that the client returned.
     pub outcome: Outcome,
@@ -58,12 +58,12 @@ pub enum Outcome {
     Read(u64, String),
     /// The secret doesn't exist.
     Absent,
-    /// An error code and message.
+    /// The operation failed with this error code and message.
     Failed(Code, String),
 }
 
 impl Outcome {
-    /// Returns the version that the client observed.
+    /// Returns the version that was written or read, or `None` if the secret was absent or the operation failed.
     #[must_use]
     pub fn version(&self) -> Option<u64> {
         match self {
@@ -73,7 +73,7 @@ impl Outcome {
     }
 }
 
-/// The final versions of every secret.
+/// The cluster's final state: each secret's values, by path and version.
 pub type Stored = BTreeMap<String, BTreeMap<u64, String>>;
 
 /// Records operations as they complete.
@@ -104,7 +104,8 @@ impl Recorder {
         operations.push(Operation { client, path: path.to_owned(), kind, start, end, outcome });
     }
 
-    /// Returns the time of the first write acknowledged after `moment`, optionally restricted to `client`.
+    /// Returns when the first write after `moment` was acknowledged, or `None` if there hasn't been one. If `client` is
+    /// set, only that client's writes count.
     #[must_use]
     pub fn first_write_after(&self, moment: Duration, client: Option<usize>) -> Option<Duration> {
         let operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);

@@ -18,13 +18,13 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// A write acknowledged this soon after the kill is ignored: its response was already buffered.
 const BUFFERED: Duration = Duration::from_millis(200);
 
-/// The maximum write downtime that baokit may add to the cluster's own, whether the leader is killed or hangs.
+/// The maximum that baokit may add to the cluster's own median write downtime, whether the leader is killed or hangs.
 const MAX_EXTRA_DOWNTIME: Duration = Duration::from_secs(1);
 
 /// With fewer samples the median is unreliable, so it is printed but not checked.
 const MIN_SAMPLES: usize = 10;
 
-/// The write downtime after each fault.
+/// The write downtime after each fault, as seen through the node list, through HAProxy and by the plain client.
 #[derive(Debug, Default)]
 pub(crate) struct Gaps {
     nodes: Vec<Duration>,

@@ -1,8 +1,8 @@
 //! Background load: clients that write, rotate and read until stopped, recording every operation.
 //!
-//! There are three clients: one uses the node list, one only the load balancer, and one uses the node list and passes
-//! the others' versions as `min_version`. Each secret has one writer. Writers regularly switch to a new secret, which
-//! is a special case: a lagging standby reports it as missing.
+//! There are three clients: one uses the node list, one uses only the load balancer, and one uses the node list and
+//! sets `min_version` to the latest acknowledged write. Each secret has one writer. Writers regularly switch to a new
+//! secret, to cover the case where a lagging standby reports a secret as missing.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,7 +25,7 @@ const VERSIONS_PER_SECRET: u64 = 150;
 /// The upper bound on the delay before a recorded rotation is cancelled, in milliseconds. Most finish before then.
 const CANCEL_WITHIN_MS: u64 = 600;
 
-/// The pause between a writer's or reader's operations, since two cores must also run three nodes.
+/// The pauses between a writer's and a reader's operations, which leave CPU time for three nodes on two cores.
 const WRITER_PAUSE: Duration = Duration::from_millis(60);
 const READER_PAUSE: Duration = Duration::from_millis(25);
 
@@ -33,7 +33,7 @@ const READER_PAUSE: Duration = Duration::from_millis(25);
 pub(crate) const NODES: usize = 0;
 pub(crate) const BALANCER: usize = 1;
 const INFORMED: usize = 2;
-/// The first client number available to scenarios.
+/// The first client number that scenarios may use for their own clients.
 pub(crate) const OTHERS: usize = 10;
 
 /// A client that records its operations in the history.
@@ -137,8 +137,8 @@ impl LatestWrites {
     }
 }
 
-/// The number of loads started by this process. Each uses its own paths, because several can run in sequence on one
-/// cluster and values must be unique per secret.
+/// The number of loads started by this process, used to give each load its own paths. Several loads can run in sequence
+/// on one cluster, and values must be unique per secret.
 static LOADS: AtomicU64 = AtomicU64::new(0);
 
 /// A running load.
@@ -149,7 +149,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Starts the load. `nodes` is the node list for the first and third clients.
+    /// Starts the load. `nodes` holds the URLs for the two clients that bypass the load balancer.
     pub(crate) fn start(cluster: &Cluster, nodes: &[String]) -> Result<Self> {
         let recorder = Arc::new(Recorder::default());
         let actor = |number: usize, urls: Vec<String>| {
@@ -184,7 +184,7 @@ impl Load {
         Ok(Self { recorder, stop, tasks })
     }
 
-    /// Stops the load and waits for in-flight operations.
+    /// Stops the load, waits for in-flight operations, and returns the recorder.
     pub(crate) async fn stop(mut self) -> Result<Arc<Recorder>> {
         self.stop.store(true, Ordering::Relaxed);
         let all = async {
@@ -218,7 +218,7 @@ async fn write(
                 version = written;
                 latest.post(slot, &path, written);
             }
-            // Check-and-set needs the current version.
+            // After a failure, read the current version for the next check-and-set.
             _ => match actor.read(&path, 0, true).await {
                 Outcome::Read(found, _) => version = found,
                 Outcome::Absent => version = 0,

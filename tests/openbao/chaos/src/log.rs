@@ -17,7 +17,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// The number of requests that baokit has sent in this process.
 pub(crate) static REQUESTS: AtomicU64 = AtomicU64::new(0);
 
-/// The number of unwrap requests, one per leader read.
+/// The number of leader reads in this process, measured by counting their unwrap requests.
 pub(crate) static LEADER_READS: AtomicU64 = AtomicU64::new(0);
 
 static FILE: Mutex<Option<File>> = Mutex::new(None);
@@ -41,7 +41,7 @@ pub(crate) fn start(file: Option<File>) {
     }
 }
 
-/// A writer that receives one complete log line per call.
+/// A log writer that counts requests and copies each line to `FILE`. Expects one complete line per call.
 struct Lines;
 
 impl Write for Lines {

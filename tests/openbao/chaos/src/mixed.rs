@@ -71,7 +71,7 @@ async fn inject(cluster: &Cluster, forwarders: &[Forwarder], plain: &PlainClient
     let nodes: Vec<NodeId> = cluster.nodes().map(|(id, _)| id).collect();
     let leader = until_healthy(cluster).await?;
     let any = nodes.get(random(nodes.len() as u64) as usize).copied().unwrap_or(leader);
-    // A standby can't be sealed.
+    // Always seal the leader, because a standby can't be sealed.
     let node = if fault == Seal || random(2) == 0 { leader } else { any };
     let time = Duration::from_millis(2000 + random(8000));
     let role = if node == leader { ", the leader," } else { "" };

@@ -22,7 +22,7 @@ use crate::{Report, say};
 /// The deadlines of the two clients.
 const DEADLINES: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(90)];
 
-/// The time until clients have detected the outage: the request timeout plus one second.
+/// How long clients may take to detect the outage: the request timeout plus one second.
 const DETECTION_TIME: Duration = Duration::from_secs(6);
 
 /// The maximum requests per second that a client may send during the outage.
@@ -37,7 +37,7 @@ const LOAD_AFTER_RECOVERY: Duration = Duration::from_secs(3);
 /// One in this many operations is a write. The others are reads.
 const OPERATIONS_PER_WRITE: u64 = 10;
 
-/// The number of secrets that are read.
+/// The number of secrets that the reads cycle through.
 const SECRETS: u64 = 10;
 
 /// How long to wait for the cluster to recover.
@@ -174,7 +174,7 @@ async fn restore(cluster: &Cluster, way: OutageWay, clients: &[ProxiedClient]) -
     Ok(())
 }
 
-/// Starts operations until `end` is set, then waits for all of them.
+/// Starts `rate` operations per second until `end` is set, then waits for all of them.
 async fn run_operations(actor: Actor, way: OutageWay, rate: u64, end: tokio::sync::watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / u32::try_from(rate.max(1)).unwrap_or(u32::MAX));
     let (mut number, mut work) = (0u64, JoinSet::new());
@@ -196,7 +196,8 @@ async fn run_operations(actor: Actor, way: OutageWay, rate: u64, end: tokio::syn
     while work.join_next().await.is_some() {}
 }
 
-/// Summarises each client's failures. A failure is a violation if the operation still had time left after recovery.
+/// Returns a summary of each client's failures. Reports a violation for each operation that overran its deadline, or
+/// that failed despite having more than `GRACE` left when the cluster recovered.
 fn check_failures(
     history: &[Operation],
     clients: &[ProxiedClient],
@@ -245,7 +246,8 @@ impl ProxiedClient {
         Ok(Self { actor: Actor { number, client, recorder: recorder.clone() }, deadline, forwarders })
     }
 
-    /// Returns the number of requests received so far. A connection that never gets a response counts as one.
+    /// Returns an upper bound on the number of requests that this client has sent so far. A connection that never gets
+    /// a response counts as one.
     fn arrived(&self) -> u64 {
         self.forwarders.iter().map(Forwarder::arrived).sum()
     }

@@ -52,7 +52,7 @@ pub async fn pauses(cluster: &Cluster, pauses: usize) -> Result<Report> {
     finish(cluster, &plain, load, &gaps, title).await
 }
 
-/// Waits until the other nodes have elected a leader.
+/// Waits until a node other than `old` is the leader, and returns that node.
 async fn elected(cluster: &Cluster, old: NodeId) -> Result<NodeId> {
     let mut new = old;
     until(ELECTION_TIMEOUT, "another leader is elected", async || {
@@ -67,9 +67,9 @@ async fn elected(cluster: &Cluster, old: NodeId) -> Result<NodeId> {
 struct Probes {
     number: usize,
     author: Actor,
-    /// Knows all nodes, and tries the old leader first.
+    /// A client that knows all nodes and tries the old leader first.
     first: Actor,
-    /// Knows only the old leader.
+    /// A client that knows only the old leader.
     only: Actor,
 }
 
@@ -108,8 +108,8 @@ impl Probes {
         }
     }
 
-    /// Reads and updates each secret, half through each client. The reads set `min_version` to 1, since the clients
-    /// haven't seen that version themselves.
+    /// Reads and updates the secrets, half through `first` and half through `only`. Neither client has seen version 1,
+    /// so the initial reads request it with `min_version`.
     async fn run(&self) {
         let (even, odd) = ((0..SECRETS).step_by(2), (1..SECRETS).step_by(2));
         let end = Instant::now() + PROBE_TIME;

@@ -14,7 +14,7 @@ use crate::history::Stored;
 /// How often each node is polled.
 const POLL: Duration = Duration::from_millis(50);
 
-/// The timeout of a poll, which keeps requests from piling up. Later polls are in flight by then, so nothing is missed.
+/// The timeout of a poll. It is short so that requests don't pile up; polls overlap, so a timeout leaves no gap.
 const POLL_LIMIT: Duration = Duration::from_secs(1);
 
 /// The timeout of all other requests.

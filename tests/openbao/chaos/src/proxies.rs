@@ -25,7 +25,7 @@ const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/depl
 /// How long a load balancer may take to detect which nodes are healthy.
 const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How many consecutive connections must reach a healthy node. They are distributed round-robin.
+/// How many consecutive connections must reach a healthy node. Round-robin balancing spreads them over all backends.
 const CONNECTIONS: usize = 20;
 
 /// A name with the characters that load balancers tend to reject or rewrite.
@@ -59,7 +59,7 @@ pub async fn proxies(cluster: &Cluster, writes: u64) -> Result<Report> {
             say(format_args!("{name}: {tally}"));
             parts.push(format!("{name}: {tally}"));
         }
-        // The client's retries would mask a load balancer that still routes to a failed node.
+        // Check the routing directly, because the client's retries would hide a route to a failed node.
         wait_for_healthy_routing(&plain, &proxies).await
     };
     if !plain.seal(first).await {
@@ -118,7 +118,7 @@ async fn check_special_name(proxy: &Proxy) -> Result<()> {
     let (folder, secrets) = (format!("odd/{}", proxy.name), proxy.client.kv2(MOUNT));
     let path = format!("{folder}/{SPECIAL_NAME}");
     secrets.write(&path, json!({ "v": 1 })).await?;
-    // A standby's listing may lag.
+    // Poll, because a lagging standby may not list the secret yet.
     until(DETECTION_TIMEOUT, "a new secret is listed", async || {
         Ok(secrets.list(&folder)?.next().await?.is_some_and(|names| names == [SPECIAL_NAME]))
     })
@@ -131,7 +131,7 @@ fn start(cluster: &Cluster) -> Result<Vec<Proxy>> {
     let folder = cluster.path().join("proxies");
     let dynamic = folder.join("dynamic");
     fs::create_dir_all(&dynamic).map_err(|error| unwritable(&dynamic, &error))?;
-    // These ports are in the cluster's reserved block, but unused.
+    // The three ports after the cluster's load balancer are reserved for the cluster, but unused.
     let url = cluster.balancer_url();
     let base: u16 = url.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or_default();
     let (haproxy, traefik, envoy) = (base + 1, base + 2, base + 3);
@@ -198,14 +198,14 @@ fn render_config(name: &str, cluster: &Cluster, own: &[(&str, &str)]) -> Result<
     Ok(lines.join("\n") + "\n")
 }
 
-/// Starts a load balancer, using the binary named by `variable` or else the one on the PATH.
+/// Starts a load balancer, using the binary in the environment variable `variable`, or else the one on the PATH.
 fn proxy(cluster: &Cluster, name: &'static str, variable: &str, port: u16, arguments: &[OsString]) -> Result<Proxy> {
     let url = format!("https://localhost:{port}");
     let client = cluster.client_builder()?.urls([url.clone()]).build()?;
     let program = env::var_os(variable).unwrap_or_else(|| name.to_lowercase().into());
     let log = cluster.path().join("proxies").join(format!("{name}.log"));
     let output = fs::File::create(&log).map_err(|error| unwritable(&log, &error))?;
-    // Debian installs HAProxy in a directory that isn't on every user's PATH.
+    // Add the `sbin` directories, where Debian installs HAProxy: they aren't on every user's PATH.
     let path = format!("{}:/usr/local/sbin:/usr/sbin", env::var("PATH").unwrap_or_default());
     let mut command = Command::new(&program);
     command.args(arguments).env("PATH", path).stdin(Stdio::null()).stdout(Stdio::null()).stderr(output);

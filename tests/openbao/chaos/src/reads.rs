@@ -19,11 +19,11 @@ use crate::cluster::{MOUNT, until_healthy};
 use crate::log::{LEADER_READS, REQUESTS};
 use crate::{Report, quantile, say};
 
-/// The number of concurrent writers. They share a connection pool whose connections reach different nodes behind
-/// HAProxy. A single writer would always reach the same node.
+/// The number of concurrent writers. Several are needed so that the shared connection pool reaches different nodes
+/// behind HAProxy: a single writer would always reach the same node.
 pub(crate) const WRITERS: usize = 3;
 
-/// Writes per secret before switching to the next. New secrets matter: a lagging standby reports them as missing.
+/// The number of writes per secret. Switching often covers the case where a standby reports a new secret as missing.
 const VERSIONS_PER_SECRET: u64 = 10;
 
 /// How reads reach the cluster.

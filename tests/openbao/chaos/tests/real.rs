@@ -11,10 +11,10 @@ use baokit_openbao::Version;
 use chaos::{OutageWay, Report};
 use tokio::sync::Mutex;
 
-/// Writes per route. With an ordinary client, most of the reads that follow them are stale.
+/// The number of writes per route. A client without consistency checks gets stale reads after most of them.
 const WRITES: u64 = 300;
 
-/// Run one cluster at a time, since nodes starved of CPU trigger elections.
+/// Ensures that only one cluster runs at a time, since nodes starved of CPU trigger elections.
 static CLUSTER_LOCK: Mutex<()> = Mutex::const_new(());
 
 fn collect(start: Instant, report: &Report, found: &mut Vec<String>) {

@@ -95,7 +95,7 @@ async fn app_role_plain_and_wrapped(server: AnyServer) {
     revoke_token(&admin, &client).await;
     assert_can_read(&client).await;
 
-    // A second client finds the token spent, whether or not it looks the token up first.
+    // A second client gets `WrappingTokenSpent`, whether or not it looks up the wrapping token before unwrapping it.
     let late = with(url, Credential::wrapped_app_role(role_id.as_str(), token, Some("app")));
     assert_eq!(code(late.read(URI).await), Code::WrappingTokenSpent);
     let error = builder(url).wrapped_secret_id(&role_id, token).build().unwrap().read(URI).await.unwrap_err();
@@ -189,7 +189,7 @@ async fn set_up_kubernetes(admin: &Client, signer: &Signer) {
     let config = json!({
         "kubernetes_host": reviewer(),
         "disable_local_ca_jwt": true,
-        // Required, but unused over plain HTTP.
+        // OpenBao requires a CA certificate, although the mock API uses plain HTTP.
         "kubernetes_ca_cert": Certificates::new().ca,
         "pem_keys": [signer.public_pem()],
     });
@@ -305,7 +305,7 @@ async fn inline(server: AnyServer) {
     }
 }
 
-/// Returns a client for a new AppRole with the `app` policy and the settings in `role`.
+/// Enables AppRole, creates a role with the `app` policy and the settings in `role`, and returns a client for it.
 async fn client_of_role(admin: &Client, url: &str, mut role: Value) -> Client {
     role["token_policies"] = json!(["app"]);
     admin.sys().enable_auth("approle", &MountConfig::new("approle")).await.unwrap();

@@ -90,7 +90,7 @@ async fn kv1(server: AnyServer) {
     assert_error(client.read(whole).await, Code::SecretNotFound, &[whole, "the mount is KVv2"]);
     assert_error(client.versions(whole).await, Code::SecretNotFound, &["kv1/metadata/app", "the mount is KVv2"]);
 
-    // All changes are rejected. Any capability under a mount allows looking up its type.
+    // Writes are rejected for the limited token too, since any capability under a mount allows looking up its type.
     let limited = server.limited(r#"path "kv1/*" { capabilities = ["create", "update", "delete"] }"#).await;
     for client in [&client, &limited] {
         let (kv2, names) = (client.kv2("kv1"), ["kv1/data/app", "KVv1", "nothing was changed"]);
@@ -115,7 +115,7 @@ async fn kv1(server: AnyServer) {
     assert_eq!(absent, raw(server.address(), "GET", "/v1/kv1/data/app", &Value::Null));
     assert_error(client.request("LIST", "kv1", None).await, Code::NotFound, &["kv1"]);
 
-    // Once another client has written there, reads detect the engine too.
+    // Once the path holds data, reads detect that the mount is KVv1 too.
     raw(server.address(), "POST", "/v1/kv1/data/app", &json!({"data": {"token": CANARY}, "options": {"cas": 0}}));
     assert_error(client.read(whole).await, Code::UnsupportedEngine, &names);
     assert_error(client.read(key).await, Code::UnsupportedEngine, &names);
@@ -147,7 +147,7 @@ async fn no_metadata_capability(server: AnyServer) {
     assert_eq!(client.versions(URI).await.unwrap().current_version(), 2);
 }
 
-/// A host that drops the response to the first data write, and lets another writer write before the client notices.
+/// A host that drops the response to the first data write, and writes another version before the client can react.
 struct LossyHost {
     server: SocketAddr,
     start: Instant,
@@ -204,7 +204,7 @@ async fn max_versions_1(server: AnyServer) {
     let lossy = baokit_core::Client::new(lossy, settings);
     let written = lossy.kv2_write("secret", "app", &SecretValue::from(data(CANARY)), Some(1)).await;
     assert_error(written, Code::Indeterminate, &["secret/data/app", "pruned"]);
-    // There were exactly two more writes, and ours was pruned.
+    // The client didn't retry: only its write and the competing one were applied, and the former was pruned.
     let versions = client.versions(URI).await.unwrap();
     let left: Vec<_> = versions.versions().iter().map(baokit::Version::version).collect();
     assert_eq!((versions.current_version(), left), (3, vec![3]));
@@ -242,7 +242,7 @@ async fn numbers(server: AnyServer) {
     }
     assert_eq!(client.versions(URI).await.unwrap().current_version(), 1, "rejected values must not be written");
 
-    // A value that was read back round-trips unchanged.
+    // A number that OpenBao has already rounded can be written back unchanged.
     let read = client.read("openbao+kv2://secret/raw").await.unwrap();
     client.write("openbao+kv2://secret/copy", read.expose().clone()).await.unwrap();
     assert_eq!(client.read("openbao+kv2://secret/copy").await.unwrap().expose(), &kept);
@@ -306,7 +306,7 @@ async fn advice(server: AnyServer) {
 }
 
 async fn invalid_custom_metadata(server: AnyServer) {
-    // Without the capability `patch`, the client merges the keys and OpenBao counts all of them.
+    // Without the `patch` capability, the client merges the keys itself, so OpenBao's limit applies to the merged set.
     let client = server.limited(r#"path "secret/*" { capabilities = ["create", "update", "read"] }"#).await;
     client.write(URI, data("x")).await.unwrap();
     assert_error(client.set_owner(URI, "canary\n").await, Code::RequestRejected, &["custom_metadata", "newline"]);
@@ -328,7 +328,7 @@ on_each! { AnyServer::real() =>
     numbers: lossy_integer_is_rejected_before_sending
     another_mount: path_inside_another_mount_is_rejected
     two_dots: secret_names_containing_two_dots_are_accepted
-    many_keys: keys_of_oversized_secret_can_be_updated
+    many_keys: key_can_be_updated_in_secret_too_large_to_rewrite
     advice: errors_name_missing_option_or_capability
 }
 

@@ -27,8 +27,8 @@ const SINCE_2_3: &[&str] = &["x-vault-namespace"];
 const SINCE_2_2: &[&str] = &["detailed-metadata", "scan="];
 const SINCE_2_0: &[&str] = &["limit=", "after="];
 
-/// Emulates a server that doesn't know `words`: such parameters and headers are ignored, and such endpoints are
-/// missing.
+/// Returns a proxy handler that emulates a server without the features in `words`: their parameters and headers are
+/// ignored, and their endpoints don't exist.
 fn without(words: &[&[&'static str]], server: &Server) -> impl Fn(Request) -> Reply + Send + Sync + use<> {
     let (words, address) = (words.concat(), server.address());
     let hide = move |text: &str| words.iter().fold(text.to_owned(), |text, word| text.replace(word, "unknown"));
@@ -88,8 +88,8 @@ async fn lists(client: &Client) {
     assert_eq!((all.keys, all.is_complete), (["a", "b", "below/d", "c"].map(str::to_owned).to_vec(), true));
 }
 
-/// Without metadata versions, metadata changes can't use check-and-set and rotations can't be recorded. Without inline
-/// auth, a client needs a token.
+/// Checks the behaviour of servers before 2.4. They lack metadata versions, so metadata changes can't use check-and-set
+/// and rotations can't be recorded. They also lack inline auth.
 async fn before_2_4(url: &str) {
     let root = client(&[url], "root");
     basic_operations(&root).await;
@@ -107,7 +107,7 @@ async fn before_2_4(url: &str) {
     assert_error(inline.read(URI).await, Code::AuthenticationFailed, &[]);
 }
 
-/// A server without namespaces silently ignores the configured namespace.
+/// Checks that a server without namespaces silently ignores the configured namespace.
 async fn without_namespaces(url: &str) {
     let team = Client::builder().url(url).token("root").namespace("team").allowed_mounts(["secret"]).build().unwrap();
     let written = team.write("openbao+kv2://secret/of-team", json!({"token": "one"})).await.unwrap();
@@ -132,7 +132,7 @@ async fn openbao_2_1_lacks_scans_and_namespaces() {
     without_namespaces(&url).await;
     let detailed = client(&[&url], "root").kv2("secret").list_detailed("many").unwrap().next().await;
     assert_error(detailed, Code::NotSupported, &["the engine has no such path"]);
-    // The backing server has no Raft storage, so it lacks this endpoint too.
+    // The proxy needn't hide this endpoint: the backing server has no Raft storage, so it lacks it too.
     assert_error(client(&[&url], "root").sys().raft().promote("n2").await, Code::NotSupported, &["raft/promote"]);
 }
 
@@ -144,8 +144,8 @@ async fn vault_lacks_list_pagination() {
     without_namespaces(&url).await;
 }
 
-/// Follows Vault's documentation on eventual consistency: a write returns an index, and a standby that is behind the
-/// request's index responds with 412. Requests to forward to the leader are rejected unless forwarding is enabled.
+/// Emulates Vault's documented eventual consistency: a write returns an index, and a standby that is behind the
+/// request's index responds with 412. Forwarding to the leader is disabled, so requests that ask for it are rejected.
 #[tokio::test]
 async fn vault_enterprise_standby_412_is_retried() {
     const INDEX: &str = "djE6MmMzZTFiNWEtMDAwMC0wMDAwLTAwMDAtMDAwMDAwMDAwMDAxOjQyOjA6MDBmZg==";
@@ -186,7 +186,8 @@ async fn cluster(version: Version, settings: &Settings) -> (Server, Server, Stri
     (leader, standby, unsealing.root_token)
 }
 
-/// Tests a client that knows both nodes, and one behind a load balancer that picks the standby first.
+/// Tests a client that knows both nodes, and one behind a load balancer that picks the standby first. `has_index` says
+/// whether responses must have an `X-Vault-Index` header.
 async fn with_a_standby(version: Version, settings: &Settings, has_index: bool) {
     let (leader, standby, token) = cluster(version, settings).await;
     let balancer = proxy::balance([standby.address(), leader.address()]).await;
@@ -206,7 +207,7 @@ async fn openbao_2_7_standbys_report_index() {
     with_a_standby(Version::V2_7_2, &Settings::new(), true).await;
 }
 
-/// Standbys of 2.5.0 to 2.6.1 also fail to forward a response-wrapped read, and return 500.
+/// Also covers a bug in 2.5.0 to 2.6.1, whose standbys return 500 instead of forwarding a response-wrapped read.
 #[tokio::test]
 async fn openbao_2_6_standbys_report_no_index() {
     with_a_standby(Version::V2_6_1, &Settings::new(), false).await;

@@ -81,7 +81,7 @@ async fn patches(server: AnyServer) {
         kv2.delete_key("null").await.unwrap();
     }
 
-    // A token that can patch but not read.
+    // Patching also works with a token that can't read the secret.
     let root = server.root().kv2("secret");
     write(&root, "app", held, 0).await;
     let blind = server.limited(r#"path "secret/data/*" { capabilities = ["patch"] }"#).await.kv2("secret");
@@ -129,7 +129,7 @@ async fn metadata(server: AnyServer) {
         assert_error(kv2.patch_metadata("none", owner.clone()).await, Code::SecretNotFound, &["secret/metadata/none"]);
         assert_error(kv2.patch_metadata("none", owner).cas(1).await, Code::CasConflict, &["secret/metadata/none"]);
 
-        // A secret whose metadata was never written.
+        // `cas(0)` matches a secret whose metadata was never written.
         let plain = format!("plain{round}");
         write(&kv2, &plain, json!({}), 0).await;
         kv2.patch_metadata(&plain, MetadataChange::new().custom("owner", "x")).cas(0).await.unwrap();
@@ -137,7 +137,7 @@ async fn metadata(server: AnyServer) {
     }
 }
 
-/// baokit rejects exactly what the server would reject.
+/// Checks that baokit's validation of custom metadata matches the server's limits.
 async fn metadata_limits(server: AnyServer) {
     let client = server.root();
     let kv2 = client.kv2("secret");
@@ -407,7 +407,7 @@ async fn all_versions(server: AnyServer) {
     }
     kv2.delete_versions("old", &[4]).await.unwrap();
     kv2.destroy("old", &[5]).await.unwrap();
-    // Versions 1 and 2 were pruned.
+    // Only versions 3, 6 and 7 are readable: 1 and 2 were pruned, 4 is deleted and 5 is destroyed.
     let all = CopyOptions::new().all_versions(true);
     let held = async |path: &str, version| {
         let read = client.read(uri(&format!("{path}?version={version}#n"))).await;
@@ -426,7 +426,7 @@ async fn all_versions(server: AnyServer) {
     assert_eq!([held("old", 3).await, held("old", 6).await, held("old", 7).await], [Ok(3), Ok(6), Ok(7)]);
 }
 
-/// Raft storage has its own implementation of listing.
+/// Repeats the list tests on Raft storage, which has its own implementation of listing.
 #[tokio::test]
 async fn lists_are_paginated_on_raft_storage() {
     for version in Version::ALL {
@@ -442,7 +442,7 @@ async fn lists_are_paginated_on_raft_storage() {
 on_each! { AnyServer::all() =>
     versions: reads_distinguish_deleted_and_destroyed_versions
     patches: patch_merges_with_or_without_patch_capability
-    metadata: metadata_write_and_patch_apply_unless_cas_is_stale
+    metadata: metadata_updates_apply_unless_cas_is_stale
     metadata_limits: metadata_validation_matches_server
     lists: lists_are_paginated_and_scans_are_complete
     list_denied: list_without_capability_is_denied

@@ -45,7 +45,7 @@ async fn every_name(server: AnyServer) {
     let client = server.root();
     let kv2 = client.kv2("secret");
     for name in NAMES {
-        // As a key, and as a folder.
+        // Use each name both as a secret and as a folder.
         for path in [format!("keys/{name}"), format!("folders/{name}/x")] {
             kv2.write(escape(&path), json!({ "is": path })).cas(0).await.unwrap_or_else(|e| panic!("{path}: {e}"));
         }
@@ -85,7 +85,7 @@ async fn every_name(server: AnyServer) {
     }
 }
 
-/// Lists all pages. Returns the names and whether the list is known to be complete.
+/// Lists all pages of `big/`. Returns the names and whether the list is known to be complete.
 async fn listed(client: &Client, limit: Option<usize>) -> Result<(Vec<String>, bool), Error> {
     let mut pages = client.kv2("secret").list("big/")?;
     if let Some(limit) = limit {

@@ -134,7 +134,7 @@ fn shape(key: &str, text: &str) -> String {
     if let Some((kind, _)) = named.filter(|_| matches!(key, "accessor" | "cluster_name")) {
         return format!("<{kind}>");
     }
-    // This warning contains the remaining TTL in seconds, which varies.
+    // Mask the remaining TTL in this warning, since it varies between runs.
     if let Some((head, tail)) = text.split_once("effective max_ttl of ") {
         return format!("\"{head}effective max_ttl of <rest>;{}\"", tail.split_once(';').unwrap_or_default().1);
     }

@@ -39,7 +39,8 @@ fn wrong(share: &SecretValue) -> SecretValue {
     SecretValue::from(format!("{}{rest}", if first == "A" { "B" } else { "A" }))
 }
 
-/// Starts an initialised, sealed server with five shares and a threshold of three.
+/// Starts and initialises a server with five shares and a threshold of three. Returns the sealed server, a client
+/// without a token, and the shares and root token.
 async fn initialised(version: Version) -> (Server, Client, Initialization) {
     let server = Server::start_uninitialized(version).unwrap();
     let client = without_token(&server);
@@ -82,7 +83,7 @@ async fn shares(version: Version) {
     assert_eq!(sys.unseal(init.shares[1].clone()).await.unwrap().progress, 2);
     assert!(sys.seal_status().await.unwrap().sealed);
     assert_eq!(code(with_short_deadline(&server, &init).sys().mounts().await), Code::ServerSealed);
-    // A wrong share.
+    // A corrupted share is only detected once the threshold is reached.
     let error = sys.unseal(wrong(&init.shares[2])).await.unwrap_err();
     assert_eq!(error.code(), Code::RequestRejected);
     assert!(error.to_string().contains("failed to decrypt keys"), "{error}");
@@ -156,7 +157,7 @@ async fn rotate_keys(client: &Client, init: &Initialization) {
     until_active(client).await;
 }
 
-/// Without the client's concurrency limits, Raft storage would hang permanently within a second.
+/// Runs 400 tasks against one secret. Without the client's concurrency limits, Raft storage deadlocks within a second.
 async fn hundreds_read_and_write_one_secret(server: &Server, init: &Initialization) {
     let token = init.root_token.expose_str().unwrap();
     let client = Client::builder().url(server.url()).token(token).allowed_mounts(["secret"]).max_concurrent(400);
@@ -343,7 +344,7 @@ async fn snapshot_and_restore(version: Version) {
     }
     assert_eq!(client.read(uri).await.unwrap().version(), 1, "the data is unchanged");
 
-    // Another cluster's snapshot is rejected unless forced. After that, its unseal keys apply.
+    // Another cluster's snapshot is rejected unless forced. A forced restore switches to that cluster's unseal keys.
     let (_other_server, other, other_init) = unsealed(version).await;
     let foreign = other.sys().raft().snapshot(Vec::new()).await.unwrap();
     let error = client.sys().raft().restore(Cursor::new(foreign.clone())).await.unwrap_err();
@@ -391,7 +392,7 @@ async fn auto_unseal(version: Version) {
     assert_eq!(sys.seal_status().await.unwrap().shares, 2, "the recovery key has two shares");
 }
 
-/// Both nodes advertise an unreachable address, like pods whose addresses clients can't reach.
+/// Restores a snapshot in a cluster whose nodes advertise an address that the client can't reach, as pods often do.
 async fn restored_in_pods(version: Version) {
     let folder = std::env::temp_dir().join(format!("baokit-pods-{}-{version}", std::process::id()));
     let start = |node: &str| {
@@ -416,7 +417,7 @@ async fn restored_in_pods(version: Version) {
     let urls = [standby.url(), leader.url()];
     let client = Client::builder().urls(urls).token(&unsealing.root_token).allowed_mounts(["secret"]).build().unwrap();
     client.sys().enable_mount("secret", &MountConfig::kv2()).await.unwrap();
-    // A new mount reaches the standby after a second.
+    // Wait for the new mount to reach the standby, which takes about a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let uri = "openbao+kv2://secret/app/api";
     client.write(uri, json!({"v": 1})).await.unwrap();

@@ -55,7 +55,7 @@ fn uninitialized_sealed_and_limited(version: Version) {
     let mount = br#"{"type":"kv","options":{"version":"2"}}"#;
     let mounted = exchange(real.address(), "POST", "/v1/sys/mounts/secret", &root, mount).unwrap();
     assert_eq!(mounted.status, 204);
-    // A new mount briefly rejects all requests.
+    // Wait until the new mount is ready: it briefly rejects all requests.
     let end = Instant::now() + Duration::from_secs(20);
     while exchange(real.address(), "GET", "/v1/secret/config", &root, b"").unwrap().status != 200 {
         assert!(Instant::now() < end, "the mount did not become ready");

@@ -71,7 +71,8 @@ impl AnyServer {
         self.builder("root").build().unwrap()
     }
 
-    /// Returns a client whose token has `policy` and the default policy.
+    /// Returns a client whose token has `policy` and the default policy. Each call overwrites the policy `limited`,
+    /// which also affects clients from earlier calls.
     pub async fn limited(&self, policy: &str) -> Client {
         let root = self.root();
         root.sys().put_policy("limited", policy).await.unwrap();

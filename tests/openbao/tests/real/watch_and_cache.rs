@@ -10,7 +10,7 @@ use crate::support::{AnyServer, on_each};
 const URI: &str = "openbao+kv2://secret/app";
 const TOKEN: &str = "openbao+kv2://secret/app#token";
 
-/// A watch reports each version once, ignores deletions, and reports a recreated secret.
+/// Checks that a watch reports each version once, ignores deletions, and reports a recreated secret.
 async fn watched(server: AnyServer) {
     let (client, other) = (server.root(), server.root());
     other.write(TOKEN, "one").await.unwrap();
@@ -29,7 +29,8 @@ async fn watched(server: AnyServer) {
     assert_eq!(watch.next().await.unwrap_err().code(), Code::ClientClosed);
 }
 
-/// Repeated reads hit the cache. The client's own writes are visible immediately, and others' after the TTL.
+/// Checks that repeated reads hit the cache, and that a client sees its own writes immediately but other clients'
+/// writes only after the TTL.
 async fn cached(server: AnyServer) {
     let of = |seconds| server.builder("root").cache(CacheConfig::new(Duration::from_secs(seconds))).build().unwrap();
     let (long, short, other) = (of(600), of(1), server.root());

@@ -22,7 +22,7 @@ fn rows() -> Vec<(&'static str, Vec<(&'static str, &'static str)>)> {
     table.lines().skip(2).map_while(row).collect()
 }
 
-/// Returns the claims of sample tokens with read access, without the issuer and timestamps.
+/// Returns sample claims of `provider`'s tokens that grant read access, without `iss`, `iat` and `exp`.
 fn tokens(provider: &str) -> Vec<Value> {
     match provider {
         "Keycloak" => vec![
@@ -96,7 +96,7 @@ fn documented_settings_accept_tokens_of_each_provider() {
         let issuer = pairs.iter().find(|(key, _)| *key == "OIDC_ISSUER").unwrap().1;
         pairs.push(("SECRETS_ENFORCE_SCOPES", "true"));
         let settings = settings(&pairs);
-        // Entra ID and Keycloak add the certificate to each key.
+        // Include `x5t` and `x5c`, as Entra ID and Keycloak do.
         let world = World::new([Key::rsa().jwk_with(json!({"kid": "k1", "use": "sig", "x5t": "t", "x5c": ["MIIC"]}))]);
         let keys = format!("{}/keys", issuer.trim_end_matches('/'));
         world.state().document = json!({"issuer": issuer, "jwks_uri": keys});

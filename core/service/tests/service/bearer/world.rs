@@ -27,14 +27,12 @@ pub struct World {
 
 #[derive(Default)]
 pub struct State {
-    /// The discovery document.
     pub document: Value,
     pub keys: Vec<Value>,
     /// The key set served at `/moved`.
     pub moved: Vec<Value>,
-    /// The response latency.
     pub delay: Duration,
-    /// The response status.
+    /// The status code of discovery and key set responses.
     pub status: u16,
     /// Whether connections are refused.
     pub down: bool,
@@ -109,7 +107,7 @@ impl World {
         self.requested_urls().iter().filter(|url| *url != DOCUMENT).count()
     }
 
-    /// Returns all requested URLs.
+    /// Returns the URL of every request sent so far, in order.
     pub fn requested_urls(&self) -> Vec<String> {
         self.seen().iter().map(address).collect()
     }

@@ -71,9 +71,9 @@ pub struct State {
     pub down: Vec<Upstream>,
     /// Servers that accept requests but never respond.
     pub hung: Vec<Upstream>,
-    /// Servers behind a proxy that returns 502.
+    /// Servers for which a proxy responds with 502 instead.
     pub bad_gateway: Vec<Upstream>,
-    /// Request target prefixes that return 403.
+    /// Requests whose target starts with one of these prefixes get a 403.
     pub forbidden: Vec<&'static str>,
     /// The issuer's key set.
     pub keys: Vec<Value>,
@@ -153,7 +153,7 @@ pub struct Service {
     secrets: RefCell<Vec<String>>,
 }
 
-/// Enables everything: authentication, scopes, the PDP and DPoP.
+/// The default settings, which enable authentication, scopes, the PDP and DPoP.
 const SETTINGS: &[(&str, &str)] = &[
     ("OIDC_ISSUER", ISSUER),
     ("SECRETS_API_REQUIRE_AUTH", "true"),
@@ -165,7 +165,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("TENANT_SALT", "0123456789abcdef"),
 ];
 
-/// Disables everything except the tenant guard.
+/// Overrides that disable authentication, scopes and the PDP, leaving only the tenant guard.
 pub const OPEN: &[(&str, &str)] =
     &[("SECRETS_API_REQUIRE_AUTH", "0"), ("SECRETS_ENFORCE_SCOPES", "0"), ("ENABLE_AUTHORIZATION", "0")];
 
@@ -173,7 +173,7 @@ pub fn settings(more: &[(&str, &str)]) -> Settings {
     Settings::from_lookup(lookup(&[more, SETTINGS].concat())).unwrap()
 }
 
-/// Returns a caller with its identity and context filled in, and no token expiry.
+/// Returns the caller alice, with a request context, no scopes and no token expiry.
 pub fn caller() -> Caller {
     let text = |text: &str| Some(text.to_owned());
     let mut caller = Caller::anonymous();
@@ -269,7 +269,7 @@ impl Service {
         self.world.seen().into_iter().filter(|seen| Upstream::of(&seen.node) == upstream).collect()
     }
 
-    /// Calls OpenBao directly with the root token.
+    /// Calls OpenBao directly with the root token, and returns the response's status and body.
     pub fn bao(&self, method: &str, target: &str, body: &Value) -> (u16, Value) {
         as_root(&mut self.state.borrow_mut().bao, self.world.now().wall, method, target, body)
     }
@@ -300,7 +300,7 @@ impl Service {
         self.secrets.borrow_mut().push(text.to_owned());
     }
 
-    /// Creates a DPoP proof for a request, signed with `key`.
+    /// Creates a DPoP proof for `req`, signed with `key`, and adds it to the strings that must not leak.
     pub fn proof(&self, key: &Key, req: &TestRequest, token: &str, jti: &str) -> String {
         let header = json!({"typ": "dpop+jwt", "alg": key.alg(), "jwk": key.jwk()});
         let claims = json!({
@@ -395,7 +395,7 @@ impl Drop for Service {
     }
 }
 
-/// Calls the server model directly with the root token.
+/// Calls the server model directly with the root token, and returns the response's status and body.
 pub fn as_root(model: &mut Model, now: Duration, method: &str, target: &str, body: &Value) -> (u16, Value) {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     let request = model::Request::new(method, format!("/v1/{target}")).token(CANARY_TOKEN).body(body);
@@ -403,7 +403,7 @@ pub fn as_root(model: &mut Model, now: Duration, method: &str, target: &str, bod
     (answer.status, serde_json::from_str(&answer.text()).unwrap_or_default())
 }
 
-/// Builds an enforcer in `world` from client settings and service overrides.
+/// Builds an enforcer from the `client` settings and the default service settings, with `more` as overrides.
 pub fn enforcer(world: &World, client: SettingsBuilder, more: &[(&str, &str)]) -> Enforcer<World> {
     Enforcer::new(Arc::new(world.client(client)), world.clone(), settings(more))
 }
@@ -436,7 +436,6 @@ pub struct TestRequest {
     pub query: String,
     pub headers: Vec<(&'static str, String)>,
     pub body: String,
-    /// The peer address.
     pub peer: Option<IpAddr>,
 }
 
@@ -514,10 +513,9 @@ impl TestRequest {
     }
 }
 
-/// A parsed response.
 pub struct TestResponse {
     pub status: u16,
-    /// Sorted by name.
+    /// The headers, sorted by name.
     pub headers: Vec<(&'static str, String)>,
     pub body: Value,
     pub events: Option<Subscription>,

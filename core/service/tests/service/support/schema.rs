@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{TestRequest, TestResponse};
 
-/// Validates a response against the OpenAPI description.
+/// Panics if `response` doesn't match the OpenAPI description.
 pub fn check_response(document: &Value, req: &TestRequest, response: &TestResponse) {
     let method = if req.method == "HEAD" { "GET" } else { req.method };
     let operation = &document["paths"][req.path.as_str()][method.to_lowercase().as_str()];
@@ -72,7 +72,7 @@ pub fn check(document: &Value, schema: &Value, value: &Value) -> Result<(), Stri
                 true
             }
             "format" => rule != "date-time" || value.as_str().is_some_and(|text| text.ends_with('Z')),
-            // Schemathesis checks patterns: see docs/development.md.
+            // Only the type is checked here. Schemathesis checks the pattern itself: see docs/development.md.
             "pattern" => value.is_string(),
             "description" | "examples" | "default" | "if" => true,
             other => panic!("unsupported schema keyword {other}"),

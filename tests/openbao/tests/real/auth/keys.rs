@@ -1,5 +1,5 @@
-//! Credentials for the login tests: JWTs signed with a test key, certificates from a test CA, and the only mock, the
-//! Kubernetes TokenReview API.
+//! Credentials for the login tests: JWTs signed with a test key, and certificates from a test CA. Also contains the
+//! only mock that those tests use, a Kubernetes TokenReview API.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
