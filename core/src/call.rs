@@ -36,13 +36,13 @@ const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;
 /// Whether a request is safe to send again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Replay {
-    /// Safe: it is read-only, or its side effects don't matter.
+    /// Safe: the request is read-only, or its side effects don't matter.
     Harmless,
     /// Safe: the change is idempotent.
     Repeatable,
     /// Safe: a check-and-set parameter lets only one attempt succeed.
     Guarded,
-    /// It could be applied twice, so it is never retried once any of it may have been sent.
+    /// Unsafe: the change could be applied twice, so it isn't retried once any part of it may have been sent.
     Unsafe,
 }
 
@@ -119,7 +119,7 @@ impl RequestSpec {
         Ok(())
     }
 
-    /// Returns `true` if the response depends on stored data, so that the node must be up to date with the client.
+    /// Returns `true` if the response depends on stored data, so the node must have reached the client's cluster index.
     ///
     /// Returns `false` for node status requests, whose response the index header would change, and for transfers, which
     /// can't be restarted with newer data.
@@ -127,7 +127,7 @@ impl RequestSpec {
         !self.is_node_status && self.transfer.is_none()
     }
 
-    /// Returns `true` if it only reads stored data. A `GET` that creates a credential does not.
+    /// Returns `true` if the request only reads stored data. A `GET` that creates a credential doesn't count as a read.
     pub fn is_read(&self) -> bool {
         self.method == Method::Get && self.replay == Replay::Harmless && self.depends_on_storage()
     }
@@ -272,7 +272,7 @@ impl<T> Call<T> {
     /// Parses the response.
     ///
     /// For a change, an error becomes `Indeterminate` if a successful response is malformed, or if an earlier attempt
-    /// may have been applied. That attempt may itself be the reason why this one was rejected.
+    /// may have been applied. The earlier attempt may be the reason why the last one was rejected.
     pub fn parse(&self, answer: ServerResponse) -> Result<T> {
         let (in_doubt, is_success) = (answer.in_doubt, answer.is_success());
         (self.parser)(&self.spec, answer).map_err(|error| {

@@ -163,8 +163,8 @@ impl Settings {
         &self.nodes
     }
 
-    /// The credential used to log in. It is `None` in a client's settings, because the client takes the only copy so
-    /// that it can wipe it.
+    /// The credential used to log in. It is `None` in a client's settings: the client takes the only copy, so that
+    /// closing the client wipes the credential.
     #[must_use]
     pub fn credential(&self) -> Option<&Credential> {
         self.credential.as_ref()
@@ -348,7 +348,8 @@ impl Tls {
         &self.ca_setting
     }
 
-    /// The settings that the certificate and key of [`Tls::client`] came from. They are equal if one setting has both.
+    /// The names of the settings that supplied the certificate and key of [`Tls::client`]. The names are equal if one
+    /// setting supplied both.
     #[must_use]
     pub fn client_settings(&self) -> (&str, &str) {
         (&self.client_settings.0, &self.client_settings.1)

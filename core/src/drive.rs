@@ -42,7 +42,7 @@ impl SharedSession {
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut session);
         let (finished, removed) = (std::mem::take(&mut session.finished), session.cache.take_removed());
-        // Unlock first: dropping these wakes waiting tasks and wipes evicted secrets.
+        // Unlock first: dropping `finished` wakes waiting tasks, and dropping `removed` wipes evicted secrets.
         drop(session);
         drop((finished, removed));
         result

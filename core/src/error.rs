@@ -392,7 +392,7 @@ impl Error {
         self.0.response.as_deref().map(|response| response.body.as_slice())
     }
 
-    /// Returns the response that caused the error, or the error if there was none.
+    /// Extracts the response that caused the error. Returns `Err(self)` if no response is attached.
     pub(crate) fn into_response(mut self) -> Result<RawResponse> {
         self.0.response.take().map(Arc::unwrap_or_clone).ok_or(self)
     }

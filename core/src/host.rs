@@ -174,7 +174,7 @@ pub enum Notice<'a> {
         uri: &'a str,
         /// The oldest version of the source whose number changed.
         from: u64,
-        /// Its number at the destination.
+        /// That version's number at the destination.
         to: u64,
     },
 }

@@ -140,8 +140,9 @@ impl<H: Host> Client<H> {
     /// Closes the client and wipes its token and credential. Later operations of all its clones fail with
     /// [`ClientClosed`](crate::Code::ClientClosed).
     ///
-    /// In-flight operations send no further requests. One whose response arrives still returns it; the others fail with
-    /// `ClientClosed`, or with [`Indeterminate`](crate::Code::Indeterminate) if a change may have been applied.
+    /// In-flight operations send no further requests. An operation that receives its response still returns it. The
+    /// others fail with `ClientClosed`, or with [`Indeterminate`](crate::Code::Indeterminate) if a change may have been
+    /// applied.
     ///
     /// ```
     /// # use baokit_core as baokit;
@@ -369,7 +370,7 @@ impl Drop for CacheInvalidation<'_> {
 /// An operation in progress. Its calls share a deadline and a slot.
 struct Operation<'a, H> {
     client: &'a Client<H>,
-    /// The node that its calls are pinned to, if any.
+    /// The node that the operation's calls are pinned to, if any.
     node: Option<NodeId>,
     /// The ID of the shared read, if other callers are waiting for this operation's result.
     shared_read: ReadId,
@@ -389,7 +390,8 @@ impl<H: Host> Operation<'_, H> {
         call.parse(answer).map_err(|error| self.with_node(&run, error))
     }
 
-    /// Sends a request that isn't tracked per secret. A change clears the cache; a stale read is repeated at the leader.
+    /// Sends a request without checking last seen versions. A write clears the cache, unless it is a token operation. A
+    /// stale read is repeated at the leader.
     async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(ServerResponse, CallSummary)> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
@@ -448,7 +450,7 @@ impl<H: Host> Operation<'_, H> {
     async fn pause_for(&self, duration: Duration) -> bool {
         loop {
             let now = self.client.host.now().monotonic;
-            // These attempts count against the retry budget like all others.
+            // Retries made by an operation also count against the retry budget.
             let taken = self.session(|session| session.retry_budget.take(now));
             let wait = taken.err().unwrap_or(duration);
             if now.saturating_add(wait) >= self.deadline {

@@ -96,7 +96,7 @@ pub(crate) struct CallSummary {
     /// The node that responded.
     pub node: Option<NodeId>,
     pub tries: u32,
-    /// Whether that node reported being up to date with everything the client has seen.
+    /// Whether the responding node confirmed that it has reached the cluster index that the request required.
     pub is_current: bool,
     /// Whether an attempt got no response and may have been applied.
     pub in_doubt: bool,
@@ -234,8 +234,9 @@ impl CallRun {
         self.call(session, now, progress)
     }
 
-    /// Continues or finishes the login or renewal that all calls share. If the old token is still valid, this call
-    /// keeps using it, unless it was replaced and the request's result is tied to its token, such as a lease.
+    /// Continues or finishes the login or renewal that all calls share. This call keeps using the old token if it is
+    /// still valid. The exception is a request whose result is tied to its token, such as a lease, which switches to
+    /// the replacement token.
     fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<Login>, progress: LoginProgress) -> Step {
         let result = match progress {
             ControlFlow::Continue(step) => {
@@ -292,7 +293,7 @@ impl CallRun {
     /// Handles the request's progress and returns the next step.
     fn call(&mut self, session: &mut Session, now: Duration, progress: Progress) -> Step {
         match progress {
-            // Every attempt may consume a token use, and other calls may have reserved the remaining ones.
+            // Reserve another token use for the retry: each attempt may consume one, and other calls share the rest.
             Progress::Next(Step::Send(..)) if self.reserved_attempt.is_some_and(|last| self.request.tries > last) => {
                 self.request.take_back();
                 self.is_suspended = true;

@@ -106,8 +106,8 @@ pub(crate) fn require_depth(value: &SecretValue, levels: usize) -> Result<()> {
     Err(Error::new(Code::InvalidValue).because(reason))
 }
 
-/// Rejects integers that KVv2 would return changed. It stores numbers as `float64`, which is exact up to
-/// 2^53, and writes the fewest digits that identify the float.
+/// Rejects integers that wouldn't survive a round trip through KVv2. OpenBao stores numbers as `float64`, which is
+/// exact up to 2^53, and returns the fewest digits that identify the float.
 pub(crate) fn require_exact(value: &SecretValue) -> Result<()> {
     let Some(pointer) = first_inexact(&value.0) else { return Ok(()) };
     let reason = format!(
@@ -269,7 +269,8 @@ pub struct Secret {
     pub(crate) created_time: String,
     pub(crate) custom_metadata: BTreeMap<String, String>,
     pub(crate) value: SecretValue,
-    /// The version's automatic deletion time, since the Unix epoch, or `Duration::MAX`. The cache won't serve it later.
+    /// The version's automatic deletion time since the Unix epoch, or `Duration::MAX` if it has none. The cache doesn't
+    /// serve the version after this time.
     pub(crate) expires_at: Duration,
 }
 

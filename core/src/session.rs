@@ -91,8 +91,8 @@ impl Session {
         (self.seen.get(key).cloned().unwrap_or_default(), self.seen.revision())
     }
 
-    /// Records the result of a regular read that started at `revision` and wasn't stale. If it is newer than the last
-    /// seen state, older cache entries are dropped.
+    /// Records the result of a regular read that started at `revision` and wasn't stale. If the result is newer than
+    /// the last seen state, older cache entries are dropped. `by` identifies the shared read that produced the result.
     pub fn note(&mut self, key: &str, observation: &Observation, revision: u64, by: &ReadId) {
         let before = self.seen.revision();
         self.seen.note(key, observation, revision);
@@ -117,7 +117,7 @@ impl Session {
         replaced
     }
 
-    /// Like [`Self::confirm`], for a write. It leaves the cache alone, because every change invalidates it anyway.
+    /// Like [`Self::confirm`], but for a write. It doesn't purge the cache, because every change already does.
     pub fn record_write(
         &mut self,
         key: &str,

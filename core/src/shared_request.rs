@@ -94,8 +94,8 @@ impl<T> SharedRequest<T> {
         is_current
     }
 
-    /// Completes the request. If `answer` is `None`, the waiters re-check the state themselves. An error comes with a
-    /// time, and is shared only with waiters whose deadline is no later than that.
+    /// Completes the request. If `answer` is `None`, the waiters re-check the state themselves. An error is paired with
+    /// a cutoff time, and is shared only with waiters whose deadline is no later than the cutoff.
     ///
     /// Does nothing and returns `false` if another caller has taken over.
     pub fn finish(&mut self, requester: &Requester<T>, answer: Option<Result<T, (Error, Duration)>>) -> bool {

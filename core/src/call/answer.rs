@@ -38,7 +38,7 @@ pub(crate) enum ErrorResponse {
     /// The message contains a known phrase.
     Phrase {
         phrase: &'static Phrase,
-        /// Whether the phrase is the entire message. Errors raised during execution wrap it in other text.
+        /// Whether the phrase is the entire message. Errors raised during execution embed the phrase in other text.
         is_exact: bool,
     },
     /// An OpenBao error response with an empty `errors` list.
@@ -74,7 +74,7 @@ impl ErrorResponse {
             };
         };
         let Some(&first) = errors.first() else { return Self::Nothing };
-        // Vault 1.15 and later append "invalid token" to "permission denied".
+        // Vault 1.15 and later report an invalid token by appending "invalid token" to "permission denied".
         if first == "permission denied" || first.contains("* invalid token") {
             return Self::TokenDead;
         }
@@ -224,7 +224,8 @@ impl ServerResponse {
         matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)
     }
 
-    /// Returns `true` if this can be the content of a wrapping token. OpenBao wraps successes and 404s with data.
+    /// Returns `true` if this response could be the content of a wrapping token. OpenBao wraps only successes and 404s
+    /// that have data.
     pub fn is_unwrapped(&self) -> bool {
         self.is_success()
             || self.is_deleted_version()

@@ -131,7 +131,7 @@ impl ApiRequest {
         Ok(Call { spec: Arc::new(self.spec()?), parser })
     }
 
-    /// Builds the request. Writes are never retried, because their effects are unknown.
+    /// Builds the request. Writes are marked unsafe to retry, because baokit can't tell whether they are idempotent.
     fn spec(&self) -> Result<RequestSpec> {
         let (method, query) = match self.method.to_ascii_uppercase().as_str() {
             "GET" => (Method::Get, ""),

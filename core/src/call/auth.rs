@@ -34,7 +34,7 @@ impl Proof {
         }
     }
 
-    /// Returns `true` if both hold the same credential.
+    /// Returns `true` if `self` and `other` hold the same credential.
     pub fn is(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Token(one), Self::Token(other)) => one.expose_secret() == other.expose_secret(),
@@ -156,7 +156,8 @@ impl<'a> Login<'a> {
 
 const INLINE_PATH: &str = "x-vault-inline-auth-path";
 
-/// The suffixes are arbitrary but must differ. No login has more than two parameters.
+/// The header names for inline login parameters. The suffixes are arbitrary but must differ. No login has more than two
+/// parameters.
 const INLINE_PARAMETERS: [&str; 2] = ["x-vault-inline-auth-parameter-1", "x-vault-inline-auth-parameter-2"];
 
 /// The header for the login's namespace, which is independent of the request's namespace.
@@ -192,7 +193,7 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
         Code::AuthenticationFailed if in_doubt => {
             error.because("an earlier attempt may have succeeded and used up the secret ID")
         }
-        // Auth methods word rejections differently. The request is well-formed, so the credential must be the cause.
+        // Each auth method has its own rejection message. The request is well-formed, so blame the credential.
         Code::RequestRejected | Code::PermissionDenied if matches!(spec.bearer, Bearer::None) => {
             Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(LOG_IN_REFUSED)
         }
@@ -308,7 +309,7 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
             Some(TokenInfo {
                 accessor: data.get("accessor")?,
                 policies: data.get("policies")?,
-                // OpenBao rounds the last half second to 0, which would mean "never expires".
+                // Report at least 1 s if the token expires: OpenBao rounds the last half second to 0 ("never expires").
                 ttl: ttl.max(data.get::<&str>("expire_time").is_some().into()),
                 renewable,
                 num_uses: num_uses.try_into().unwrap_or(1),

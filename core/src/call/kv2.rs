@@ -91,18 +91,18 @@ impl<'a> Address<'a> {
 /// The state of a version.
 #[derive(Debug)]
 pub(crate) enum VersionState {
-    /// Its data can be read.
+    /// A readable version, with its data.
     Data(Secret),
-    /// Deleted; it can be undeleted.
+    /// A soft-deleted version, which can be undeleted.
     Deleted { version: u64, created_time: String, deletion_time: String },
-    /// Permanently destroyed.
+    /// A version whose data is permanently destroyed.
     Destroyed { version: u64, created_time: String },
     /// The secret or the version doesn't exist.
     Nothing,
 }
 
 impl VersionState {
-    /// The version number, or 0 if it doesn't exist. A subsequent write passes it as `cas`.
+    /// The version number, or 0 if the version doesn't exist. A subsequent write passes this number as `cas`.
     pub fn version(&self) -> u64 {
         match self {
             Self::Data(secret) => secret.version,
@@ -219,7 +219,7 @@ fn parse_version(mut data: Object, part: &str, is_found: bool) -> Option<Option<
     let metadata = data.object("metadata")?;
     let version = metadata.get("version")?;
     let VersionFields { created_time, deletion_time, destroyed } = metadata.parse()?;
-    // A live version can have null data, if null was written.
+    // A successful response is a live version even if its data is null, because null can be written.
     Some(Some(if is_found || !value.expose().is_null() {
         let (custom_metadata, expires_at) = (custom_metadata(&metadata)?, expires_at(&deletion_time));
         VersionState::Data(Secret { version, created_time, custom_metadata, value, expires_at })
@@ -247,7 +247,8 @@ fn custom_metadata(metadata: &Object) -> Option<BTreeMap<String, String>> {
     if metadata.is_null("custom_metadata") { Some(BTreeMap::new()) } else { metadata.get("custom_metadata") }
 }
 
-/// Returns when a version expires. An unparseable time is treated as past, so that the version isn't cached.
+/// Returns when a version expires, or `Duration::MAX` if it doesn't. An unparseable time is treated as already past, so
+/// that the version isn't cached.
 fn expires_at(deletion_time: &str) -> Duration {
     if deletion_time.is_empty() { Duration::MAX } else { since_epoch(deletion_time).unwrap_or_default() }
 }
@@ -294,7 +295,7 @@ impl Written {
         self.version
     }
 
-    /// When it was written: RFC 3339 in UTC, by the server's clock.
+    /// When the version was written: RFC 3339 in UTC, by the server's clock.
     #[must_use]
     pub fn created_time(&self) -> &str {
         &self.created_time

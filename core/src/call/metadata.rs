@@ -23,7 +23,7 @@ const MAX_VALUE_BYTES: usize = 512;
 #[derive(Debug)]
 pub(crate) enum MetadataResponse {
     Done,
-    /// `metadata_cas` didn't match. This isn't necessarily a conflict: the node may be behind.
+    /// `metadata_cas` didn't match, or a patch found no secret. This needn't be a conflict: the node may be behind.
     Mismatch,
 }
 
@@ -363,7 +363,7 @@ impl MetadataChange {
         Self { custom: Some(all), ..self.clone() }
     }
 
-    /// Returns `true` if `held` already reflects this change.
+    /// Returns `true` if the stored metadata `held` already reflects this change.
     pub(crate) fn is_in(&self, held: &Metadata, how: CustomMetadata) -> bool {
         let have = held.custom_metadata();
         let custom = self.custom.as_ref().is_none_or(|custom| {

@@ -12,7 +12,7 @@ use crate::secret::SecretValue;
 pub(crate) struct Object(SecretValue);
 
 impl Object {
-    /// Returns `None` if `document` isn't an object.
+    /// Wraps `document`, or returns `None` if it isn't an object.
     pub fn of(document: SecretValue) -> Option<Self> {
         document.expose().is_object().then_some(Self(document))
     }

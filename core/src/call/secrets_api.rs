@@ -81,7 +81,7 @@ pub(crate) fn read(uri: &str, min_version: u64, strong: bool) -> Call<Secret> {
     })
 }
 
-/// The versions before and after a change. The first is 0 for a new secret.
+/// The version numbers before and after a change. The old version is 0 for a new secret.
 pub(crate) type Versions = (u64, u64);
 
 fn versions(spec: &RequestSpec, answer: ServerResponse) -> Result<Versions> {
@@ -169,7 +169,7 @@ struct Page {
 /// `GET /api/secrets/metadata`: returns up to `limit` names after `after`, and whether this is the last page.
 pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String>, bool)> {
     let limit = limit.min(MAX_PAGE_SIZE).to_string();
-    // An empty name sorts before all others.
+    // Send `after` even if it is empty: an empty name sorts before all others, which selects the first page.
     let endpoint = append_encoded("/metadata?after=", after);
     query(Method::Get, &endpoint, &[("prefix", prefix), ("limit", &limit)], Replay::Harmless, |spec, answer| {
         document(spec, answer, |answer| answer.parse().map(|Page { items, complete }| (items, complete)))
@@ -181,7 +181,7 @@ pub(crate) fn names(prefix: &str, after: &str, limit: usize) -> Call<(Vec<String
 pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<String>, u64, bool)> {
     let (offset, limit) = (offset.to_string(), MAX_PAGE_SIZE.to_string());
     let parameters = [("prefix", prefix), ("offset", &offset), ("limit", &limit)];
-    // An empty string matches every name.
+    // Send `q` even if it is empty: an empty string matches every name.
     query(Method::Get, &append_encoded("/search?q=", text), &parameters, Replay::Harmless, |spec, answer| {
         document(spec, answer, |answer| {
             let Page { items, complete } = answer.parse()?;

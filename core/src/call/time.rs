@@ -17,7 +17,7 @@ pub(super) fn timestamp<'de, D: Deserializer<'de>>(deserializer: D) -> Result<St
 ///
 /// Returns `None` for any other format, an invalid date, or a time before the epoch.
 pub(super) fn since_epoch(text: &str) -> Option<Duration> {
-    // humantime also accepts an offset, a second `Z`, and a dot without a fraction.
+    // Reject an offset, a second `Z` and a dot without a fraction, all of which humantime would accept.
     text.strip_suffix('Z').filter(|time| !time.contains(['+', 'Z']) && !time.ends_with('.'))?;
     let time = humantime::parse_rfc3339(text).ok()?;
     Some(Duration::from_secs(time.duration_since(UNIX_EPOCH).ok()?.as_secs()))

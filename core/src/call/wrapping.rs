@@ -22,8 +22,8 @@ fn post<T>(endpoint: &str, replay: Replay, body: &Fields<'_, &str>, parser: Pars
     Call::with_body(Method::Post, ["/v1/sys/wrapping/", endpoint].concat(), replay, body, parser)
 }
 
-/// `POST sys/wrapping/wrap` with a dummy value, to probe for the leader. Only the leader can store it; a standby or a
-/// deposed leader returns 500.
+/// `POST sys/wrapping/wrap` with a dummy value, to probe for the leader. Only the leader can store the value; a standby
+/// or a deposed leader returns 500.
 pub(crate) fn probe(seconds: u64) -> Result<Call<()>> {
     let call = post("wrap", Replay::Harmless, &Fields(&[("baokit", "who leads?")]), ServerResponse::nothing)?;
     Ok(call.with(|spec| {

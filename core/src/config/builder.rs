@@ -70,7 +70,8 @@ impl<T> Builder<T> {
         Self { draft: Draft::new(provider), target: PhantomData }
     }
 
-    /// Reads settings through `lookup`, which maps variable names to values. Later calls add to or override them.
+    /// Reads settings through `lookup`, which maps variable names to values. Later builder calls can add to or override
+    /// these settings.
     pub fn from_lookup(provider: Provider, lookup: impl Fn(&str) -> Option<String>) -> Self {
         Self::new(provider).attempt(|draft| super::lookup::read(draft, &lookup))
     }
@@ -415,7 +416,7 @@ impl<T> Builder<T> {
         self.option("inline", "true")
     }
 
-    /// Runs `setter`, unless an earlier one failed.
+    /// Runs `setter` and records its error. Does nothing if an earlier setter failed.
     pub(super) fn attempt(mut self, setter: impl FnOnce(&mut Draft) -> Result<()>) -> Self {
         if self.draft.first_error.is_none() {
             self.draft.first_error = setter(&mut self.draft).err();

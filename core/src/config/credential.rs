@@ -126,8 +126,8 @@ pub enum Credential {
     HostToken,
 }
 
-/// A field that only this crate can create. Variants of [`Credential`] that contain it can be matched, but are built by
-/// their constructors.
+/// A marker that only this crate can create. Other crates can match the [`Credential`] variants that contain it, but
+/// must use the constructors to build them.
 #[derive(Clone, Copy, Debug)]
 pub struct Gate(());
 

@@ -142,7 +142,7 @@ impl Draft {
             warnings.push(Warning::new(WarningCode::TlsNotVerified, text));
         }
         if self.values.is_via_secrets_api {
-            // OpenBao can't look up an access token.
+            // Disable the token lookup and renewal, which work only for OpenBao tokens, not for access tokens.
             self.values.renewal_threshold = Duration::ZERO;
         }
         let credential_kind = credential.kind();
@@ -237,7 +237,7 @@ impl Draft {
 
     pub fn put_timeout(&mut self, raw: &RawSetting) -> Result<()> {
         let (key, value, deadline) = (&raw.key, raw.value.as_str(), raw.parse(parse::seconds)?);
-        // The Go client keeps its default timeout if this variable is zero.
+        // Like the Go client, keep the default timeout if this variable is zero.
         if deadline.is_zero() && key.ends_with("CLIENT_TIMEOUT") {
             return Ok(());
         }
@@ -260,7 +260,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Turns the cache on and returns its settings. [`Draft::finish`] rejects them unless a TTL is set.
+    /// Enables the cache and returns its settings. [`Draft::finish`] fails unless a TTL has been set by then.
     pub fn cache(&mut self) -> &mut CacheConfig {
         self.values.cache.get_or_insert(CacheConfig::new(Duration::ZERO))
     }

@@ -90,8 +90,8 @@ impl Login {
         }
     }
 
-    /// Builds the credential from `explicit` (one set in code) or from the settings. Returns `None` if there is none,
-    /// unless the node is an agent, which adds its own token. `prefix` is used to name missing variables.
+    /// Builds the credential from `explicit` (one set in code) or from the settings. Without a credential, returns
+    /// `AutoAuth` if the node is an agent, and `None` otherwise. `prefix` is used to name missing variables.
     pub fn credential(self, explicit: Option<Credential>, is_agent: bool, prefix: &str) -> Result<Option<Credential>> {
         let given = if explicit.is_some() { explicit } else { self.app_role_or_token()? };
         let only_in_code = [&self.username, &self.password, &self.wrapped_secret_id].into_iter().flatten().next();
@@ -128,7 +128,7 @@ impl Login {
         };
         let credential = match &self.mount {
             Some(mount) => {
-                // Agent configurations use `auth/kubernetes`, and the CLI uses `kubernetes/`.
+                // Accept both `auth/kubernetes`, as in agent configurations, and `kubernetes/`, as in the CLI.
                 let path = mount.value.trim_matches('/');
                 let path = path.strip_prefix("auth/").unwrap_or(path);
                 credential.at(path).map_err(|_| invalid(&mount.key, "this isn't a valid mount path"))?

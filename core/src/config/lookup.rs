@@ -73,7 +73,7 @@ impl fmt::Debug for RawSetting {
 /// The environment variables of one provider.
 pub(super) struct Variables<'a> {
     lookup: Lookup<'a>,
-    /// Prefixes in order of precedence: ours, the official client's, the other product's.
+    /// Prefixes in order of precedence, such as `OPENBAO` (baokit), `BAO` (official client), `VAULT` (other product).
     prefixes: [&'static str; 3],
 }
 
@@ -196,8 +196,9 @@ pub(super) fn read_urls(draft: &mut Draft, variables: &Variables<'_>, _: &Settin
     draft.put_urls(&key, urls.into_iter())
 }
 
-/// Returns the variable with the node addresses. As in the official clients, an agent wins over a server, with two
-/// exceptions: our own `*_URL` wins over both, and a Vault client prefers Vault's server to OpenBao's agent.
+/// Returns the variable with the node addresses. As in the official clients, an agent's address overrides a server's.
+/// There are two exceptions: baokit's own `*_URL` overrides both, and a Vault client prefers a Vault server to an
+/// OpenBao agent.
 fn address(draft: &mut Draft, variables: &Variables<'_>) -> Option<RawSetting> {
     let own = variables.prefixes[0];
     let agent = variables.first_non_empty("AGENT_ADDR");
@@ -220,7 +221,7 @@ pub(super) fn read_client_certificate(draft: &mut Draft, variables: &Variables<'
             draft.put_client_certificate((&first.key, &second.key), certificate, key)
         }
         (Some((Pem::Text(_), found)), None) if !found.has_private_key() => missing(found.key.replace("CERT", "KEY")),
-        // The host checks that a file contains the key as well.
+        // Assume that the certificate comes with its key. If it is a file, the host checks this.
         (Some((both, found)), None) => draft.put_client_certificate((&found.key, &found.key), both.clone(), both),
         (None, Some((_, found))) => missing(found.key.replace("KEY", "CERT")),
         (None, None) => Ok(()),

@@ -231,7 +231,7 @@ pub struct Setting {
     pub(super) read: Read,
     /// Validates and stores a value. `None` for lists, and for options that a binding applies itself.
     pub(super) set: Option<Set>,
-    /// Returns the value for [`Settings::describe`]. `None` if it is omitted, as credentials are, or derived there.
+    /// Returns the value for [`Settings::describe`]. `None` if `describe` omits the setting or computes it separately.
     pub(super) get: Option<fn(&Settings) -> Value>,
 }
 
@@ -279,9 +279,9 @@ pub enum Kind {
 /// A default value as shown in the docs.
 #[derive(Clone, Copy, Debug)]
 pub enum DefaultValue {
-    /// A value of the first variable. `tests/docs` checks that setting it changes nothing.
+    /// The default, written as a value of the first variable. `tests/docs` checks that setting it changes nothing.
     Literal(&'static str),
-    /// A description.
+    /// A description of the default in prose.
     Words(&'static str),
 }
 

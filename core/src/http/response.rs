@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn header_lookup_ignores_case_and_headers_injected_in_values() {
+    fn header_lookup_is_case_insensitive_and_resists_injection() {
         let response = Response::new(200, Zeroizing::default())
             .header("X-Vault-Index", b"one")
             .header("x-evil", b"a\nx-vault-index:forged")

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 const BASE: Duration = Duration::from_millis(50);
 const CAP: Duration = Duration::from_secs(1);
-/// Throttled requests start with a longer delay.
+/// The initial backoff for a throttled request without `Retry-After`.
 const THROTTLED_BASE: Duration = Duration::from_secs(1);
 const THROTTLED_CAP: Duration = Duration::from_secs(10);
 
@@ -42,7 +42,7 @@ impl Backoff {
         longest.mul_f64(share as f64 / (1u64 << 53) as f64)
     }
 
-    /// splitmix64. Jitter has to differ between clients, but needn't be unpredictable.
+    /// Returns the next splitmix64 value. Jitter has to differ between clients, but needn't be unpredictable.
     pub fn random(&mut self) -> u64 {
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.state;

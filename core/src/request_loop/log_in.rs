@@ -20,7 +20,7 @@ use crate::shared_request::Requester;
 /// The timeout for reading a credential file. A token callback may run until the deadline.
 const LOAD_LIMIT: Duration = Duration::from_secs(5);
 
-/// The host's next step, or the token and the time at which it was requested.
+/// Either the host's next step, or the login's result: the token and the time at which it was requested.
 pub(super) type LoginProgress = ControlFlow<Result<(LeasedProof, Duration)>, Step>;
 
 #[derive(Debug)]

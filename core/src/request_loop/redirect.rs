@@ -82,7 +82,7 @@ impl RetriedRequest {
             if location.starts_with("//") || location.contains("://") {
                 return refused(Code::RedirectRefused, "a redirect to an illegal address");
             }
-            // OpenBao redirects like this to normalize a path, before it executes anything.
+            // OpenBao uses a relative redirect to normalize a path, before it executes anything.
             let error = self.error(Code::PathRewritten, "a redirect to another path of the same node");
             return Err(AttemptError::at_all_nodes(Executed::No, error));
         };

@@ -34,11 +34,11 @@ use crate::session::nodes::NodeId;
 /// The timeout of one attempt, unless the deadline comes first.
 pub(super) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The minimum timeout of an attempt if there are other nodes. It doubles after each round without a response. OpenBao
-/// responds within milliseconds, and a timeout is the only way to detect a hung node.
+/// The minimum timeout of an attempt if other nodes are available. The timeout doubles after each round without a
+/// response. It is short because OpenBao responds within milliseconds, and only a timeout can detect a hung node.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An attempt that the deadline cancels sooner than this doesn't indicate an outage.
+/// A timeout counts as an outage only if the attempt ran for at least this long.
 const MIN_CONCLUSIVE_WAIT: Duration = Duration::from_secs(1);
 
 /// The state of a request after a step.
@@ -73,7 +73,7 @@ pub(crate) struct RetriedRequest {
     unanswered: usize,
     /// The cluster index that the last attempt required.
     required_index: Option<Arc<ClusterIndex>>,
-    /// Whether the responding node confirmed that it has reached that index.
+    /// Whether the responding node confirmed that it has reached `required_index`.
     pub is_current: bool,
     /// Whether an attempt may have been executed although its response was lost.
     pub in_doubt: bool,
@@ -225,8 +225,8 @@ impl RetriedRequest {
         }
     }
 
-    /// Returns `true` if the outcome reflects the node's health. It doesn't if the caller chose the node, or if even an
-    /// unavailable node responds to this request.
+    /// Returns `true` if the request's outcome should update the node's health. Returns `false` if the caller chose the
+    /// node, and for node status requests, which succeed even on a node that can't serve other requests.
     pub(super) fn reflects_health(&self) -> bool {
         self.only.is_none() && !self.spec.is_node_status
     }
@@ -381,8 +381,8 @@ impl RetriedRequest {
     fn on_token_dead(&mut self, session: &mut Session, now: Duration, error: Error) -> Progress {
         self.served(session, Needs::AnyNode);
         let error = self.with_node(session, error);
-        // Logging in again is faster than trying another node. But if the client can't log in, or the token is new, the
-        // node may just be lagging. There is no way to know whether a token file has changed.
+        // Have another node confirm the rejection if the client can't log in or the token is new, because this node may
+        // be lagging. Otherwise, logging in again is faster. A token file isn't a login: it may not have changed.
         let is_final = !session.tokens.logs_in() || self.has_new_token;
         if is_final && self.awaits_confirmation(session) {
             return self.confirm_refusal(session, now, Refusal::TokenDead(error));
@@ -447,7 +447,7 @@ impl RetriedRequest {
         self.cause = Some(self.error(Code::StaleRead, "the node returned older data than this client has seen"));
         match session.nodes.choose(&self.asked).filter(|_| node.is_some()) {
             Some(next) => self.send_attempt(session, now, next),
-            // Retrying wouldn't help; this needs a leader read.
+            // No other node is left. Retrying wouldn't help, so let the operation fall back to a leader read.
             None => self.give_up(session),
         }
     }
@@ -495,7 +495,7 @@ impl RetriedRequest {
             session.nodes.failed(node);
             if scope == Scope::Node || (timed_out && now.saturating_sub(self.sent) >= MIN_CONCLUSIVE_WAIT) {
                 let why = (self.cause.as_ref().map_or(Code::NoLeader, Error::code), Some(node));
-                // Opens the circuit: each other node (or the only one) is tried immediately, then one every 500 ms.
+                // Open the circuit: each other node (or the only one) is tried immediately, then one every 500 ms.
                 session.breaker.failed(self.spec.needs(), now, session.nodes.len(), why);
             }
         }
@@ -504,7 +504,7 @@ impl RetriedRequest {
         let is_sent_once =
             self.in_doubt && self.spec.replay == Replay::Unsafe && session.rules.is_active(Rule::NoBlindRetry);
         let nobody_wraps = wraps_nothing && session.nodes.choose(&self.asked).is_none();
-        // A proxy gave up on an expensive request, which the server is probably still executing.
+        // Don't retry an expensive read that a proxy gave up on: the server is probably still executing it.
         let is_still_running = self.spec.is_expensive
             && self.spec.is_read()
             && self.in_doubt

@@ -103,7 +103,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     };
     let error_response = if inline_auth_failed { error_response.for_inline_login() } else { error_response };
     if spec.is_node_status && error_response == ErrorResponse::Document {
-        // The status code is part of the result.
+        // A node status endpoint reports its state in the status code, so let the call parse the response.
         return Verdict::Refused(error_response);
     }
     if status == 400 && PLAIN_TO_TLS.iter().any(|phrase| response.says(phrase)) {
@@ -116,7 +116,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     }
     let executed = if error_response.proves_not_executed(status) { Executed::No } else { Executed::Maybe };
     let error = error_response.into_error(spec, status);
-    // OpenBao rounds `Retry-After` down.
+    // Add a second, because OpenBao rounds `Retry-After` down.
     let retry_after = response.retry_after().map(|time| time.saturating_add(Duration::from_secs(1)));
     Verdict::AttemptError(match (status, error.code()) {
         (_, Code::ValueTooLarge) => AttemptError::at_all_nodes(Executed::No, error),
@@ -153,7 +153,7 @@ fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
     }
     let executed = if code == Code::Indeterminate { Executed::Maybe } else { Executed::No };
     let scope = match error.retry_after() {
-        // The service has already tried the leader before it reports a stale read.
+        // Don't retry a stale read: the service reports one only after it has tried the leader.
         _ if !code.is_retryable() || code == Code::StaleRead => Scope::AllNodes,
         Some(_) => Scope::Throttled,
         None => Scope::Request,
@@ -172,7 +172,7 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
         FailureKind::BeforeSend => (Code::Internal, Executed::No, false),
         FailureKind::NotSigned => (Code::LocalIo, Executed::No, false),
         FailureKind::Caller => (Code::LocalIo, Executed::Maybe, false),
-        // A partly written download can't be undone.
+        // Don't retry a download: chunks that were already written to the sink can't be taken back.
         FailureKind::Body | FailureKind::Timeout if matches!(spec.transfer, Some(Transfer::Download(_))) => {
             (Code::ConnectionLost, Executed::Maybe, false)
         }

@@ -12,7 +12,7 @@ use crate::call::Needs;
 use crate::error::Code;
 use crate::shared_request::{Requester, SharedRequest, Waiter};
 
-/// The interval between probes, shared by both kinds of request.
+/// The interval between probes. Requests that need the leader and those that don't share this rate limit.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Whether a request may be sent.
@@ -37,7 +37,7 @@ struct Outage {
     last: (Code, Option<NodeId>),
 }
 
-/// The circuit breakers of one client, one for each kind of request.
+/// The circuit breakers of one client: one for requests that need the leader, and one for all other requests.
 #[derive(Debug, Default)]
 pub(crate) struct CircuitBreaker {
     any_node: Option<Outage>,
@@ -59,7 +59,7 @@ impl CircuitBreaker {
     /// Decides whether a request may be sent now.
     pub fn may_send(&mut self, needs: Needs, now: Duration) -> Admission {
         let both_fail = self.any_node.is_some() && self.leader.is_some();
-        // Alternate between the two kinds, so that neither starves.
+        // If both circuits are open, alternate their probes, so that neither starves.
         let pause = if both_fail && self.last_probe == Some(needs) { PROBE_INTERVAL } else { Duration::ZERO };
         let next_probe = self.next_probe.saturating_add(pause);
         let Some(outage) = self.outage(needs) else { return Admission::Send };
@@ -85,8 +85,8 @@ impl CircuitBreaker {
                 let untried = nodes.saturating_sub(1).max(1);
                 *outage = Some(Outage { end: SharedRequest::default(), untried, unanswered: 0, last });
                 if is_first {
-                    // Only the first outage sets the time, or intermittent read failures would keep postponing the
-                    // probe for the leader.
+                    // Schedule the probe only for the first outage. Otherwise, intermittent read failures would keep
+                    // postponing the probe for the leader.
                     self.next_probe = now.saturating_add(PROBE_INTERVAL);
                 }
             }

@@ -124,7 +124,7 @@ impl Cache {
                 return Some(Lookup::Hit(entry.secret.clone()));
             }
         }
-        // A waiter gets the result of an earlier request, which must not be older than the TTL.
+        // Cap the lease at the TTL: a waiter gets the result of an earlier request, which mustn't be older than that.
         let lease = LEASE.min(ttl);
         if let Some((waiter, left)) = record.read.under_way(now)
             && !query.strong
@@ -141,9 +141,9 @@ impl Cache {
         Some(Lookup::Read(SharedRead { record: number, requester: record.read.begin(now, lease), has_fallback }))
     }
 
-    /// Stores the result of a read that started at `fetched`, unless the version has expired or its expiry is unknown.
-    /// The entry is refreshed after 80 to 95% of its TTL, depending on `jitter`, so that clients don't all refresh at
-    /// the same time.
+    /// Completes a read that started at `fetched`, and caches its result unless it is outdated, too large, expired or
+    /// has an unknown expiry. The entry is refreshed after 80 to 95% of its TTL, depending on `jitter`, so that clients
+    /// don't all refresh at the same time.
     pub fn put(
         &mut self,
         read: &SharedRead,
@@ -160,7 +160,7 @@ impl Cache {
         if !record.read.finish(&read.requester, Some(Ok(secret.clone()))) {
             return;
         }
-        // An oversized secret would evict all other entries, and then itself.
+        // Don't cache an oversized secret: it would evict all other entries, and then itself.
         if secret.weight() > config.max_bytes || !secret.is_live(at.wall) {
             return self.drop_entry(number);
         }
@@ -218,7 +218,7 @@ impl Cache {
         if error.is_retryable() {
             self.store.free_if_empty(read.record);
         } else {
-            // A cached value must not override a denial.
+            // Drop the entry after a permanent error, so that a cached value can't override a denial.
             self.drop_entry(read.record);
         }
         served
@@ -320,7 +320,7 @@ fn is_unavailable(error: &Error) -> bool {
     code.family() == Family::Transport || matches!(code, Code::ServerSealed | Code::NoLeader)
 }
 
-/// Returns `true` if `secret` is at least as new as `last_seen`.
+/// Returns `true` if `secret` is at least as new as `last_seen`. Returns `false` if there is no last seen state.
 fn is_admitted(last_seen: Option<&LastSeen>, record: &Record, secret: &CachedSecret) -> bool {
     let pin = Some(record.pin).filter(|pin| *pin > 0);
     last_seen.is_some_and(|last_seen| last_seen.admits(&secret.observation(), pin))

@@ -11,7 +11,7 @@ use base64ct::{Base64, Encoding};
 use crate::call::object::Object;
 use crate::secret::from_json;
 
-/// Longer values are ignored. OpenBao's indexes are about 90 bytes long.
+/// The maximum length of an index header; longer values are ignored. OpenBao's indexes are about 90 bytes long.
 const MAX_INDEX_BYTES: usize = 256;
 
 /// The newest index seen in any response.
@@ -25,7 +25,7 @@ pub(crate) struct Consistency {
 pub(crate) struct ClusterIndex {
     /// The raw header value.
     pub text: Arc<str>,
-    /// `None` if the value can't be decoded. It is then sent back, but never compared.
+    /// The decoded index, or `None` if the value can't be decoded. Such a value is sent back, but never compared.
     index: Option<Index>,
 }
 
@@ -90,7 +90,7 @@ impl Consistency {
     ///
     /// Set `is_leaders` if the response is known to come from the leader. Even a lower index is then accepted.
     pub fn note(&mut self, text: &str, asked: Option<&ClusterIndex>, is_leaders: bool) -> Freshness {
-        // The value is sent back verbatim in a header.
+        // Ignore a value that couldn't be sent back verbatim in a header.
         if text.is_empty() || text.len() > MAX_INDEX_BYTES || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Freshness::Unknown;
         }

@@ -22,7 +22,7 @@ const STATES: usize = 8;
 pub(crate) struct LastSeen {
     /// The newest version that was read or written; 0 if none was.
     pub version: u64,
-    /// A hash of that version's creation time. If it changes for the same version, the secret was recreated.
+    /// A hash of the newest version's creation time. If it changes for the same version, the secret was recreated.
     pub created: Option<u64>,
     /// The newest version before the secret was recreated, and the revision at which that was noticed.
     former: u64,
@@ -169,7 +169,7 @@ impl SeenVersions {
             if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
         new.add(observed);
         if let Some(gone) = gone.filter(|_| is_recreated) {
-            // Otherwise a deleted version of the old secret with the same number would be mistaken for this one.
+            // Record the state, so that the old secret's deleted version with the same number isn't taken for this one.
             new.put_state(version, gone);
         }
         if let Some(last) = self.change(key) {

@@ -33,7 +33,8 @@ pub(crate) struct Nodes {
 struct Node {
     origin: Origin,
     suspect: bool,
-    /// Whether its last attempt failed. Such a node is tried after suspect ones, whose stale responses can be detected.
+    /// Whether the node's last attempt failed. Failed nodes are tried after suspect ones, because a suspect node still
+    /// responds, and its stale responses can be detected.
     failed: bool,
 }
 

@@ -32,7 +32,7 @@ impl State {
         }
     }
 
-    /// Counts a cancelled waiter. They are removed in bulk once they fill half the queue, which is amortized O(1).
+    /// Counts a cancelled waiter. Cancelled waiters are removed once they exceed half the queue, in amortized O(1).
     fn cancel(&mut self) {
         self.cancelled += 1;
         if self.cancelled > self.queue.len() / 2 {
@@ -66,7 +66,7 @@ impl Semaphore {
     /// Lifts the limit: all current and future waiters get a slot, so that a closed client can reject them.
     pub fn open(&self) {
         let mut state = self.lock();
-        // Effectively unlimited, with room for releases.
+        // Effectively unlimited, but low enough that releasing slots can't overflow.
         state.free = usize::MAX / 2;
         let signals: Vec<_> = std::iter::from_fn(|| state.next()).collect();
         for signal in &signals {

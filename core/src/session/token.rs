@@ -15,7 +15,7 @@ use crate::http::{Failure, FailureKind};
 use crate::rules::{Rule, Rules};
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
-/// A token isn't used in the last tenth of its lease, because it could expire in transit. This caps that margin.
+/// The cap on the expiry margin. A token isn't used in the last tenth of its lease, because it could expire in transit.
 const MAX_EXPIRY_MARGIN: Duration = Duration::from_secs(30);
 
 /// The minimum delay before retrying a renewal that got no response.
@@ -50,7 +50,7 @@ struct Lease {
     use_until: Duration,
     /// When the token is due for renewal or replacement.
     refresh_from: Duration,
-    /// Whether a renewal can extend it.
+    /// Whether a renewal can extend the lease.
     renewable: bool,
 }
 
@@ -99,7 +99,8 @@ pub(crate) struct Tokens {
     /// The last loaded token that a server rejected. The next load fails if it returns the same token; later loads may
     /// try that token again.
     dead: Option<Proof>,
-    /// The number of unwrap requests without a response. If any, a spent wrapping token doesn't imply theft.
+    /// The number of unwrap requests that got no response. If nonzero, this client may have spent its wrapping token
+    /// itself, so a spent token doesn't imply theft.
     pub unanswered_unwraps: u32,
     /// Whether a server has accepted any token of this client.
     pub was_accepted: bool,
@@ -113,7 +114,7 @@ impl Tokens {
         };
         let given = match &credential {
             Some(Credential::Token(text)) => Some(Arc::new(text.clone())),
-            // An empty token is never sent.
+            // Use an empty token, which is never sent, so that the agent adds its own.
             Some(Credential::AutoAuth) => Some(Arc::default()),
             _ => None,
         };
@@ -149,7 +150,7 @@ impl Tokens {
         if lease.is_none_or(|lease| now < lease.use_until || is_supplied)
             && let Some((proof, generation)) = self.reserve_use()
         {
-            // A renewal would take a use that another request may have reserved.
+            // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
             let may_renew = !self.has_limited_uses();
             let is_due = match (lease, &mut self.unknown) {
                 (Some(lease), _) => now >= lease.refresh_from,
@@ -192,8 +193,8 @@ impl Tokens {
         self.token.as_ref().is_some_and(|token| token.uses_left.is_some())
     }
 
-    /// Adds a hint to a denial if the token may be a wrapping token. This can't be verified: OpenBao's response doesn't
-    /// say so, and the denied request spends the token.
+    /// Adds a hint to a denial if the supplied token may be a wrapping token. The client can't check this: OpenBao's
+    /// response doesn't reveal it, and the denied request spends the token.
     pub fn explain(&self, error: Error) -> Error {
         let is_denial = matches!(error.code(), Code::PermissionDenied | Code::AuthenticationFailed);
         let is_supplied = matches!(self.credential, Some(Credential::Token(_) | Credential::TokenFile(..)));
@@ -246,7 +247,7 @@ impl Tokens {
                 Some(Credential::WrappedAppRole { mount, role, wrapping_token, .. }),
             ) => {
                 check_creation_path(mount, role.as_ref(), &path)?;
-                // The check has passed and needn't be repeated.
+                // Clear the role, so that a later login doesn't repeat the check.
                 *role = None;
                 unwrap_secret_id(wrapping_token.clone()).map(LoginStep::Send)
             }

@@ -22,7 +22,7 @@ pub(crate) type Newest = Option<Version>;
 
 #[derive(Debug, Default)]
 struct Watched {
-    /// The sequence number and result of the last poll. `None` if the cluster was unreachable.
+    /// The sequence number and result of the last poll. `None` if there is none yet, or if it failed transiently.
     outcome: Option<(u64, Result<Newest>)>,
     /// When the last poll finished, and when the next one is due.
     last: Duration,
@@ -75,12 +75,13 @@ impl Watches {
         self.sweep(now);
         let watched = self.secrets.entry(key.clone()).or_default();
         watched.until = watched.until.max(now.saturating_add(limit).saturating_add(interval * IDLE_POLLS));
-        // A watcher with a shorter interval than the last poller's doesn't wait as long.
+        // Poll within two of this watcher's intervals, even if the last poller scheduled the next poll for later.
         let mut next = watched.next.min(watched.last.saturating_add(interval * 2));
         if let Some((number, outcome)) =
             watched.outcome.as_ref().filter(|(number, _)| awaits.is_none_or(|first| *number >= first))
         {
-            // A new watcher needs a current result, and may have permissions that an earlier poll lacked.
+            // Give a new watcher only a successful result that is less than one interval old. A stored error may be
+            // outdated, for example if a permission has been granted since.
             let is_recent = match awaits {
                 Some(_) => now < watched.last.saturating_add(interval * 2),
                 None => outcome.is_ok() && now < next.min(watched.last.saturating_add(interval)),
@@ -96,7 +97,7 @@ impl Watches {
             return WatchAction::Wait(Some(watched.number), waiter, left);
         }
         if now < next && !watched.poll.is_abandoned() {
-            // A watcher with a shorter interval may poll sooner.
+            // The wait may end early, if a watcher with a shorter interval polls first.
             return WatchAction::Wait(awaits, watched.poll.waiter(), next.saturating_sub(now));
         }
         self.polls += 1;
@@ -112,8 +113,8 @@ impl Watches {
         }
     }
 
-    /// Completes a poll and schedules the next one for `next`. All watchers receive `outcome`. It is `None` if the
-    /// cluster was unreachable, which also discards the previous result.
+    /// Completes a poll and schedules the next one for `next`. All watchers receive `outcome`. Pass `None` after a
+    /// transient failure, which also discards the previous result.
     pub fn finish_poll(
         &mut self,
         key: &str,

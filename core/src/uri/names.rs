@@ -55,7 +55,7 @@ pub(super) enum Context {
     /// Mount and path in a URI.
     Uri,
     Fragment,
-    /// A standalone mount, outside a URI. The next two variants are standalone too.
+    /// A standalone mount. Like `Secret` and `Api`, it appears outside a URI.
     Mount,
     Secret,
     /// The path of a raw request. Users often append a query, so the error for `?` explains how to pass one.

@@ -116,7 +116,7 @@ fn parse(text: &str, context: Context) -> Result<Box<str>> {
     };
     let mut out = String::with_capacity(text.len());
     names::append(path, context, &mut out)?;
-    // OpenBao reports mounts with a trailing slash.
+    // Allow a trailing slash only on a mount, because OpenBao reports mounts with one.
     if slash && context != Context::Mount {
         return Err(Error::new(Code::TrailingSlash));
     }

@@ -110,9 +110,9 @@ impl SecretPointer {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum SecretRef {
-    /// A secret URI, strictly parsed.
+    /// A secret URI, such as `openbao+kv2://secret/app#token`.
     Uri(SecretUri),
-    /// A pointer.
+    /// A `file:` or `db:credentials:` pointer.
     Pointer(SecretPointer),
 }
 

@@ -55,7 +55,7 @@ pub struct TenantGuard {
     mounts: Vec<Mount>,
     /// The setting or parameter that lists the mounts; errors name it.
     mounts_setting: &'static str,
-    /// Whether the server enforces its own guard, so that all mounts are allowed here.
+    /// Whether mount checks are left to the server. If so, this guard admits URIs and prefixes with any mount.
     is_left_to_server: bool,
 }
 

@@ -15,7 +15,7 @@ use crate::uri::{SecretPrefix, escape};
 /// The level of detail of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// The names.
+    /// Only the names.
     Names,
     /// The names, and the metadata of each secret.
     Detailed,
@@ -88,7 +88,7 @@ impl Folder {
 pub struct Entry {
     /// The name, ready to use in a path. A folder's name ends in a slash.
     pub name: String,
-    /// The secret's metadata. Folders have none.
+    /// The secret's metadata, or `None` for a folder or if the list has no details.
     pub metadata: Option<Metadata>,
 }
 
@@ -129,7 +129,7 @@ fn entries(mut data: Object) -> Option<Vec<Item>> {
     }
     let mut about = about?;
     for item in &mut items {
-        // For a folder, OpenBao returns the metadata of the secret with the same name, if one exists.
+        // Skip folders: for a folder, OpenBao returns the metadata of the secret with the same name, if any.
         if let Some(about) = about.object(&item.name).filter(|about| !item.name.ends_with('/') && about.has("versions"))
         {
             item.metadata = Metadata::parse(about)?.map(Box::new);

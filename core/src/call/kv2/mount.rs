@@ -16,8 +16,8 @@ pub(crate) struct MountInfo {
 }
 
 impl MountInfo {
-    /// Returns `true` if this is `mount`. For a mount outside the client's namespace, OpenBao prefixes the path with
-    /// the full namespace.
+    /// Returns `true` if the reported path matches `mount`, with or without a `namespace` prefix. For a mount outside
+    /// the client's namespace, OpenBao prefixes the path with the full namespace.
     pub fn is_at(&self, namespace: Option<&str>, mount: &str) -> bool {
         let path = self.path.trim_end_matches('/');
         let below = namespace.and_then(|namespace| path.strip_prefix(namespace)?.strip_prefix('/'));
@@ -44,7 +44,8 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
     })
 }
 
-/// `GET mount/delete/path`: returns `true` for KVv2, which rejects reads there. KVv1 treats it as an ordinary secret.
+/// `GET mount/delete/path`: returns `true` if the mount is KVv2. KVv2 rejects a `GET` of this endpoint, while KVv1
+/// treats the path as a secret's name.
 pub(crate) fn probe(at: Address<'_>) -> Call<bool> {
     Call::new(Method::Get, at.target("delete"), Replay::Harmless, |spec, response| {
         if response.is_success() || response.is_not_found() {

@@ -27,25 +27,25 @@ impl Version {
         self.version
     }
 
-    /// When it was written: RFC 3339 in UTC, by the server's clock.
+    /// When the version was written: RFC 3339 in UTC, by the server's clock.
     #[must_use]
     pub fn created_time(&self) -> &str {
         &self.created_time
     }
 
-    /// When it was or will be deleted, in RFC 3339 format; `None` if it is neither deleted nor scheduled for deletion.
+    /// The version's past or scheduled deletion time (RFC 3339), or `None` if it has neither.
     #[must_use]
     pub fn deletion_time(&self) -> Option<&str> {
         self.deletion_time.as_deref()
     }
 
-    /// Whether its data is permanently destroyed.
+    /// Whether the version's data is permanently destroyed.
     #[must_use]
     pub fn is_destroyed(&self) -> bool {
         self.destroyed
     }
 
-    /// Returns `true` if it is destroyed, or deleted as of `now`. The deletion time may be in the future.
+    /// Returns `true` if the version is destroyed, or deleted as of `now`. The deletion time may be in the future.
     pub(crate) fn is_gone(&self, now: Duration) -> bool {
         self.destroyed || self.deletion_time().and_then(since_epoch).is_some_and(|time| time <= now)
     }
