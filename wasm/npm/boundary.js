@@ -1,5 +1,4 @@
-// Every call into the module passes through here, so that its errors point at the caller and its temporary objects
-// are freed.
+// Wraps every call into the wasm module, so that errors carry the caller's stack and temporary objects are freed.
 
 import { BaokitError } from "./error.js";
 import { checkOptions } from "./options.js";
@@ -28,7 +27,7 @@ export function call(work) {
  * @template T @param {() => T | Promise<T>} work
  */
 export async function operate(work) {
-  // Captured now: the caller is no longer on the stack when a response arrives.
+  // Capture the stack now: the caller is no longer on it when the response arrives.
   const site = new Error();
   try {
     return await work();

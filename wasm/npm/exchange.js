@@ -38,10 +38,10 @@ export const isPage = () => globalThis.location !== undefined && !("Deno" in glo
  */
 export async function exchange(fetch, node, target, init, limit) {
   const url = new URL(node).origin + target;
-  // A changed path would address a different secret.
+  // Reject the URL if parsing changes its path, which would address a different secret.
   if (new URL(url).href !== url) return { failure: "before-send", reason: "the runtime's URL parser changes this path" };
   if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
-  // `fetch` rejects a body with these methods, and OpenBao ignores it.
+  // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it.
   const content = init.method === "GET" || init.method === "HEAD" ? undefined : init.body;
   let response;
   try {

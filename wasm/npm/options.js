@@ -7,7 +7,7 @@ import { mistake } from "./shapes.js";
 const COMMON = ["timeout", "signal"];
 
 /**
- * The calls whose options differ from `COMMON`. Messages show `form`, followed by the option.
+ * The calls whose options differ from `COMMON`. `form` is the start of the call, as shown in error messages.
  * @type {Record<string, { form: string, options: string[] }>}
  */
 const CALLS = {
@@ -48,7 +48,7 @@ const MAX_NAME_LENGTH = 64;
  * because applications share options objects with other libraries. An option that is `undefined` or `null` counts as
  * absent.
  * @param {string} call Such as `kv2.read`.
- * @param {unknown} options Its type is checked where it is read.
+ * @param {unknown} options Only the names are checked here; the types are checked when the options are read.
  */
 export function checkOptions(call, options) {
   if (typeof options !== "object" || options === null || Array.isArray(options)) return;

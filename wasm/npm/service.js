@@ -47,7 +47,7 @@ export class SecretsApi {
   fetch = async (request, given, context) => {
     const target = call(() => this.#resolve(request, given));
     const response = operate(() => this.#handle(request, ...target));
-    // Workers cancel a request when its client disconnects, which could leave a write half done.
+    // Keep the request alive: Workers cancel it when the client disconnects, which could leave a write half done.
     context?.waitUntil?.(response);
     return response;
   };
@@ -110,7 +110,7 @@ function variableNames(env) {
   try {
     return Object.keys(env);
   } catch {
-    // Deno may be allowed to read single variables, but not to list them.
+    // Deno may be permitted to read individual variables, but not to list them.
     return [];
   }
 }
@@ -150,7 +150,7 @@ function verifier(jwk, algorithm, message, signature) {
 
 /** @param {number} status @param {[string, string][]} headers @param {Uint8Array<ArrayBuffer>} body */
 function answer(status, headers, body) {
-  // `body` is a view into the module's memory. Some statuses forbid even an empty body.
+  // Copy `body`, which is a view into the module's memory. Pass null if it is empty: some statuses forbid any body.
   return new Response(body.length > 0 ? body.slice() : null, { status, headers });
 }
 

@@ -39,7 +39,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     const count = (/** @type {string} */ mark) => String(text).split(new RegExp(`-----${mark} [A-Z0-9 ]*CERTIFICATE-----`)).length - 1;
     if (!count("BEGIN") || count("BEGIN") !== count("END")) throw Object.assign(new Error(), { code: "NO_WHOLE_CERTIFICATE" });
   };
-  /** Returns the TLS context for the files' current content, or the part that can't be used. */
+  /** Reads the files and returns `{ context }`, or `{ refusal }` with the part that can't be used and why. */
   const read = () => {
     /** @type {Record<string, unknown>} */
     const parts = {};

@@ -28,8 +28,8 @@ impl Client {
         self.run(options, |core| async move { secret(core.read_with(uri, read_options).await) })
     }
 
-    /// Writes a new version. With a fragment, `value` replaces that key; without one, it is the whole secret, an
-    /// object.
+    /// Writes a new version. If the URI has a fragment, `value` replaces that key. Otherwise, `value` must be an object
+    /// and replaces the whole secret.
     #[wasm_bindgen(unchecked_return_type = "Promise<Change>")]
     pub fn write(&self, uri: &Uri, value: &JsonArg, options: Option<CallOptions>) -> Promise {
         let (uri, value) = (uri.text()?, value.secret()?);
@@ -38,7 +38,8 @@ impl Client {
 
     /// Prepares a rotation to `value`, or to a generated string if no value is given. Sends no request.
     ///
-    /// `new_id` recreates the unstarted rotation with that ID, so that no rotation has to stay in the module's memory.
+    /// `new_id` recreates an unstarted rotation with that ID. This lets JavaScript keep only the ID and the options,
+    /// instead of an object in the module's memory.
     #[wasm_bindgen(skip_typescript)]
     pub fn rotation(&self, options: &RotationOptions, new_id: Option<String>) -> Result<RawRotation, JsValue> {
         let (core, value, options) = (self.core(), JsonArg::given(options.value())?, Some(&**options));

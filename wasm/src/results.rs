@@ -9,7 +9,7 @@ use wasm_bindgen::prelude::*;
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
 extern "C" {
-    /// Builds a plain object.
+    /// Builds a plain object from the keys and values of a map.
     fn table(keys: Vec<String>, values: Vec<JsValue>) -> JsValue;
     /// Builds the object for a struct.
     #[wasm_bindgen(js_name = record)]

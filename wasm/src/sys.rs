@@ -97,8 +97,8 @@ impl Sys {
         self.run(options, async move |sys| js_result(sys.version_history().await))
     }
 
-    /// Initialises a new cluster on one node. Generates a root token, and an unseal key split into `shares`, of which
-    /// `threshold` unseal a node. They are returned only once, and the cluster can't be recovered without them.
+    /// Initialises a new cluster on one node. Generates a root token and `shares` key shares, any `threshold` of which
+    /// unseal a node. The token and shares are returned only once, and the cluster can't be recovered without them.
     #[wasm_bindgen(unchecked_return_type = "Promise<Initialization>")]
     pub fn init(&self, shares: &Number, threshold: &Number, options: Option<CallOptions>) -> Promise {
         let (shares, threshold) = (share_count(shares, "shares")?, share_count(threshold, "threshold")?);
@@ -139,8 +139,8 @@ impl Sys {
         self.run(options, async move |sys| js_result(sys.start_rekey(shares, threshold).await))
     }
 
-    /// Submits one share to a rekey: first those of the current key, then the new ones, which activates the new key.
-    /// Each response has the nonce for the next share.
+    /// Submits one share to a rekey. Submit the current key's shares first, then the new ones to activate the new key.
+    /// Each response contains the nonce for the next share.
     #[wasm_bindgen(unchecked_return_type = "Promise<Rekey>")]
     pub fn rekey(&self, share: &Text, nonce: &Text, options: Option<CallOptions>) -> Promise {
         let (share, nonce) = (share.text("share")?, nonce.text("nonce")?);

@@ -1,4 +1,4 @@
-// A call keeps its caller's async context and stack, and its errors use JavaScript's conventions.
+// Tests that a call keeps its caller's async context and stack, and that its errors follow JavaScript's conventions.
 
 import assert from "node:assert/strict";
 import { AsyncLocalStorage } from "node:async_hooks";

@@ -48,7 +48,7 @@ async function assertCallsSucceed(url, token) {
   for (const version of [1, 2]) {
     const [rotated, value, versions] = await threeCalls(url, token);
     assert.deepEqual([rotated.old_version, rotated.new_version], [version - 1 || null, version]);
-    // curl doesn't send the fragment.
+    // curl doesn't send the fragment, so the response contains the whole secret.
     assert.deepEqual(value, { uri: URI, value: { token: "new-value" }, version });
     assert.equal(versions.current_version, version);
   }

@@ -13,7 +13,7 @@ const URI = "openbao+kv2://secret/app/api";
 const live = new Set();
 globalThis.FinalizationRegistry = class {
   register(object) {
-    // Node's fetch registers objects too.
+    // Track only wasm objects: Node's fetch registers its own objects too.
     if ("__wbg_ptr" in object) live.add(object);
   }
 
@@ -24,7 +24,7 @@ globalThis.FinalizationRegistry = class {
 const { Client } = await import("baokit");
 const { SecretsApi } = await import("baokit/service");
 const { DevServer } = await import("baokit/testing");
-// Returns the exports of the instance that already exists.
+// The module is already instantiated, so `initSync` only returns its exports.
 const { memory } = createRequire(import.meta.url)("./node_modules/baokit/cjs/wasm/baokit.js").initSync();
 
 const server = new DevServer();

@@ -57,7 +57,7 @@ test("each generated method accepts exactly the options that its type declares",
     const [body] = types.match(new RegExp(`^export class ${owner} \\{$.*?^\\}`, "ms"));
     return [...body.matchAll(/^ +(\w+)\((.*)options\?: (.*)\): /gm)].map(([, name, before, type]) => ({
       label: `${owner}.${name}`,
-      // Invalid arguments, so that nothing is sent. Options are checked before them.
+      // Pass invalid arguments, so that nothing is sent. The options are checked before the arguments.
       call: (options) => object[name](...(before.match(/\w\??: /g) ?? []).map(() => 7), { signal: AbortSignal.abort(), ...options }),
       declared: ["timeout", ...(named[type.split(" ")[0]] ?? type.match(/\w+(?=\?:)/g) ?? [])],
     }));

@@ -1,4 +1,4 @@
-// A Worker that loads baokit inside a request, because a Worker's clock is frozen before its first one.
+// A Worker that times loading baokit. It does so inside a request, because the clock is frozen until the first request.
 
 /** Returns the result of `step` and its duration in milliseconds. */
 async function timed(step) {

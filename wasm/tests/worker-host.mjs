@@ -1,4 +1,4 @@
-// Serves a Worker on workerd, bundled as users would bundle it. It can only reach local and private addresses.
+// Serves a Worker on workerd, bundled as users would bundle it. The Worker can only reach local and private addresses.
 
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

@@ -29,7 +29,7 @@ const APP_ROLE: &str = "approle";
 const TOKEN_TTL: Duration = Duration::from_secs(20 * 60);
 const TOKEN_MAX_TTL: Duration = Duration::from_secs(4 * 60 * 60);
 
-/// The TTL of a secret ID. `up` resets it once half of it has elapsed.
+/// The TTL of a secret ID. `up` renews the secret ID once half of the TTL has elapsed.
 const SECRET_ID_TTL: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// How long to wait for a mount or policy to reach the standbys. This usually takes a second.
@@ -161,7 +161,7 @@ async fn ensure_role(operator: &Client) -> Result<bool> {
         Ok(role) if role == wanted => {}
         Err(error) if error.code() != Code::NotFound => return Err(error.into()),
         _ => {
-            // Without this, the server's maximum TTL of 32 days would also cap secret IDs.
+            // Raise the mount's maximum TTL. The server's default of 32 days would otherwise cap secret IDs.
             let limit = json!({"max_lease_ttl": format!("{}s", SECRET_ID_TTL.as_secs())});
             operator.request("POST", &format!("sys/auth/{APP_ROLE}/tune"), Some(limit.into())).await?;
             app_role.put_role(NAME, &wanted).await?;
@@ -191,7 +191,7 @@ async fn ensure_credentials(cluster: &Cluster, operator: &Client) -> Result<Opti
     Ok(Some("generated a secret ID (client.json)"))
 }
 
-/// Resets the TTL of a secret ID that has less than half of it left or never expires. Returns `true` if it was reset.
+/// Renews a secret ID that has less than half of its TTL left or never expires. Returns `true` if it was renewed.
 ///
 /// OpenBao can't change the expiry, so the secret ID is destroyed and registered again with the same value. Logins fail
 /// for the few milliseconds in between.
@@ -202,7 +202,7 @@ async fn extend(operator: &Client, secret_id: &SecretValue) -> Result<bool> {
     };
     let found = send("secret-id/lookup").await?;
     let end = found.expose().pointer("/data/expiration_time").and_then(|end| end.as_str()).unwrap_or_default();
-    // OpenBao reports the year 1 for a secret ID that never expires.
+    // A secret ID that never expires is renewed too, because OpenBao reports its expiry as the year 1.
     if end >= day(SystemTime::now() + SECRET_ID_TTL / 2).as_str() {
         return Ok(false);
     }

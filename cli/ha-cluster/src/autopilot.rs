@@ -38,7 +38,8 @@ pub struct Member {
     pub leader: bool,
     /// Whether the node is a voter.
     pub voter: bool,
-    /// Whether autopilot considers the node healthy and, if it was queried directly, it is unsealed.
+    /// Whether autopilot considers the node healthy. Also `false` if a direct query finds the node unreachable, sealed
+    /// or uninitialised.
     pub up: bool,
     /// How many Raft log entries the node is behind the leader.
     pub lag: u64,

@@ -84,7 +84,7 @@ async fn apply_config(cluster: &Cluster, text: &str) -> Result<Option<&'static s
     Ok(done)
 }
 
-/// Starts HAProxy. A running instance hands over the port, finishes its connections and exits.
+/// Starts HAProxy. If an instance is already running, it hands over the port, drains its connections and exits.
 async fn start(cluster: &Cluster) -> Result<()> {
     let program = find()?;
     let service = cluster.balancer();

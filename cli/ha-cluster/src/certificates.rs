@@ -51,7 +51,7 @@ impl Cluster {
         replace(&self.running()?, progress).await
     }
 
-    /// Reloads the cluster state and checks that all nodes are running: a new certificate can't be verified otherwise.
+    /// Reloads the cluster state. Fails unless all nodes are running, because each must load its new certificate.
     fn running(&self) -> Result<Self> {
         let cluster = Self::open(self.path())?;
         for (id, _) in cluster.nodes() {
@@ -127,7 +127,8 @@ async fn wait_for_clients(cluster: &Cluster, progress: Progress<'_>) {
     }
 }
 
-/// Issues a certificate from `authority` unless the node has one, and waits until the node presents it.
+/// Issues a certificate from `authority` unless the node already has one from that CA, then waits until the node
+/// presents it.
 async fn renew_node(cluster: &Cluster, authority: &Authority, id: NodeId, url: &str) -> Result<Outcome> {
     let (service, mut outcome) = (cluster.service(id)?, Outcome::Unchanged);
     if !authority.has_signed(cluster.folder(), id)? {
@@ -145,7 +146,7 @@ async fn renew_node(cluster: &Cluster, authority: &Authority, id: NodeId, url: &
                 "fix the error in the log, then run the command again; clients still trust both CAs",
             ));
         }
-        // An earlier run may have been interrupted between writing the files and reloading.
+        // Reload again, in case an earlier run was interrupted between writing the files and reloading.
         service.reload()?;
         outcome = Outcome::Changed;
     }

@@ -25,8 +25,8 @@ const MIN_NODES: usize = 3;
 /// How long a node may take to drain its requests and exit.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long OpenBao sleeps after a step-down. The node serves as a standby meanwhile, but if it were sealed or
-/// terminated, it would reject all requests until the sleep ends.
+/// How long OpenBao pauses after a step-down. The node serves as a standby during the pause, but sealing or terminating
+/// it then makes it reject all requests until the pause ends.
 const STEP_DOWN_SLEEP: Duration = Duration::from_secs(10);
 
 /// How long the leader may take to remove a member.
@@ -310,7 +310,7 @@ impl Cluster {
         Ok((voters.contains(&name.as_str()) && is_well(&name), voters.len()))
     }
 
-    /// Stops a node gracefully: transfers leadership, takes the node out of the load balancer, and drains its requests.
+    /// Stops a node gracefully: takes it out of the load balancer, transfers leadership, and drains its requests.
     async fn retire(&self, id: NodeId) -> Result<()> {
         let service = self.service(id)?;
         if service.find().state() != ProcessState::Running {
@@ -368,7 +368,7 @@ impl Cluster {
     }
 }
 
-/// Fails if the remaining voters would not form a quorum.
+/// Fails unless `others`, the number of healthy voters besides the node `without`, is a majority of `voters`.
 pub(crate) fn require_majority(without: impl fmt::Display, others: usize, voters: usize, next: &str) -> Result<()> {
     let needed = voters / 2 + 1;
     if others >= needed {

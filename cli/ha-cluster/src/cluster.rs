@@ -23,7 +23,7 @@ use crate::{Error, Result, files, nodes, ports, status, up};
 /// The timeout for one probe of a node. A paused node accepts connections but never responds.
 pub(crate) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The timeout for one unseal request. The last key share also opens the storage.
+/// The timeout for one unseal request. The request with the last key share is slow, because it opens the storage.
 const UNSEAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long processes may take to exit after SIGTERM.
@@ -340,7 +340,8 @@ impl Cluster {
         Err(Error::new(what, "if an election is in progress, wait a few seconds; otherwise check `status`"))
     }
 
-    /// Checks whether a node can write, which only the real leader can. The test data expires after a minute.
+    /// Returns `true` if the node accepts a write, which only the real leader does. The write creates a wrapping token
+    /// that expires after a minute.
     async fn can_write(&self, id: NodeId) -> Result<bool> {
         let client = self.operator_builder()?.deadline(PROBE_TIMEOUT).build()?;
         let nothing = serde_json::json!({});
@@ -375,8 +376,8 @@ impl Cluster {
         self.service(id)?.resume().await
     }
 
-    /// Starts or resumes one node and unseals it, without touching the others. Returns once it is unsealed; if no other
-    /// node is up, there is no leader yet at that point.
+    /// Starts or resumes one node and unseals it, without touching the others. Returns as soon as the node is unsealed,
+    /// without waiting for a leader to be elected.
     ///
     /// # Errors
     /// Fails if the node doesn't come up, or the cluster is not initialised.
@@ -438,7 +439,7 @@ impl Cluster {
     /// Fails if another command holds the folder's lock, a process doesn't exit, or another process uses its ports.
     pub async fn down(mut self, delete_data: bool) -> Result<Vec<PathBuf>> {
         let _lock = self.folder.lock().await?;
-        // Nodes may have been added since the cluster was opened.
+        // Reload the state, because nodes may have been added since the cluster was opened.
         if let Some(state) = self.folder.load()? {
             self.state = state;
         }

@@ -27,7 +27,8 @@ const MAX_NAME: usize = 64;
 /// The minimum free disk space for a node.
 const MIN_FREE_SPACE: u64 = 32 * 1024 * 1024;
 
-/// How long to retry the lock. A command that was killed while spawning a process releases it with a short delay.
+/// How long to keep trying to take the lock. A command that is killed while spawning a process holds it a little
+/// longer.
 const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// The folder of one cluster. Its canonical path also identifies the cluster's processes.
@@ -58,7 +59,8 @@ impl Folder {
         }
     }
 
-    /// Opens the folder, creating it if needed. A folder with unrelated files is rejected and left untouched.
+    /// Opens the folder, creating it if needed, and restricts it to its owner. A folder with unrelated files is
+    /// rejected and left untouched.
     pub(crate) fn make(path: &Path) -> Result<Self> {
         if path.as_os_str().is_empty() {
             return Err(Error::usage("the folder path is empty", "specify a folder with --dir"));
@@ -180,7 +182,7 @@ impl Folder {
         &self.path
     }
 
-    /// The private CA's certificate, which clients trust.
+    /// Returns the path of the private CA's certificate, which clients trust.
     pub(crate) fn ca(&self) -> PathBuf {
         self.path.join("ca.crt")
     }
@@ -189,12 +191,12 @@ impl Folder {
         self.path.join("ca.key")
     }
 
-    /// The unseal keys and the root token.
+    /// Returns the path of the file with the unseal keys and the root token.
     pub(crate) fn keys(&self) -> PathBuf {
         self.path.join("keys.json")
     }
 
-    /// The client's role ID and secret ID.
+    /// Returns the path of the file with the client's role ID and secret ID.
     pub(crate) fn credentials(&self) -> PathBuf {
         self.path.join("client.json")
     }
@@ -292,7 +294,7 @@ const MARKER: &str = "cluster.json";
 /// The lock file, which is created before the marker.
 const LOCK: &str = ".ha-cluster.lock";
 
-/// The size in bytes above which a node's audit log is rotated, by `up` or when the node is started.
+/// The size in bytes at which a node's audit log is rotated, by `up` or when the node is started.
 const MAX_AUDIT_LOG: u64 = 256 * 1024 * 1024;
 
 /// The name prefix for the data folder of a replaced or removed node.
@@ -306,12 +308,12 @@ impl NodeFolder {
         self.0.join("node.hcl")
     }
 
-    /// The user's additional configuration, which the node also loads. It is never overwritten.
+    /// Returns the path of the user's additional configuration, which the node also loads. It is never overwritten.
     pub(crate) fn extra_config(&self) -> PathBuf {
         self.0.join("extra.hcl")
     }
 
-    /// The current and the previous audit log.
+    /// Returns the paths of the current and the previous audit log.
     fn audit_logs(&self) -> [PathBuf; 2] {
         ["audit.log", "audit.log.1"].map(|name| self.0.join(name))
     }
@@ -417,7 +419,7 @@ fn resolve_path(path: &Path) -> Result<PathBuf> {
     Ok(existing.canonicalize().map_err(failed)?.join(rest))
 }
 
-/// Rejects paths with characters that OpenBao's and HAProxy's configuration syntaxes have no common escape for.
+/// Rejects paths with characters that can't be escaped the same way in OpenBao's and HAProxy's configuration.
 fn reject_special_chars(path: &Path) -> Result<()> {
     let odd = |c: char| c.is_control() || matches!(c, '"' | '\\' | '$');
     match path.to_str() {

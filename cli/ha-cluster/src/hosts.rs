@@ -174,7 +174,7 @@ impl Members {
     /// a missing node after 10 s.
     async fn runs(&self, member: &Member) -> Result<bool> {
         let Some(url) = &member.url else { return Ok(member.healthy) };
-        // Use the same CA and client certificate as for the cluster.
+        // Build from the environment to use the same CA and client certificate as the main client.
         let client = Client::builder_from_env().urls([url]).without_credential().deadline(PROBE_TIMEOUT).build()?;
         let known: Vec<&str> = self.client.settings().nodes().iter().map(Origin::as_str).collect();
         let mut others = self.members.iter().filter(|other| other.id != member.id).filter_map(|it| it.url.as_deref());
@@ -226,7 +226,7 @@ impl Members {
         let member = self.member(id)?;
         self.require_quorum_without(id)?;
         let host = member.host();
-        // Address another node, because this one is stopped before it is removed.
+        // Send the commands to another node, because this one is stopped before it is removed.
         let other = self.members.iter().find(|other| other.id != id && other.healthy).unwrap_or(member);
         let mut text = format!("export BAO_ADDR={}\n", other.api());
         Self::stop(&mut text, member);

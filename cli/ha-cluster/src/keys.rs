@@ -10,7 +10,7 @@ use crate::files::{self, Pending};
 use crate::folder::Folder;
 use crate::{Error, Result};
 
-/// The number of unseal key shares. This and the threshold follow OpenBao's guides.
+/// The number of unseal key shares. Five shares with a threshold of three is what OpenBao's guides use.
 pub(crate) const SHARES: u8 = 5;
 /// The number of shares needed to unseal a node.
 pub(crate) const THRESHOLD: u8 = 3;
@@ -54,7 +54,7 @@ impl Keys {
         }
         let beside = files::unfinished(&folder.keys());
         let text = if files::is_regular(&beside) { files::read(&beside)?.map(Zeroizing::new) } else { None };
-        // The file may have been renamed since the first check.
+        // Check again: `up` may have renamed the temporary file to `keys.json` in the meantime.
         if let Some(keys) = Self::in_place(folder)? {
             return Ok(KeysState::Keys(keys));
         }
@@ -91,7 +91,8 @@ impl Keys {
         Ok(keys)
     }
 
-    /// Returns `None` if a field is missing or invalid. Parse errors are discarded because they could quote a key.
+    /// Parses `keys.json`. Returns `None` if a field is missing or invalid. The parser's error is discarded because it
+    /// could quote a key.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let keys: Self = serde_json::from_str(text).ok()?;
         let enough = (1..=keys.unseal_keys_b64.len()).contains(&usize::from(keys.unseal_threshold));
@@ -105,7 +106,7 @@ impl Keys {
         self.unseal_keys_b64.iter().take(usize::from(self.unseal_threshold))
     }
 
-    /// Submits shares to a node until it is unsealed.
+    /// Submits shares to the node at `url` until it is unsealed or they run out. Returns the last seal status.
     pub(crate) async fn open(&self, client: &Client, url: &str) -> baokit::Result<SealStatus> {
         let node = client.sys().at(url)?;
         // Discard any shares submitted earlier, such as by an interrupted `up`.

@@ -24,8 +24,8 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 /// The delay before shares are resubmitted to a node that accepted them but stayed sealed.
 const RESUBMIT_DELAY: Duration = Duration::from_secs(5);
 
-/// How many times a node may reject the shares before unsealing fails. While a node is joining, OpenBao reports valid
-/// shares as an invalid key.
+/// How many times a node may reject the shares before unsealing fails. Retries are needed because a node that is still
+/// joining rejects valid shares as an invalid key.
 const MAX_REJECTIONS: u8 = 3;
 
 /// The status message for an uninitialised node.
@@ -49,7 +49,7 @@ pub(crate) async fn ensure_running(cluster: &Cluster, id: NodeId) -> Result<Opti
             cluster.folder().require_space()?;
             let node = cluster.state().node(id)?;
             node.check_ports().await?;
-            // OpenBao fails to start if a `-config` file is missing.
+            // Pass `extra.hcl` only if it exists: OpenBao fails to start if a `-config` file is missing.
             let extra = Some(cluster.folder().node(id).extra_config()).filter(|path| path.exists());
             let extra: Vec<String> = extra.iter().map(|path| format!("-config={}", path.display())).collect();
             service.start(&node.program, &extra)?;
@@ -82,7 +82,7 @@ pub(crate) async fn wait_for_response(cluster: &Cluster, id: NodeId) -> Result<S
             ));
         }
         if error.code() == Code::TlsFailed {
-            // The node may still be presenting a certificate that has since been reissued.
+            // Reload the node, which may still be presenting a certificate that has since been reissued.
             service.reload()?;
         }
         if !poller.wait().await {
@@ -171,7 +171,7 @@ impl Waiting {
         match keys.open(&client, &cluster.url(self.id)?).await {
             Ok(_) => Ok(()),
             Err(error) if error.code() == Code::RequestRejected && self.refusals + 1 == MAX_REJECTIONS => {
-                // A node that can't write to disk also reports valid keys as invalid.
+                // Check the disk first: a node that can't write to it also reports valid keys as invalid.
                 cluster.folder().require_space()?;
                 Err(self.keys_rejected_error(cluster, error))
             }

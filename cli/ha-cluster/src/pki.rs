@@ -23,7 +23,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const AUTHORITY_DAYS: u32 = 3650;
 
 /// How many days before the CA expires `up` adds the next one to `ca.crt`. Applications that read the file only at
-/// startup have until [`REPLACE_DAYS`] to restart.
+/// startup must restart before the old CA is replaced; see [`REPLACE_DAYS`].
 const ADD_DAYS: u32 = 400;
 
 /// How many days before the CA expires `up` replaces it.
@@ -119,7 +119,7 @@ impl Authorities {
     pub(crate) fn due(&self) -> Due {
         let ends_within = |pem: &String, days| is_valid_after(pem, DAY * days) != Some(true);
         match self.trusted.iter().find(|pem| self.is_ours(pem)) {
-            // The oldest CA's key was lost, so it can't renew the node certificates.
+            // Replace the oldest CA if its key was lost, because it can no longer renew node certificates.
             Some(oldest) if !self.own.iter().any(|authority| authority.pem == *oldest) => Due::Replace,
             Some(oldest) if ends_within(oldest, REPLACE_DAYS) => Due::Replace,
             Some(oldest) if ends_within(oldest, ADD_DAYS) && !self.is_changing() => Due::Add,
@@ -206,7 +206,7 @@ impl Authority {
             .ok_or_else(|| Error::new("the generated CA is unusable", "please report this bug"))
     }
 
-    /// Checks that a node's certificate is from this CA, matches the node's key, and is not due for renewal.
+    /// Returns `true` if the node's certificate is from this CA, matches the node's key, and is not due for renewal.
     pub(crate) fn has_signed(&self, folder: &Folder, id: NodeId) -> Result<bool> {
         has_signed(&self.pem, folder, id)
     }

@@ -41,7 +41,7 @@ pub(crate) struct Service {
 pub(crate) struct Processes {
     pids: Vec<i32>,
     stopped: bool,
-    /// A process that was started before the cluster's folder was moved or deleted.
+    /// The PID of a process that was started before the cluster's folder was moved or deleted, if any.
     pub displaced: Option<i32>,
 }
 
@@ -115,19 +115,19 @@ impl Service {
         found
     }
 
-    /// Returns `None` if `process` is not this service, such as `sh -c "bao server …"`, `timeout 300 bao server …` or
-    /// an editor. Otherwise returns whether its folder is still at the original path.
+    /// Returns `None` if `process` is not this service but, for example, `sh -c "bao server …"`,
+    /// `timeout 300 bao server …` or an editor. Otherwise, returns whether its folder is still at the original path.
     fn recognize(&self, process: &Process) -> Option<bool> {
         let begins_with = |argv: &[String]| {
             process.cmd().len() >= argv.len()
                 && process.cmd().iter().zip(argv).all(|(theirs, ours)| theirs == ours.as_str())
         };
-        // The OS may hide another process's working directory.
+        // The OS may hide the working directory. In that case, assume that the folder has not moved.
         let is_here = process.cwd().map(|folder| folder == self.folder);
         if begins_with(&self.argv) {
             return Some(is_here != Some(false));
         }
-        // The folder was moved while the process was running in it.
+        // Also match a process that runs in this folder with another config path: the folder was moved here.
         (is_here == Some(true) && begins_with(self.argv.get(..2)?)).then_some(false)
     }
 

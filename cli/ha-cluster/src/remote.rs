@@ -1,4 +1,4 @@
-//! Connects to a remote cluster, of which only the addresses are known.
+//! Connects to a remote cluster, given only its addresses.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,8 @@ pub async fn connect<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> Result
     }
     // Never send the token over plain HTTP just because a node advertises such an address.
     nodes.retain(|node| given.iter().any(|given| given.scheme() == node.scheme()));
-    // Compare cluster IDs: a common `api_addr` mistake, `https://127.0.0.1:8200`, points to a different server here.
+    // Keep only nodes that report the same cluster ID. A misconfigured `api_addr`, such as `https://127.0.0.1:8200`,
+    // may lead to a different server from this host.
     let cluster = clusters(&client.timeout(PROBE_TIMEOUT)).await;
     let Ok(probe) = settings.clone().urls(nodes.iter().map(Origin::as_str)).deadline(PROBE_TIMEOUT).build() else {
         return Ok(client);

@@ -43,11 +43,11 @@ enum Target {
     New(Box<New>),
 }
 
-/// A cluster that has a leader.
+/// A restore into an existing cluster that has a leader.
 #[derive(Debug)]
 struct Running {
     client: Client,
-    /// `None` for a remote cluster.
+    /// The local cluster, or `None` for a remote one.
     cluster: Option<Cluster>,
     key_source: KeySource,
     /// The folder for the backup of the current data.
@@ -60,7 +60,7 @@ enum KeySource {
     /// The target cluster's own keys.
     Own,
     With(OldKeys),
-    /// Unknown: `force` was set and no keys were given.
+    /// The keys are unknown: `force` was set and no keys were given.
     Forced,
 }
 
@@ -146,7 +146,7 @@ impl Restore {
         if let (Some(cluster), KeySource::With(_)) = (&cluster, &key_source)
             && let Some(text) = files::read(&cluster.folder().keys())?.map(Zeroizing::new)
         {
-            // The backup can only be decrypted with the current keys.
+            // Save the current keys with the backup, which can't be decrypted without them.
             files::replace(&kept, text.as_bytes())?;
         }
         let sent = send(&client, &snapshot, !matches!(key_source, KeySource::Own)).await?;

@@ -22,9 +22,9 @@ pub(crate) struct Server {
     pub version: String,
 }
 
-/// Finds a binary of `version`, or of any version if `None`. `known` is its previous location, which is tried first.
+/// Finds a binary of `version`, or of any version if `None`. `known` is where it was last found, and is tried first.
 ///
-/// If `BAO_BIN` is set, it is the only candidate and must match.
+/// If `BAO_BIN` is set, it is the only candidate and must have the requested version.
 pub(crate) async fn find(version: Option<&str>, known: Option<&Path>) -> Result<Server> {
     let wanted = version.map_or("OpenBao".to_owned(), |version| format!("OpenBao {version}"));
     if let Some(named) = env::var_os("BAO_BIN").filter(|named| !named.is_empty()) {
@@ -89,7 +89,7 @@ async fn query_version(program: &Path) -> Result<Server, String> {
     version.map(|version| Server { program, version }).ok_or_else(|| "`version` printed no OpenBao version".to_owned())
 }
 
-/// `OpenBao v2.7.2 (…), built …` → `2.7.2`.
+/// Extracts the version from the output of `bao version`: `OpenBao v2.7.2 (…), built …` → `2.7.2`.
 fn parse_version(text: &str) -> Option<String> {
     checked_version(text.strip_prefix("OpenBao ")?.split_whitespace().next()?).ok()
 }

@@ -27,7 +27,7 @@ use crate::keys::Keys;
 use crate::remote::query_all;
 use crate::{Error, Result};
 
-/// The deadline for a transfer, which is the longest that a client accepts. A stalled transfer is aborted much earlier.
+/// The deadline for a transfer: the maximum that a client accepts. [`STALL_TIMEOUT`] aborts a stalled transfer sooner.
 pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// How long a transfer may go without progress.
@@ -84,7 +84,7 @@ impl Snapshot {
         save(client, to.as_ref(), "").await
     }
 
-    /// Deletes older snapshots in the same folder, keeping `keep` including this one. Only considers files that
+    /// Deletes all but the newest `keep` snapshots in this one's folder, and never this one. Only considers files that
     /// [`save`](Self::save) named for the same cluster. Returns the deleted paths.
     ///
     /// # Errors
@@ -261,8 +261,8 @@ async fn cluster_id(client: &Client, url: &str) -> Result<String> {
     Ok(client.sys().at(url)?.health().await?.cluster_id.unwrap_or_default())
 }
 
-/// Finds the leader among the client's nodes. If several claim leadership, picks the one with the newest log: a deposed
-/// leader's is older.
+/// Returns the leader's address and status. If several of the client's nodes claim leadership, picks the one with the
+/// highest committed index, because a deposed leader lags behind.
 pub(crate) async fn leader(client: &Client) -> Result<(String, Leader)> {
     let responses = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
     let Some(any) = responses.values().max_by_key(|response| response.leader_address.len()).cloned() else {

@@ -181,7 +181,7 @@ pub(crate) async fn members(
 ) -> baokit::Result<Vec<RaftServer>> {
     let sys = match state.leader.parse().and_then(|id| cluster.url(id)) {
         Ok(leader) => client.sys().at(&leader)?,
-        // The leader is not one of this folder's nodes.
+        // The leader is not one of this folder's nodes, so fall back to any node.
         Err(_) => client.sys(),
     };
     Ok(sys.raft().configuration().await?.servers)

@@ -279,7 +279,7 @@ impl Up<'_> {
         Ok(())
     }
 
-    /// Checks that the ports of the stopped processes are free, before any of them is started.
+    /// Checks that the ports of all processes that are down are free, before any of them is started.
     async fn ports(&self) -> Result<()> {
         let state = self.cluster.state();
         for node in &state.nodes {

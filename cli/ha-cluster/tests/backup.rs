@@ -88,7 +88,7 @@ async fn write_content(client: &Client) {
     client.kv2("secret").destroy("backup/secret-4", &[2]).await.unwrap();
 }
 
-/// Periodic snapshots continue after a failure, prune old snapshots, and leave unrelated files alone.
+/// Checks that periodic snapshots continue after a failure, prune old snapshots, and leave unrelated files alone.
 async fn snapshots_at_intervals(dir: &TestDir, backup: &BackupDir) {
     fs::create_dir(backup.path("hourly")).unwrap();
     let foreign = ["notes.snap", "openbao-00000000-20200101T000000Z.snap"];
@@ -112,7 +112,7 @@ async fn snapshots_at_intervals(dir: &TestDir, backup: &BackupDir) {
     assert!((4..=5).contains(&names.len()), "two snapshots, and at most one not yet pruned: {names:?}");
 }
 
-/// Commands that would lose data fail and leave the cluster unchanged.
+/// Checks that commands that would lose data fail and leave the cluster unchanged.
 fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
     let good = fs::read(backup.path("good.snap")).unwrap();
     fs::write(backup.path("cut.snap"), &good[..good.len() - 100]).unwrap();
@@ -153,7 +153,7 @@ fn check_invalid_commands(dir: &TestDir, backup: &BackupDir, foreign: &str) {
     }
 }
 
-/// `autopilot` reports a dead node immediately, although OpenBao's autopilot takes 10 s.
+/// Checks that the `autopilot` command reports a dead node immediately, although OpenBao takes 10 s to notice it.
 fn check_failure_tolerance(dir: &TestDir, balancer: &str, root: &str) {
     let ask = |status| {
         let ran = dir.run(["autopilot", "--format", "json"]);

@@ -1,5 +1,5 @@
-//! Rotates the CA twice while clients read and write: with `rotate-certs`, which is killed midway, and with `up`,
-//! because the CA expires soon. No client may see an error.
+//! Rotates the CA twice while clients read and write: first with `rotate-certs`, which is killed midway, then with
+//! `up`, because the new CA expires soon. No client may see an error.
 
 #![allow(
     clippy::unwrap_used,
@@ -133,8 +133,8 @@ async fn clients_see_no_errors_during_ca_rotation() {
     let mut workers = Vec::new();
     for number in 0..4 {
         let builder = cluster.client_builder().unwrap();
-        // Half of the clients use HAProxy. Two workers share a pool of one connection, which forces frequent
-        // handshakes.
+        // Half of the clients use HAProxy. Each client's two workers share a pool of one connection, which forces
+        // frequent handshakes.
         let builder = if number % 2 == 0 { builder.urls([cluster.balancer_url()]) } else { builder };
         let client = builder.pool_size(1).build().unwrap();
         for part in ["a", "b"] {

@@ -1,6 +1,5 @@
-//! End-to-end tests of the CLI on real clusters of each version: startup time, idempotence, recovery from faults and
-//! from a kill at any point, and that secrets don't leak from their files. Needs the servers from
-//! `tests/openbao/fetch`, HAProxy and `ps`.
+//! End-to-end tests of the CLI on real clusters of each version. They cover startup time, idempotence, recovery from
+//! faults and interruptions, and secret leaks. Needs the servers from `tests/openbao/fetch`, HAProxy and `ps`.
 
 #![allow(
     clippy::unwrap_used,
@@ -172,14 +171,14 @@ fn quickstart(environment: &BTreeMap<String, String>) {
     assert!(ran.out.ends_with("quickstart: ok\n"), "{}", ran.out);
 }
 
-/// Returns `true` if the request succeeded, or got a 404 that OpenBao 2.6 can cause: its standbys may briefly miss a
-/// write that they have just forwarded.
+/// Returns `true` if the request succeeded. On OpenBao 2.6, also accepts a 404 for a read or patch, because standbys
+/// may briefly miss a write that they have just forwarded.
 fn is_allowed(version: &str, method: &str, done: &baokit::Result<baokit::Reply>) -> bool {
     let may_be_late = version.starts_with("2.6") && ["GET", "LIST", "PATCH"].contains(&method);
     done.is_ok() || matches!(done, Err(error) if may_be_late && error.code() == Code::NotFound)
 }
 
-/// The client policy allows baokit's operations on secrets and nothing else.
+/// Checks that the client policy allows baokit's operations on secrets and nothing else.
 async fn least_privilege(dir: &TestDir, version: &str) {
     let client = dir.open().client_builder().unwrap().build().unwrap();
     for refused in [
@@ -296,7 +295,8 @@ async fn run_workload(client: Client, name: &str, end: Arc<AtomicBool>) -> Resul
     Ok(number)
 }
 
-/// Adds, replaces, removes and upgrades nodes without client errors. Rejected commands change nothing.
+/// Checks that clients see no errors while nodes are added, replaced, removed and upgraded, and that rejected commands
+/// change nothing.
 async fn check_changes_under_load(dir: &TestDir) {
     let cluster = dir.open();
     let end = Arc::new(AtomicBool::new(false));
@@ -369,12 +369,12 @@ async fn check_changes_under_load(dir: &TestDir) {
     }
 }
 
-/// With one of four nodes down, no other node may be stopped.
+/// Checks that no other node can be replaced or removed, and none added, while one of four nodes is down.
 fn check_quorum_guard(dir: &TestDir) {
     let running = || status(dir).1["nodes"].as_array().unwrap().iter().filter(|it| it["process"] == "running").count();
     let before = dir.text("cluster.json");
     for command in ["replace", "remove"] {
-        // If the dead node was the leader, the error differs until the election is over.
+        // Retry, because the command fails with a different error while a new leader is being elected.
         let reason = "without node-1, 2 of 4 voters are healthy; the quorum is 3";
         until_blocking(reason, || dir.run([command, "node-1"]).fails_with(&[]).err.contains(reason));
     }
@@ -387,7 +387,8 @@ fn files_of(dir: &TestDir) -> Vec<String> {
     names.map(|name| name.into_string().unwrap()).collect()
 }
 
-/// `status` immediately reports a killed node, a paused leader and a dead HAProxy, and `up` repairs each.
+/// Checks that `status` immediately reports a killed node, a paused leader and a dead HAProxy, and that `up` repairs
+/// each.
 fn check_fault_recovery(dir: &TestDir) {
     let killed = dir.run(["kill", "node-2"]).ok().out;
     assert!(killed.contains("node-2"), "{killed}");
@@ -568,7 +569,7 @@ async fn up_command_resumes_after_being_killed() {
     assert_eq!(cluster_pids(&dir).len(), 4, "no duplicate processes");
 }
 
-/// Two clusters are independent: stopping the second leaves the first running.
+/// Checks that two clusters have different IDs, and that stopping the second leaves the first running.
 async fn check_clusters_are_independent(one: &TestDir, two: &TestDir) {
     let (first, running) = (one.open(), cluster_pids(one));
     let mut ids = Vec::new();
@@ -661,7 +662,7 @@ fn check_rejected_root_token(dir: &TestDir) {
     fs::write(dir.file("keys.json"), keys).unwrap();
 }
 
-/// A removed node keeps serving stale data, and HAProxy keeps sending it requests.
+/// Checks that a removed node that is still running serves stale data, and that `status` and `up` report it.
 async fn check_removed_node(dir: &TestDir, cluster: &Cluster) {
     let leader = cluster.leader().await.unwrap();
     let (ghost, url) = cluster.nodes().find(|(id, _)| *id != leader).unwrap();

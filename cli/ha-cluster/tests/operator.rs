@@ -112,11 +112,11 @@ async fn join_and_remove_node(cluster: &Cluster, version: Version) -> Server {
 async fn check_ghost_across_step_down(cluster: &Cluster, ghost: &Server) {
     let operator = cluster.operator().unwrap();
     let before = operator.sys().leader().await.unwrap().leader_address;
-    // Use a new client for each request: one that has seen the cluster's state would distrust the ghost.
+    // Use a new client for each request: a client that has seen newer cluster state rejects the ghost's responses.
     let node = || node_client(ghost.url(), &cluster.root_token().unwrap());
 
-    // The ghost looks like any other standby. Whether it still lists itself as a member depends on whether it received
-    // its own removal.
+    // The ghost looks like any other standby. Its own membership isn't checked, because it may or may not have received
+    // its removal.
     let looks_well = async || {
         let (health, leader) = (node().sys().health().await.unwrap(), node().sys().leader().await.unwrap());
         assert!(health.initialized && !health.sealed && health.standby, "{health:?}");
@@ -153,7 +153,7 @@ async fn cluster_steps_down(operator: &Client, before: &str) {
     let another_leads =
         async || operator.sys().leader().await.is_ok_and(|it| ![before, ""].contains(&it.leader_address.as_str()));
     operator.sys().step_down().await.unwrap();
-    // On a stalled machine, the transfer may fail and leave the old leader in place.
+    // Step down again if necessary: on a stalled machine, the transfer may fail and leave the old leader in place.
     for _ in 0..200 {
         if another_leads().await {
             break;
@@ -191,12 +191,12 @@ async fn check_snapshot_restore(cluster: &Cluster) {
     client.write(uri, json!({"v": "before"})).await.unwrap();
     let (_, standby) = find_standby(cluster).await;
     let at_standby = operator.sys().at(&standby).unwrap();
-    // A standby's snapshot could miss the latest write.
+    // The client must take the snapshot from the leader, because a standby's could miss the latest write.
     let snapshot = operator.sys().raft().snapshot(Vec::new()).await.unwrap();
     assert!(!at_standby.raft().snapshot(Vec::new()).await.unwrap().is_empty());
     client.write(uri, json!({"v": "after"})).await.unwrap();
 
-    // Restoring on a standby would make it seal itself.
+    // The client refuses to restore on a standby, which would seal itself.
     assert_eq!(code(at_standby.raft().restore(Cursor::new(snapshot.clone())).await), Code::InvalidNode);
     assert_eq!(client.read(uri).await.unwrap().expose()["v"], "after", "nothing was restored");
     operator.sys().raft().restore(Cursor::new(snapshot)).await.unwrap();

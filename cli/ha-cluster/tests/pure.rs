@@ -1,4 +1,4 @@
-//! Errors that need no real server. Each must come with advice and leave the user's files untouched.
+//! Tests errors that need no real server. Each error must include advice and leave the user's files untouched.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "tests fail by panicking")]
 
@@ -170,7 +170,7 @@ fn full_disk_is_reported() {
         command.arg("sh").arg(&folder).arg(env!("CARGO_BIN_EXE_ha-cluster"));
         command.env_remove("BAO_BIN").env("PATH", path).output()
     };
-    // Some systems don't allow unprivileged mounts.
+    // Skip the check on systems that don't allow unprivileged mounts.
     if up("mount -t tmpfs tmpfs \"$1\"").is_ok_and(|output| output.status.success()) {
         RunOutput::new(up("").unwrap()).fails_with(&["the disk of", "is full", "free some space"]);
     }

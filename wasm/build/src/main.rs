@@ -83,7 +83,7 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
     let package = fs::read_to_string(folder.join("package.json"))?;
     let mut package = package.replace("0.0.0", env!("CARGO_PKG_VERSION"));
     if !is_release {
-        // `npm publish` and `wasm/release` reject a private package.
+        // Mark a development build as private, so that `npm publish` and `wasm/release` reject it.
         package = package.replacen('{', "{\n  \"private\": true,", 1);
     }
     fs::write(folder.join("package.json"), package)?;
@@ -104,7 +104,7 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
         let mut bindgen = Bindgen::new();
         // Omit the default path of the wasm file, because each entry point loads the module differently.
         bindgen.input_path(compiled).out_name(module).web(true)?.omit_default_module_path(true);
-        // Only the operations' types are generated; the others are written by hand.
+        // Only the client module's types are generated; those of the other modules are written by hand.
         let has_types = module == "baokit";
         bindgen.typescript(has_types).remove_name_section(true).remove_producers_section(true);
         bindgen.generate(&glue)?;
@@ -138,7 +138,7 @@ fn compile(root: &Path, profile: &str) -> Result<()> {
     run(cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}")))
 }
 
-/// Generates the other modules' entry points, one per platform, using the client's as templates.
+/// Generates each platform's entry points for the service and testing modules, using the client's as templates.
 fn entries(folder: &Path) -> Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
@@ -160,7 +160,7 @@ fn import_codecs(glue: &Path) -> Result<()> {
     Ok(fs::write(glue, format!("{code}\nimport {{ TextDecoder, TextEncoder }} from \"../text.js\";\n"))?)
 }
 
-/// Embeds a module in JavaScript source, because bundlers drop other files. The entry points decode it.
+/// Embeds a module in JavaScript source as base64, because bundlers drop separate wasm files. Entry points decode it.
 fn as_base64(module: &[u8]) -> String {
     format!("export default \"{}\";\n", Base64::encode_string(module))
 }

@@ -64,7 +64,7 @@ extern "C" {
     fn sign(this: &DpopKey, text: &str) -> JsValue;
 }
 
-/// The host of one client.
+/// A [`Host`] that performs one client's I/O through the JavaScript platform.
 #[derive(Clone)]
 pub struct FetchHost {
     fetch: JsValue,
@@ -206,7 +206,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
             "body" => FailureKind::Body,
             "too-large" => FailureKind::TooLarge,
             "not-http" => FailureKind::NotHttp,
-            // `NotSigned` is the only kind for a local failure before anything was sent.
+            // Use `NotSigned`, the only kind that stands for a local failure before anything was sent.
             "no-fetch" => FailureKind::NotSigned,
             "cors" => FailureKind::Cors,
             _ => FailureKind::AfterSend,

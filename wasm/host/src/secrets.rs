@@ -12,7 +12,8 @@ use crate::values::{ErrorTemplate, error_template, js_error, to_json};
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
 extern "C" {
-    /// Copies a value: a string as UTF-8, anything else as JSON, with the error for `exposeString` to throw.
+    /// Copies a value into JavaScript's memory. `bytes` is a UTF-8 string, or JSON if `not_string` is set, in which
+    /// case `exposeString` throws that error.
     fn content(bytes: &[u8], not_string: Option<ErrorTemplate>) -> JsValue;
     /// Creates the content of a response that is neither JSON nor text.
     fn unreadable(error: ErrorTemplate) -> JsValue;
@@ -27,7 +28,7 @@ extern "C" {
         created_time: &str,
         custom_metadata: &str,
     ) -> JsValue;
-    /// `headers` has alternating names and values.
+    /// Creates an `ApiResponse`. `headers` has alternating names and values.
     #[wasm_bindgen(js_name = response)]
     fn new_response(
         content: JsValue,
@@ -40,7 +41,7 @@ extern "C" {
 
 #[wasm_bindgen(raw_module = "../host.js")]
 extern "C" {
-    /// Copies a random key that all modules of the process share.
+    /// Fills `buffer` with the random fingerprint key, which all modules in the process share.
     #[wasm_bindgen(catch, js_name = fingerprintKey)]
     fn fingerprint_key(buffer: &mut [u8]) -> Result<(), JsValue>;
 }

@@ -35,8 +35,8 @@ extern "C" {
     #[wasm_bindgen(method)]
     fn end(this: &Effect);
 
-    /// `{ status, headers, body }` for a request, `{ value }` for a function, `{}` for a timer, or
-    /// `{ failure, reason }`.
+    /// The result of an effect: `{ status, headers, body }` for a request, `{ value }` for a function call, `{}` for a
+    /// timer, or `{ failure, reason }` if it failed.
     pub type Outcome;
 
     #[wasm_bindgen(method, getter)]
@@ -72,8 +72,8 @@ pub struct RawTask(Pin<Box<dyn Future<Output = Promise>>>);
 
 /// Starts an operation, and returns its promise.
 ///
-/// `token` is the function that returns the token, or undefined. Its exception becomes the `cause` of the operation's
-/// error.
+/// `token` is the application's token function, or undefined. If it throws, the exception becomes the `cause` of the
+/// operation's error.
 pub fn start(future: impl Future<Output = Promise> + 'static, signal: JsValue, token: &JsValue) -> JsValue {
     run(RawTask(Box::pin(future)), signal, token)
 }

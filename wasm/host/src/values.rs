@@ -101,7 +101,7 @@ pub fn to_js(value: &Value) -> Result<JsValue, JsValue> {
 
 /// Serializes a value as JSON.
 pub fn to_json(value: &impl Serialize) -> Result<String, JsValue> {
-    // Core's writer leaves no unwiped copy behind.
+    // Use core's serializer, which leaves no unwiped copies behind.
     let mut json = baokit_core::to_json(value).map_err(js_error)?;
     String::from_utf8(mem::take(&mut *json)).map_err(|_| js_error(Error::new(Code::Internal)))
 }

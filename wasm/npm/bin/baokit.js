@@ -66,7 +66,7 @@ async function devServer(command) {
   }
   const [program, ...args] = command;
   const child = spawn(program, args, { env: { ...process.env, ...model.env, OPENBAO_URL: url }, stdio: "inherit" });
-  // Outlive the child. Don't forward SIGINT: the terminal sends it to both processes.
+  // Keep running until the child exits. Forward only SIGTERM: the terminal sends SIGINT to both processes.
   for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => signal === "SIGTERM" && child.kill(signal));
   try {
     const [status] = await once(child, "exit");
@@ -81,7 +81,7 @@ async function forward(model, request, response) {
   const chunks = [];
   for await (const chunk of request) chunks.push(chunk);
   const { method, url, headers } = request;
-  // OpenBao ignores the body of a GET, and `fetch` rejects it.
+  // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it.
   const body = chunks.length > 0 && !["GET", "HEAD"].includes(method) ? Buffer.concat(chunks) : undefined;
   const reply = await model.fetch(`http://127.0.0.1${url}`, { method, headers, body });
   response.writeHead(reply.status, Object.fromEntries(reply.headers));
@@ -97,7 +97,7 @@ try {
     process.exitCode = ["-h", "--help"].includes(name) ? 0 : 2;
   }
 } catch (error) {
-  // Anything other than a baokit or system error is a bug.
+  // Rethrow anything other than a baokit or system error, because it is a bug.
   if (!(error instanceof Error && (error instanceof BaokitError || "syscall" in error))) throw error;
   console.error(`baokit: ${error.message}`);
   process.exitCode = 1;

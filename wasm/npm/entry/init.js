@@ -1,4 +1,4 @@
-// The entry point for tools that can't use the others: the application supplies the WebAssembly module.
+// The entry point for tools that can't load the WebAssembly module automatically. The application supplies it.
 
 import { initSync } from "../wasm/baokit.js";
 

@@ -21,7 +21,8 @@ pub struct Events(Rc<RefCell<Option<State>>>);
 struct State {
     host: FetchHost,
     subscription: Subscription,
-    /// When the stream closes so that the caller is authorized again, in monotonic time. `None` before the first chunk.
+    /// The monotonic time at which the stream closes, forcing the caller to be authorized again. `None` before the
+    /// first chunk.
     end: Option<Duration>,
 }
 

@@ -42,7 +42,7 @@ fn check(settings: &Settings, is_open_on_purpose: bool) -> baokit_core::Result<(
     let refuse = |code, key: &'static str, reason| Err(Error::new(code).about(key).because(reason));
     let is_open = settings.is_development() && is_open_on_purpose;
     if !(settings.require_auth || is_open) {
-        // A Worker is publicly reachable, regardless of the address it listens on.
+        // Require authentication or an explicit dev mode: a Worker is public regardless of the address it listens on.
         let reason = "without it, anyone who can reach this service could read and change all secrets: set it to \
                       true, or set ENVIRONMENT=dev to serve requests to localhost";
         return refuse(Code::MissingSetting, "SECRETS_API_REQUIRE_AUTH", reason);

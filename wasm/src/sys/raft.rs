@@ -105,8 +105,8 @@ impl Raft {
         self.run(options, async move |raft| js_result(raft.restore(snapshot).await))
     }
 
-    /// Restores the cluster's whole storage from another cluster's snapshot. That cluster's unseal key applies
-    /// afterwards.
+    /// Restores the cluster's whole storage from another cluster's snapshot. The nodes then need that cluster's unseal
+    /// key.
     #[wasm_bindgen(js_name = restoreForce, unchecked_return_type = "Promise<void>")]
     pub fn restore_force(&self, snapshot: &Snapshot, options: Option<CallOptions>) -> Promise {
         let snapshot = Cursor::new(bytes(snapshot)?);

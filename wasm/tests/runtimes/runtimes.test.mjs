@@ -74,7 +74,7 @@ async function serve(handler) {
 const { url, stop } = await realServer();
 cleanups.push(stop);
 const credential = await appRole({ Client, url });
-// Pages need CORS.
+// Enable CORS for the browser tests.
 const root = new Client({ url, token: "root" });
 await root.request("POST", "sys/config/cors", { allowed_origins: "*" });
 
@@ -177,7 +177,7 @@ row(NODE, "require, TypeScript", async () => {
   await run(process.execPath, `${process.env.BAOKIT_TOOLS}/node_modules/typescript/bin/tsc`, "--strict", "--module", "node20", ...types, "program.cts");
   return run(process.execPath, "program.cjs");
 });
-// Without a `type`, Node detects the module format from each file's content.
+// Omit `type`, so that Node detects the module format from each file's content.
 mkdirSync("dist");
 writeFileSync("dist/package.json", "{}");
 for (const [name, bundle] of Object.entries(BUNDLERS)) {

@@ -23,9 +23,9 @@ const OPENSSL: &str = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P
 pub struct HostCertificates {
     /// The value of `OPENBAO_CACERT`, quoted for a shell.
     file: String,
-    /// The CAs in that file, the newest last.
+    /// The CAs in the `OPENBAO_CACERT` file, newest last.
     authorities: Vec<CaSummary>,
-    /// Whether any of those CAs is signed by another CA.
+    /// Whether the file contains a CA that is signed by another CA.
     has_intermediate: bool,
     nodes: Vec<(Origin, Option<NodeCertificate>)>,
 }
@@ -186,7 +186,8 @@ impl HostCertificates {
                 self.copy()
             );
         }
-        // A failed openssl leaves a new key next to another node's certificate; `&&` keeps that pair from being copied.
+        // Chain the commands with `&&`: if openssl fails, the new key must not be copied with the previous node's
+        // certificate.
         let certify = |(node, shown): (&Origin, &NodeCertificate)| {
             let host = host(node);
             format!(

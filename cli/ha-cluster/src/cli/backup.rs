@@ -61,7 +61,7 @@ pub enum Command {
     },
 }
 
-/// A remote cluster.
+/// The `--url` option, which selects a remote cluster.
 #[derive(Args)]
 pub struct Hosts {
     /// Use a remote cluster: comma-separated node or load balancer addresses. OPENBAO_TOKEN, OPENBAO_CACERT and the
@@ -161,7 +161,7 @@ async fn repeat(every: Duration, save: impl AsyncFn() -> Result<Snapshot>, keep:
         let begun = Instant::now();
         let pause = match save().await {
             Ok(snapshot) => {
-                // The snapshot itself succeeded, so an early retry would only fill the disk.
+                // Keep the normal interval if pruning fails: an early retry would only fill the disk.
                 if let Err(error) = delete_older(&snapshot, keep) {
                     eprint_line(&format!("ha-cluster: {error}"));
                 }

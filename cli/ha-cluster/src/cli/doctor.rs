@@ -36,7 +36,7 @@ With --url, the CA and the credential come from OPENBAO_CACERT, OPENBAO_TOKEN an
 
 impl Command {
     pub async fn run(self, location: &Location) -> Result<ExitCode> {
-        // Exit status 1 is reserved for findings.
+        // Exit with status 2 if the checks can't run, because status 1 is reserved for findings.
         self.examine(location).await.or_else(|error| {
             eprint_line(&format!("ha-cluster: {error}"));
             Ok(ExitCode::from(2))

@@ -31,7 +31,7 @@ use crate::{Error, Result, balancer, config, files, nodes, pki};
 #[derive(Debug)]
 pub(super) struct New {
     folder: PathBuf,
-    /// The staging folder.
+    /// The folder in which the cluster is built before it is moved to `folder`.
     staging: PathBuf,
     state: State,
     old: OldKeys,
@@ -54,7 +54,7 @@ impl New {
         let name = options.name.clone().unwrap_or_else(|| "default".to_owned());
         let mut state = State::new(name, server.version, server.program, Ports::at(base, count)?);
         if let (Some(members), None) = (members, options.port_base) {
-            // Nodes that were added or replaced have other names and ports.
+            // Use the snapshot's node IDs and ports, which differ from the defaults if nodes were added or replaced.
             for (node, (id, port)) in state.nodes.iter_mut().zip(members) {
                 (node.id, node.port, node.cluster_port) = (id, port, port + 1);
             }
@@ -122,7 +122,7 @@ fn old_ports(snapshot: &Snapshot) -> Option<Vec<(NodeId, u16)>> {
     Some(members)
 }
 
-/// Starts the first node on its own and restores the snapshot into it.
+/// Copies the old keys, CA and client credential, restores the snapshot into the first node alone, and stops that node.
 async fn restore_first(
     cluster: &Cluster,
     snapshot: &Snapshot,

@@ -30,11 +30,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How the nodes are unsealed after the restore.
 #[derive(Clone, Copy)]
 pub(super) enum Unseal<'a> {
-    /// They stay unsealed: the snapshot has the same keys.
+    /// The nodes stay unsealed, because the snapshot has the same keys.
     Same,
-    /// They seal themselves, and are unsealed with these keys.
+    /// The nodes seal themselves, and ha-cluster unseals them with these keys.
     With(&'a Keys),
-    /// They seal themselves, and are unsealed manually.
+    /// The nodes seal themselves, and operators unseal them.
     Manual,
 }
 
@@ -42,8 +42,9 @@ pub(super) enum Unseal<'a> {
 pub(super) struct Sent {
     /// A wrapping token created after the snapshot, which the restore therefore invalidates.
     marker: SecretValue,
-    /// The number of nodes that responded before the restore. `open` is how many of them were unsealed.
+    /// The number of nodes that responded before the restore.
     nodes: usize,
+    /// How many of the responding nodes were unsealed.
     open: usize,
 }
 
@@ -160,7 +161,7 @@ async fn is_replaced(client: &Client, marker: &SecretValue) -> bool {
     if !sys.wrapping_lookup(marker.clone()).await.is_err_and(|error| error.code() == Code::WrappingTokenSpent) {
         return false;
     }
-    // A large snapshot takes longer to reach the standbys, which serve the old secrets until then.
+    // Wait for the standbys too. They serve the old secrets until the snapshot reaches them, which can take a while.
     let Ok((_, newest)) = leader(client).await else { return false };
     let nodes = query_all(client, |client, url| async move { client.sys().at(&url)?.leader().await }).await;
     nodes.values().all(|node| node.raft_applied_index >= newest.raft_applied_index)

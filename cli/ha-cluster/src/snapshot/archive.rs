@@ -10,7 +10,7 @@ use base64ct::{Base64, Encoding};
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-/// The read buffer size. The first read includes the first tar header at any compression level.
+/// The read buffer size, which is large enough to hold the first tar header at any compression level.
 const CHUNK: usize = 64 * 1024;
 
 /// The metadata of a verified snapshot file.

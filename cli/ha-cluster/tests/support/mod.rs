@@ -43,7 +43,7 @@ impl TestDir {
         dir
     }
 
-    /// Returns a folder without taking a slot.
+    /// Returns a folder that doesn't exist yet, without waiting for a cluster slot.
     pub fn without_slot() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let name = format!("ha-cluster-{}-{}", std::process::id(), COUNT.fetch_add(1, Ordering::Relaxed));
