@@ -17,7 +17,7 @@ pub enum Notation {
     Prefix,
     /// A prefix that may end in a slash and a star.
     Wildcard,
-    /// A pointer.
+    /// A pointer to a credential stored outside any mount, such as `file:primary:name`.
     Pointer,
     /// A pointer or a URI.
     Ref,
