@@ -1,26 +1,33 @@
 //! `Kv2` and `AsyncKv2`, which have the same methods.
 
 use baokit::{Change, Code, Error, Kv2Config, Metadata, MetadataChange, Secret, Written};
+use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 
 use crate::answers::{Blocking, Coroutine, Entries, Names, names};
 use crate::arguments::{
-    Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Timeout, Version, Versions, count, custom_metadata,
-    flag,
+    Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Timeout, Version, Versions, custom_metadata, flag,
+    unsigned,
 };
 use crate::durations::seconds;
-use crate::errors::raise;
+use crate::errors::{raise, with_code};
 use crate::process::ProcessClient;
 use crate::settings::Keywords;
 use crate::values::unpicklable;
+
+fn max_versions(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<u32> {
+    u32::try_from(unsigned(label, value, code)?).map_err(|_| {
+        with_code::<PyOverflowError>(value.py(), format!("{label} is out of range: it must be below 2**32"), code)
+    })
+}
 
 /// Builds a metadata change from keyword arguments.
 fn change(py: Python<'_>, keywords: Option<Bound<'_, PyDict>>) -> PyResult<MetadataChange> {
     let keywords = Keywords::new(py, keywords);
     let mut change = MetadataChange::new();
-    if let Some(versions) = keywords.take("max_versions", count)? {
-        change = change.max_versions(versions as u32);
+    if let Some(versions) = keywords.take("max_versions", max_versions)? {
+        change = change.max_versions(versions);
     }
     if let Some(required) = keywords.take("cas_required", flag)? {
         change = change.cas_required(required);

@@ -137,3 +137,9 @@ def test_from_env_succeeds_in_ascii_locale() -> None:
     command = [sys.executable, "-c", "import baokit; baokit.Client.from_env()"]
     done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("count", [-1, 2**32])
+def test_max_versions_out_of_range_is_rejected(client: Client, count: int) -> None:
+    with pytest.raises(OverflowError, match="max_versions is out of range"):
+        client.kv2("secret").write_metadata("app", max_versions=count)
