@@ -372,7 +372,7 @@ struct Operation<'a, H> {
     client: &'a Client<H>,
     /// The node that the operation's calls are pinned to, if any.
     node: Option<NodeId>,
-    /// The ID of the shared read, if other callers are waiting for this operation's result.
+    /// The shared read that this operation performs, if any.
     shared_read: ReadId,
     deadline: Duration,
     slot: Option<Slot>,

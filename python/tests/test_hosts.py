@@ -146,7 +146,7 @@ def test_slow_call_does_not_block_gevent_worker(
 
 
 def test_gevent_timeout_cancels_request(silent: Silent) -> None:
-    """Also checks that log records from other threads do no harm meanwhile."""
+    """Other threads log during the test, which must not disturb the calls."""
     program = f"""
 from gevent import monkey; monkey.patch_all()
 import gevent, logging
@@ -172,7 +172,7 @@ with Client(url={silent.url!r}, token="t") as client:
 
 
 def test_celery_workers_read_secrets(baokit_server: DevServer, role: dict[str, Any], tmp_path: Path) -> None:
-    """Celery's prefork workers are forked processes too."""
+    """Forking also covers Celery, whose prefork workers are forked processes."""
     (tmp_path / "application.py").write_text(APPLICATION)
     (tmp_path / "tasks.py").write_text("""
 import os
@@ -234,7 +234,7 @@ def test_windows_event_loop_is_supported(baokit_server: DevServer, monkeypatch: 
 
 
 def test_package_can_be_reloaded() -> None:
-    """IPython's autoreload does this."""
+    """IPython reloads modules this way with `autoreload`."""
     program = "import importlib, baokit; importlib.reload(baokit); print(baokit.Names.__name__, hasattr(baokit, 'DevServer'))"
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=LIMIT)
     assert (done.stdout, done.stderr) == ("Names False\n", "")

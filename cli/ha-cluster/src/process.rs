@@ -115,8 +115,8 @@ impl Service {
         found
     }
 
-    /// Returns `None` if `process` is not this service but, for example, `sh -c "bao server …"`,
-    /// `timeout 300 bao server …` or an editor. Otherwise, returns whether its folder is still at the original path.
+    /// Checks whether `process` is this service. Returns `Some(true)` if so, `Some(false)` if its folder has moved, and
+    /// `None` for other processes, including wrappers such as `sh -c "bao server …"`.
     fn recognize(&self, process: &Process) -> Option<bool> {
         let begins_with = |argv: &[String]| {
             process.cmd().len() >= argv.len()

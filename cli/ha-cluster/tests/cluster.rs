@@ -237,7 +237,7 @@ async fn life_cycle(version: &str) {
     assert!(healthy["nodes"].as_array().unwrap().iter().all(|node| node["version"] == version));
     least_privilege(&dir, version).await;
 
-    // A second `up` changes nothing.
+    // `up` is idempotent.
     let (files, processes_before) = (own_files(dir.path()), cluster_pids(&dir));
     assert_eq!(processes_before.len(), 4);
     let again = dir.run(["up"]).ok();

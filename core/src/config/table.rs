@@ -199,12 +199,12 @@ pub const SETTINGS: &[Setting] = &[
         .set(|draft, raw| store(&mut draft.values.accept_legacy, raw.parse(parse::boolean)?))
         .get(|settings| settings.accept_legacy().into()),
     Setting::new("cache_ttl", Cache, Seconds)
-        .doc("How long a secret is cached: 1 s to a day. A cached read may miss changes by other clients")
+        .doc("How long a secret is cached, from 1 s to a day. A cached read may miss changes by other clients")
         .default(Words("no cache"))
         .set(|draft, raw| draft.cache().put_ttl(&raw.key, raw.parse(parse::seconds)?)),
     Setting::new("cache_stale_if_error", Cache, Seconds)
-        .doc("How long past its TTL a secret is served while the cluster is unreachable, sealed or without a leader: \
-              up to a day")
+        .doc("How long an expired secret may be served while the cluster is unreachable, sealed or without a leader. \
+              The maximum is a day")
         .default(Words("0"))
         .set(|draft, raw| draft.cache().put_stale_if_error(&raw.key, raw.parse(parse::seconds)?)),
 ];

@@ -13,7 +13,6 @@ const REFILL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct RetryBudget {
     left: u32,
-    /// The time of the last refill.
     refilled_at: Duration,
 }
 

@@ -110,7 +110,7 @@ fn option_type(setting: &Setting) -> String {
 fn typescript_doc(setting: &Setting) -> String {
     let mut doc = format!("{}.", setting.doc);
     if setting.kind == Kind::Seconds {
-        doc += " In seconds.";
+        doc += " The unit is seconds.";
     }
     match setting.default {
         DefaultValue::Words("none" | "required") => {}

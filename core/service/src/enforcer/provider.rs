@@ -121,8 +121,9 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.count_unreachable(&access.resource, found)
     }
 
-    /// Runs `work`, but fails early if there is a fallback and no node is reachable, since the client would retry until
-    /// its deadline. It keeps waiting if any node responds, even a sealed one, or if the provider is host-registered.
+    /// Runs `work`, but fails early if no node is reachable, so that a fallback can be tried before the deadline.
+    ///
+    /// A sealed node counts as reachable. Never fails early without a fallback, or for a host-registered provider.
     async fn unless_unreachable<T>(&self, access: &Access, work: impl Future<Output = Result<T>>) -> Result<T> {
         let client = self.client_of(&access.resource).filter(|_| access.has_fallbacks);
         let Some(client) = client else { return work.await };

@@ -185,7 +185,7 @@ pub struct Rotated {
     /// Whether the rotation was recorded, which makes it resumable. It isn't recorded if the token may not change the
     /// metadata, or if the server doesn't version metadata (Vault, and OpenBao before 2.4).
     pub is_recorded: bool,
-    /// What the rotation created, if there was no value to replace; see [`Change::created`](super::Change::created).
+    /// What the rotation created, if there was no value to replace; see [`Change::created`](crate::Change::created).
     pub created: Option<Created>,
 }
 

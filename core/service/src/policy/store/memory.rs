@@ -18,7 +18,7 @@ use crate::policy::Key;
 /// `max_uses: 1` can be used once in each. After a restart, the store is empty and earlier proofs are rejected. To
 /// share state, use an [`OpenBaoStore`](super::OpenBaoStore) or implement [`Store`].
 ///
-/// It holds up to [`MemoryStore::CAPACITY`] each of used proofs, used tokens and decisions: about 100 MiB when full.
+/// Used proofs, used tokens and decisions are each limited to [`MemoryStore::CAPACITY`] entries, about 100 MiB in all.
 /// When the proof or token table is full, requests are rejected until entries expire; one caller can fill at most half
 /// of it. When the decision table is full, the entry that expires first is evicted, and the PDP is queried again.
 ///
@@ -160,7 +160,7 @@ impl MemoryStore {
         Self::with_capacity(Self::CAPACITY)
     }
 
-    /// Creates an empty store that holds up to `entries` each of used proofs, used tokens and decisions.
+    /// Creates an empty store that limits used proofs, used tokens and decisions to `entries` each.
     ///
     /// With DPoP, `n` requests per second need `120 × n` entries, or twice that if they all come from one caller.
     /// Single-use tokens with a one-hour lifetime need `3600 × n`.
