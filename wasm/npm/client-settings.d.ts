@@ -54,11 +54,11 @@ export interface SharedOptions {
   clientKeyPem?: string | null;
   /** Verifies the nodes' certificates. Default: true. Only in Node: other runtimes refuse it for `https` addresses. */
   verifyTls?: boolean | null;
-  /** The deadline for a whole operation, including login, retries and queueing. In seconds. Default: 30s. */
+  /** The deadline for a whole operation, including login, retries and queueing. The unit is seconds. Default: 30s. */
   timeout?: number | null;
   /** The number of idle connections kept per node. Ignored in JavaScript. Default: the value of `maxConcurrent`. */
   poolSize?: number | null;
-  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. In seconds. Default: 600s. */
+  /** How long before expiry a login's token is renewed, capped at a third of its lease. A token that you supply is renewed halfway through its lease, or never if this is 0. The unit is seconds. Default: 600s. */
   renewalThreshold?: number | null;
   /** The maximum number of concurrent operations. Others queue until their deadline. Default: 50. */
   maxConcurrent?: number | null;
@@ -68,9 +68,9 @@ export interface SharedOptions {
   allowedMounts?: readonly string[] | null;
   /** Accepts URIs with double slashes or surrounding whitespace. Default: false. */
   acceptLegacy?: boolean | null;
-  /** How long a secret is cached: 1 s to a day. A cached read may miss changes by other clients. In seconds. Default: no cache. */
+  /** How long a secret is cached, from 1 s to a day. A cached read may miss changes by other clients. The unit is seconds. Default: no cache. */
   cacheTtl?: number | null;
-  /** How long past its TTL a secret is served while the cluster is unreachable, sealed or without a leader: up to a day. In seconds. Default: 0. */
+  /** How long an expired secret may be served while the cluster is unreachable, sealed or without a leader. The maximum is a day. The unit is seconds. Default: 0. */
   cacheStaleIfError?: number | null;
 }
 

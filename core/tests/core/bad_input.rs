@@ -180,7 +180,7 @@ fn subsecond_ttl_is_rounded_up_and_zero_wrap_ttl_is_rejected() {
     assert_error(
         world.run(roles.wrapped_secret_id("app", Duration::ZERO)),
         Code::RequestRejected,
-        &["ttl", "a second"],
+        &["ttl", "one second"],
     );
     assert_eq!(world.seen().len(), 1);
 }

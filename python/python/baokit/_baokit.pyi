@@ -238,18 +238,18 @@ class AsyncClient:
     async def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
-        must_exist, a missing key isn't created, and the error suggests the closest existing key.
+        must_exist, a missing key is an error, which suggests the closest existing key.
         """
     async def rotate_with(self, /, uri: str, rotation: Rotation | None = None, *, timeout: float | timedelta | None = None) -> Rotated:
         """
-        Runs a rotation, by default to 32 random letters and digits. Its progress is recorded in the secret's
-        custom_metadata, so it creates one new version no matter how often it is interrupted and resumed.
+        Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
+        secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
         """
     def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None) -> Rotation:
         """
-        Prepares a rotation for rotate_with that any process can resume by its operation_id. Without value, it
-        generates length characters (default: 32) from alphabet (default: letters and digits). To resume a
-        rotation, pass its operation_id and the same arguments as before.
+        Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
+        arguments as before. If value is omitted, the new value has length random characters (default: 32) from
+        alphabet (default: letters and digits).
         """
     async def search(self, /, prefix: str, text: str, *, timeout: float | timedelta | None = None) -> Search:
         """
@@ -438,7 +438,7 @@ class AsyncSys:
         """
     def at(self, /, url: str) -> AsyncSys:
         """
-        Returns these operations for one node, which must be one of the client's: sys.at(url).health().
+        Returns a handle that targets a single node, which must be one of the client's: sys.at(url).health().
         """
     async def audit_devices(self, /, *, timeout: float | timedelta | None = None) -> dict[str, AuditDevice]:
         """
@@ -520,8 +520,8 @@ class AsyncSys:
         """
     async def rekey(self, /, share: str | SecretValue, nonce: str, *, timeout: float | timedelta | None = None) -> Rekey:
         """
-        Submits one share to a rekey: first the current key's shares, then the new ones, which activates the new key.
-        Each result has the nonce for the next share.
+        Submits one key share to a rekey. Submit the current key's shares first, then the new key's shares to activate
+        it. Each result has the nonce for the next share.
         """
     async def rekey_status(self, /, *, timeout: float | timedelta | None = None) -> Rekey:
         """
@@ -700,18 +700,18 @@ class Client:
     def rotate(self, /, uri: str, value: Value, *, must_exist: bool | None = None, timeout: float | timedelta | None = None) -> Change:
         """
         Replaces a value. Fails with CAS_CONFLICT if another writer changed the secret concurrently. With
-        must_exist, a missing key isn't created, and the error suggests the closest existing key.
+        must_exist, a missing key is an error, which suggests the closest existing key.
         """
     def rotate_with(self, /, uri: str, rotation: Rotation | None = None, *, timeout: float | timedelta | None = None) -> Rotated:
         """
-        Runs a rotation, by default to 32 random letters and digits. Its progress is recorded in the secret's
-        custom_metadata, so it creates one new version no matter how often it is interrupted and resumed.
+        Runs a rotation, by default generating 32 random letters and digits. Progress is recorded in the
+        secret's custom_metadata, so an interrupted and resumed rotation still creates only one version.
         """
     def rotation(self, /, value: Value | None = None, *, length: int | None = None, alphabet: str | None = None, must_exist: bool | None = None, operation_id: str | None = None) -> Rotation:
         """
-        Prepares a rotation for rotate_with that any process can resume by its operation_id. Without value, it
-        generates length characters (default: 32) from alphabet (default: letters and digits). To resume a
-        rotation, pass its operation_id and the same arguments as before.
+        Prepares a rotation for rotate_with. Any process can resume it by passing its operation_id and the same
+        arguments as before. If value is omitted, the new value has length random characters (default: 32) from
+        alphabet (default: letters and digits).
         """
     def search(self, /, prefix: str, text: str, *, timeout: float | timedelta | None = None) -> Search:
         """
@@ -949,7 +949,7 @@ class Rotation:
     @property
     def operation_id(self, /) -> str:
         """
-        The operation ID. Save it before the rotation starts; rotation(operation_id=…) resumes it.
+        The operation ID. Save it before starting, so that you can resume with rotation(operation_id=…).
         """
 
 @final
@@ -1001,7 +1001,7 @@ class Sys:
         """
     def at(self, /, url: str) -> Sys:
         """
-        Returns these operations for one node, which must be one of the client's: sys.at(url).health().
+        Returns a handle that targets a single node, which must be one of the client's: sys.at(url).health().
         """
     def audit_devices(self, /, *, timeout: float | timedelta | None = None) -> dict[str, AuditDevice]:
         """
@@ -1083,8 +1083,8 @@ class Sys:
         """
     def rekey(self, /, share: str | SecretValue, nonce: str, *, timeout: float | timedelta | None = None) -> Rekey:
         """
-        Submits one share to a rekey: first the current key's shares, then the new ones, which activates the new key.
-        Each result has the nonce for the next share.
+        Submits one key share to a rekey. Submit the current key's shares first, then the new key's shares to activate
+        it. Each result has the nonce for the next share.
         """
     def rekey_status(self, /, *, timeout: float | timedelta | None = None) -> Rekey:
         """

@@ -18,10 +18,10 @@ __all__ = [
 
 
 class Copied(NamedTuple):
-    """The result of a copy."""
+    """The result of a copy or move."""
 
     source_version: int
-    """The version of the source that was copied; 0 if a Secrets API copied the newest one."""
+    """The source version that was copied, or 0 if a Secrets API copied the newest version without reporting it."""
 
     old_version: int
     """The newest version of the destination before the copy, or 0 if there was none."""
@@ -58,7 +58,7 @@ class Renewal(NamedTuple):
 
 
 class Rotated(NamedTuple):
-    """The result of a recorded rotation."""
+    """The result of a resumable rotation."""
 
     operation_id: str
     """The operation ID of the requested rotation."""
@@ -70,11 +70,11 @@ class Rotated(NamedTuple):
     """The new version."""
 
     is_recorded: bool
-    """Whether the rotation was recorded, which makes it resumable. False if the token may not change the metadata,
-    or if the server doesn't version metadata (Vault, and OpenBao before 2.4)."""
+    """Whether the rotation was recorded, which makes it resumable. It isn't recorded if the token may not change the
+    metadata, or if the server doesn't version metadata (Vault, and OpenBao before 2.4)."""
 
     created: Literal["key", "secret"] | None
-    """What was created because there was nothing to replace."""
+    """What the rotation created, if there was no value to replace."""
 
 
 class TokenInfo(NamedTuple):
@@ -102,10 +102,10 @@ class Watched(NamedTuple):
     """A change of a watched secret."""
 
     version: int
-    """The newest version. If the secret was removed with its metadata, the last version reported."""
+    """The secret's newest version, or the last version reported if the secret was removed with its metadata."""
 
     is_deleted: bool
-    """Whether that version is deleted or destroyed."""
+    """Whether the version is deleted or destroyed, or the whole secret was removed."""
 
 
 class Written(NamedTuple):
@@ -115,7 +115,7 @@ class Written(NamedTuple):
     """The version number, starting at 1."""
 
     created_time: str
-    """When it was written: RFC 3339 in UTC, by the server's clock."""
+    """When the version was written: RFC 3339 in UTC, by the server's clock."""
 
 
 class Version(NamedTuple):
@@ -125,13 +125,13 @@ class Version(NamedTuple):
     """The version number, starting at 1."""
 
     created_time: str
-    """When it was written: RFC 3339 in UTC, by the server's clock."""
+    """When the version was written: RFC 3339 in UTC, by the server's clock."""
 
     deletion_time: str | None
-    """When it was or will be deleted, in RFC 3339 format; None if it is neither deleted nor scheduled for deletion."""
+    """The version's past or scheduled deletion time (RFC 3339), or None if it has neither."""
 
     destroyed: bool
-    """Whether its data is permanently destroyed."""
+    """Whether the version's data is permanently destroyed."""
 
 
 class Versions(NamedTuple):
@@ -196,7 +196,7 @@ class Entry(NamedTuple):
     """The name, ready to use in a path. A folder's name ends in a slash."""
 
     metadata: Metadata | None
-    """The secret's metadata. Folders have none."""
+    """The secret's metadata, or None for a folder or if the list has no details."""
 
 
 Copied.__module__ = "baokit"

@@ -15,16 +15,16 @@ class Health(NamedTuple):
     """Whether the node is sealed."""
 
     standby: bool
-    """Whether the node is a standby. A deposed leader reports false until it notices."""
+    """Whether the node is a standby. A deposed leader still reports that it is active until it learns of the election."""
 
     version: str
     """The version of the server."""
 
     cluster_name: str | None
-    """The name of the cluster. Absent while the node is sealed."""
+    """The name of the cluster, if the node is unsealed."""
 
     cluster_id: str | None
-    """The ID of the cluster. Absent while the node is sealed."""
+    """The ID of the cluster, if the node is unsealed."""
 
     server_time_utc: int
     """The node's clock, in seconds since the Unix epoch."""
@@ -53,7 +53,7 @@ class SealStatus(NamedTuple):
     key, which can't unseal a node."""
 
     progress: int
-    """The number of shares submitted since the node was sealed."""
+    """The number of shares submitted in the current unseal attempt."""
 
     version: str
     """The version of the server."""
@@ -62,13 +62,13 @@ class SealStatus(NamedTuple):
     """The storage backend, such as raft."""
 
     cluster_name: str | None
-    """The name of the cluster. Absent while the node is sealed."""
+    """The name of the cluster, if the node is unsealed."""
 
     cluster_id: str | None
-    """The ID of the cluster. Absent while the node is sealed."""
+    """The ID of the cluster, if the node is unsealed."""
 
     recovery_seal_type: str | None
-    """The type of seal that protects the recovery key. Absent without auto-unseal."""
+    """The type of seal that protects the recovery key, if the node uses auto-unseal."""
 
     migration: bool
     """Whether the node is waiting for shares to migrate the cluster to another seal type."""
@@ -90,7 +90,7 @@ class Leader(NamedTuple):
     """The leader's cluster address, used by the other nodes. Empty if there is no leader."""
 
     active_time: str | None
-    """When the responding node became the leader (RFC 3339)."""
+    """When the responding node became the leader (RFC 3339), if it reports that time."""
 
     raft_committed_index: int
     """The index of the last Raft log entry that the node knows to be committed."""
@@ -115,7 +115,7 @@ class HaNode(NamedTuple):
     """Whether the node is the leader."""
 
     last_echo: str | None
-    """The time of the node's last heartbeat (RFC 3339). Absent for the leader."""
+    """The time of the node's last heartbeat (RFC 3339), if it is a standby."""
 
     version: str
     """The version of the server."""
@@ -125,13 +125,13 @@ class InstalledVersion(NamedTuple):
     """An OpenBao version that the cluster has run."""
 
     version: str
-    """The version."""
+    """The version number, such as 2.7.2."""
 
     installed: str
     """When this version first ran (RFC 3339)."""
 
     previous: str | None
-    """The previous version. Absent for the first one."""
+    """The version that the cluster ran before this one, if any."""
 
 
 class Initialization(NamedTuple):
@@ -141,7 +141,7 @@ class Initialization(NamedTuple):
     """The shares of the unseal key, in base64. Give each to a different person. Empty with auto-unseal."""
 
     recovery_shares: list[SecretValue]
-    """The shares of the recovery key, with auto-unseal."""
+    """The shares of the recovery key, in base64. Empty without auto-unseal."""
 
     root_token: SecretValue
     """The initial root token, which has unlimited permissions."""
@@ -164,25 +164,25 @@ class Rekey(NamedTuple):
     """The progress of a rekey."""
 
     started: bool
-    """Whether a rekey is in progress. False once the new key has taken effect."""
+    """Whether a rekey is in progress. A rekey ends when the new key takes effect."""
 
     nonce: str
-    """The nonce for the next share."""
+    """The nonce to submit with the next share."""
 
     shares: int
     """How many shares the new key has."""
 
     threshold: int
-    """How many of them will unseal a node."""
+    """How many shares of the new key are needed to reconstruct it."""
 
     progress: int
-    """The number of shares submitted: of the current key, or of the new key once it has been generated."""
+    """The number of shares submitted so far. It counts the new key's shares once that key has been generated."""
 
     required: int
-    """The number of shares required."""
+    """The number of shares needed to complete the current step."""
 
     new_shares: list[SecretValue]
-    """The shares of the new key, in base64. Returned only once, for the last share of the current key."""
+    """The shares of the new key, in base64. Empty except in the result for the last required share of the current key."""
 
 
 class Lease(NamedTuple):
@@ -192,7 +192,7 @@ class Lease(NamedTuple):
     """The ID used to renew or revoke the lease. It isn't secret, and shows what the lease was issued for."""
 
     lease_duration: int
-    """Seconds until it expires. It is revoked earlier if the token that created it expires."""
+    """The lease's TTL in seconds. The lease is revoked earlier if the token that created it expires."""
 
     renewable: bool
     """Whether the lease can be renewed."""
@@ -208,10 +208,10 @@ class LeaseInfo(NamedTuple):
     """When the lease was issued (RFC 3339)."""
 
     expire_time: str | None
-    """When the lease expires (RFC 3339). Absent if it never expires."""
+    """The lease's expiry time (RFC 3339), if it expires."""
 
     last_renewal: str | None
-    """When the lease was last renewed (RFC 3339). Absent if it never was."""
+    """When the lease was last renewed (RFC 3339), if it has been renewed."""
 
     renewable: bool
     """Whether the lease can be renewed."""
@@ -224,10 +224,10 @@ class Mount(NamedTuple):
     """A mounted secrets engine or auth method."""
 
     kind: str
-    """The type, such as kv or approle."""
+    """The type of the secrets engine or auth method, such as kv or approle."""
 
     accessor: str
-    """The accessor. It stays the same when the mount moves to another path."""
+    """The mount's accessor, an ID that stays the same if the mount moves to another path."""
 
     description: str
     """A human-readable description."""
@@ -259,22 +259,22 @@ class Token(NamedTuple):
     """The display name that the login assigned, such as root, approle or userpass-ada."""
 
     path: str
-    """The endpoint that created it, such as auth/approle/login."""
+    """The endpoint that created the token, such as auth/approle/login."""
 
     policies: list[str]
-    """The names of its policies."""
+    """The names of the token's policies."""
 
     creation_time: int
-    """When it was created, in seconds since the Unix epoch."""
+    """When the token was created, in seconds since the Unix epoch."""
 
     expire_time: str | None
-    """When it expires unless it is renewed (RFC 3339). Absent if it never expires."""
+    """The token's expiry time (RFC 3339), if it expires. A renewal moves this time."""
 
     ttl: int
-    """The remaining TTL in seconds, or 0 if it never expires."""
+    """The remaining TTL in seconds, or 0 if the token never expires."""
 
     period: int
-    """The renewal period in seconds of a periodic token, which can be renewed forever; otherwise 0."""
+    """The renewal period in seconds, or 0 if the token isn't periodic. A periodic token can be renewed indefinitely."""
 
     explicit_max_ttl: int
     """The maximum lifetime in seconds, including renewals, or 0 for the server's limit."""
@@ -283,7 +283,7 @@ class Token(NamedTuple):
     """The number of uses left, or 0 for unlimited."""
 
     orphan: bool
-    """Whether it stays valid when the token that created it is revoked."""
+    """Whether the token has no parent, and so stays valid when the token that created it is revoked."""
 
 
 class Wrapped(NamedTuple):
@@ -461,13 +461,13 @@ class SecretIdInfo(NamedTuple):
     """The properties of a secret ID."""
 
     accessor: str
-    """The accessor."""
+    """The accessor, which identifies the secret ID but can't be used to log in."""
 
     creation_time: str
     """When the secret ID was created (RFC 3339)."""
 
     expiration_time: str | None
-    """When the secret ID expires (RFC 3339). Absent if it never expires."""
+    """The secret ID's expiry time (RFC 3339), if it expires."""
 
     ttl: int
     """The initial TTL in seconds, or 0 for no expiry."""
