@@ -77,7 +77,6 @@ pub enum Credential {
     /// A credential that logs in to a namespace other than the client's. See [`Credential::in_namespace`].
     Elsewhere(Box<Credential>, Arc<str>),
     /// AppRole with a response-wrapped secret ID. It is unwrapped on the first login and then kept only in memory.
-    #[non_exhaustive]
     WrappedAppRole {
         /// The mount path under `auth/`; `approle` by default.
         mount: ApiPath,
@@ -87,9 +86,10 @@ pub enum Credential {
         wrapping_token: Arc<SecretString>,
         /// The role name. If set, the client checks before unwrapping that the token wraps a secret ID of this role.
         role: Option<Mount>,
+        #[doc(hidden)]
+        gate: Gate,
     },
     /// A username and password.
-    #[non_exhaustive]
     UserPass {
         /// The mount path under `auth/`; `userpass` by default.
         mount: ApiPath,
@@ -97,9 +97,10 @@ pub enum Credential {
         name: Mount,
         /// The password.
         password: SecretString,
+        #[doc(hidden)]
+        gate: Gate,
     },
     /// A JWT for the `jwt` or `kubernetes` auth method.
-    #[non_exhaustive]
     Jwt {
         /// The mount path under `auth/`; `jwt` or `kubernetes` by default.
         mount: ApiPath,
@@ -107,14 +108,17 @@ pub enum Credential {
         role: Option<String>,
         /// The JWT, or a file to read it from on each login.
         jwt: JwtSource,
+        #[doc(hidden)]
+        gate: Gate,
     },
     /// The TLS certificate of [`SettingsBuilder::client_certificate`](super::SettingsBuilder::client_certificate).
-    #[non_exhaustive]
     Certificate {
         /// The mount path under `auth/`; `cert` by default.
         mount: ApiPath,
         /// The role, or `None` for any role that matches the certificate.
         name: Option<String>,
+        #[doc(hidden)]
+        gate: Gate,
     },
     /// A credential that is sent with every request instead of a token. The server authenticates that one request and
     /// stores nothing. See [`Credential::inline`].
@@ -316,6 +320,7 @@ impl Credential {
             role_id: role_id.into(),
             wrapping_token: Arc::new(wrapping_token.into()),
             role: role.map(Mount::one_name).transpose()?,
+            gate: Gate(()),
         })
     }
 
@@ -328,6 +333,7 @@ impl Credential {
             mount: ApiPath::parse("userpass")?,
             name: Mount::one_name(name)?,
             password: password.into(),
+            gate: Gate(()),
         })
     }
 
@@ -337,7 +343,7 @@ impl Credential {
     /// Never fails in practice: the default mount is a valid path.
     pub fn jwt(role: impl Into<String>, jwt: impl Into<SecretString>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()) })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::Text(jwt.into()), gate: Gate(()) })
     }
 
     /// Logs in with a JWT that is read from a file on each login. One trailing newline is ignored. Endpoint:
@@ -347,7 +353,7 @@ impl Credential {
     /// Never fails in practice: the default mount is a valid path.
     pub fn jwt_file(role: impl Into<String>, path: impl Into<Arc<str>>) -> Result<Self> {
         let mount = ApiPath::parse("jwt")?;
-        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()) })
+        Ok(Self::Jwt { mount, role: Some(role.into()), jwt: JwtSource::File(path.into()), gate: Gate(()) })
     }
 
     /// Logs in with a Kubernetes pod's service account token, which is read from [`SERVICE_ACCOUNT_TOKEN`] on each
@@ -365,7 +371,7 @@ impl Credential {
     /// # Errors
     /// Never fails in practice: the default mount is a valid path.
     pub fn certificate(name: Option<String>) -> Result<Self> {
-        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name })
+        Ok(Self::Certificate { mount: ApiPath::parse("cert")?, name, gate: Gate(()) })
     }
 
     /// Sends the credential with every request (inline auth, OpenBao 2.4 and later). There is no separate login, and
