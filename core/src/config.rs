@@ -26,6 +26,7 @@
 
 mod builder;
 mod cache;
+mod consistency;
 mod credential;
 mod dpop_key;
 mod draft;
@@ -47,6 +48,7 @@ use serde_json::Value;
 
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
+pub use self::consistency::Consistency;
 pub use self::credential::{Credential, Gate, JwtSource, MAX_CREDENTIAL, SERVICE_ACCOUNT_TOKEN, TokenFunction};
 pub(crate) use self::credential::{Source, check_secret, check_token};
 pub use self::dpop_key::DpopKey;
@@ -97,6 +99,7 @@ pub struct Settings {
 struct Values {
     provider: Provider,
     namespace: Option<String>,
+    consistency: Option<Consistency>,
     tls: Tls,
     proxy: Option<Proxy>,
     deadline: Duration,
@@ -115,6 +118,7 @@ impl Values {
         Self {
             provider,
             namespace: None,
+            consistency: None,
             tls: Tls {
                 ca: None,
                 client: None,
@@ -180,6 +184,28 @@ impl Settings {
     #[must_use]
     pub fn namespace(&self) -> Option<&str> {
         self.values.namespace.as_deref()
+    }
+
+    /// Which changes a read is guaranteed to see.
+    #[must_use]
+    pub fn consistency(&self) -> Consistency {
+        self.values.consistency.unwrap_or_default()
+    }
+
+    /// Adapts the settings for a web page of another origin, which [can't send](crate::http::Request::from_page) the
+    /// headers that direct a read to the leader. The consistency becomes [`Consistency::Session`].
+    ///
+    /// # Errors
+    /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) if [`Consistency::Leader`] was set explicitly.
+    pub fn for_page(mut self) -> Result<Self> {
+        match self.values.consistency.replace(Consistency::Session) {
+            Some(Consistency::Leader) => Err(draft::invalid(
+                "consistency",
+                "OpenBao's CORS rules don't allow a web page the headers that leader needs; use session, and strong \
+                 for single reads",
+            )),
+            _ => Ok(self),
+        }
     }
 
     /// The TLS settings.

@@ -42,6 +42,8 @@ export interface SharedOptions {
   keepTokenAlive?: boolean | null;
   /** The namespace: ASCII names separated by slashes. Default: the root namespace. */
   namespace?: string | null;
+  /** `leader`: a read sees the completed changes of all clients. `session`: standbys serve reads, which see at least what this client has changed or seen. Default: leader. */
+  consistency?: "leader" | "session" | null;
   /** The name to expect in the nodes' certificates. Default: the URL's host. Only in Node: other runtimes refuse it for `https` addresses. */
   tlsServerName?: string | null;
   /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. Refused in JavaScript: `fetch` uses the runtime's proxy settings. */
@@ -105,6 +107,8 @@ export interface Variables {
   OPENBAO_KEEP_TOKEN_ALIVE?: Variable;
   /** The namespace: ASCII names separated by slashes. */
   OPENBAO_NAMESPACE?: Variable;
+  /** `leader`: a read sees the completed changes of all clients. `session`: standbys serve reads, which see at least what this client has changed or seen. See [consistency](consistency.md#reads). A web page of another origin uses `session`. */
+  OPENBAO_CONSISTENCY?: Variable;
   /** The name to expect in the nodes' certificates. */
   OPENBAO_TLS_SERVER_NAME?: Variable;
   /** An HTTP proxy: `http://host:port` or `http://user:password@host:port`. `HTTP_PROXY` and `HTTPS_PROXY` are ignored. */
@@ -138,6 +142,7 @@ export interface ReportedOptions {
   readonly provider: string;
   readonly keep_token_alive: boolean;
   readonly namespace: string | null;
+  readonly consistency: string;
   readonly tls_server_name: string | null;
   readonly proxy: string | null;
   readonly verify_tls: boolean;

@@ -22,6 +22,7 @@ export const SETTING_TYPES = {
   revokeOnClose: "boolean",
   keepTokenAlive: "boolean",
   namespace: "string",
+  consistency: "string",
   tlsServerName: "string",
   proxy: "string",
   caPem: "string",

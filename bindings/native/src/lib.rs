@@ -196,8 +196,8 @@ mod transfer;
 mod watch;
 
 pub use baokit_core::config::{
-    CacheConfig, ClientCertificate, Credential, DpopKey, JwtSource, MAX_CREDENTIAL, MAX_NODES, Origin, Pem, Proxy,
-    Scheme, Settings, SettingsBuilder, Tls, Warning, WarningCode,
+    CacheConfig, ClientCertificate, Consistency, Credential, DpopKey, JwtSource, MAX_CREDENTIAL, MAX_NODES, Origin,
+    Pem, Proxy, Scheme, Settings, SettingsBuilder, Tls, Warning, WarningCode,
 };
 pub use baokit_core::error::{Code, Error, Family, Result};
 pub use baokit_core::http::Response;

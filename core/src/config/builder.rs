@@ -9,7 +9,7 @@ use secrecy::SecretString;
 
 use super::draft::Draft;
 use super::log_in::Login;
-use super::{Credential, DpopKey, Pem, Settings};
+use super::{Consistency, Credential, DpopKey, Pem, Settings};
 use crate::error::Result;
 use crate::uri::Provider;
 
@@ -258,6 +258,11 @@ impl<T> Builder<T> {
     /// their deadline.
     pub fn max_concurrent(self, operations: usize) -> Self {
         self.option("max_concurrent", &operations.to_string())
+    }
+
+    /// Sets which changes a read is guaranteed to see; [`Consistency::Leader`] by default.
+    pub fn consistency(self, consistency: Consistency) -> Self {
+        self.option("consistency", consistency.as_str())
     }
 
     /// Sets the tenant ID shown in errors: `dev` by default, 1 to 128 bytes without whitespace.

@@ -11,7 +11,7 @@ use self::Kind::{Bool, Choice, Count, List, Path, Seconds, Text};
 use super::draft::Draft;
 use super::lookup::{self, RawSetting, Variables};
 use super::origin::name_or_v4;
-use super::{MAX_POOL_SIZE, Proxy, Settings, log_in, parse, seconds_json};
+use super::{Consistency, MAX_POOL_SIZE, Proxy, Settings, log_in, parse, seconds_json};
 use crate::error::Result;
 
 /// All settings, in the order in which they are applied. If several are invalid, the first is reported.
@@ -114,6 +114,14 @@ pub const SETTINGS: &[Setting] = &[
         .default(Words("the root namespace"))
         .set(|draft, raw| store(&mut draft.values.namespace, raw.parse(log_in::namespace)?))
         .get(|settings| settings.namespace().into()),
+    Setting::new("consistency", Cluster, Choice(&["leader", "session"]))
+        .doc("`leader`: a read sees the completed changes of all clients. `session`: standbys serve reads, which see \
+              at least what this client has changed or seen")
+        .variables(&["*_CONSISTENCY"])
+        .note("See [consistency](consistency.md#reads). A web page of another origin uses `session`")
+        .default(Literal("leader"))
+        .set(|draft, raw| store(&mut draft.values.consistency, raw.parse(Consistency::parse)?))
+        .get(|settings| settings.consistency().as_str().into()),
     Setting::new("tls_server_name", Tls, Text)
         .doc("The name to expect in the nodes' certificates")
         .variables(&["*_TLS_SERVER_NAME"])
@@ -302,7 +310,7 @@ impl Setting {
     #[must_use]
     pub fn applies_to_secrets_api(&self) -> bool {
         !matches!(self.group, Login | Cache | Internal)
-            && !matches!(self.name, "url" | "urls" | "namespace" | "renewal_threshold")
+            && !matches!(self.name, "url" | "urls" | "namespace" | "consistency" | "renewal_threshold")
     }
 
     /// Returns the option's name in JavaScript and Kotlin.

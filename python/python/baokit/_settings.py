@@ -52,6 +52,7 @@ class Settings(TypedDict, total=False):
     revoke_on_close: bool | None
     keep_token_alive: bool | None
     namespace: str | None
+    consistency: str | None
     tls_server_name: str | None
     proxy: str | None
     ca_pem: str | None
