@@ -18,12 +18,14 @@ import part_uniffi
 import part_wasm
 import tools
 from children import ROOT, CannotRun, run, server
+from released_servers import released_servers
 from report import COLOUR, says
 
 if TYPE_CHECKING:
     from report import Part
 
-COMMIT = "854dc26"
+# Each release was compared with the one before it, so the latest covers the items of all.
+COMMIT = "9a56cf04"
 CRATES = ["baokit_core", "baokit_service", "baokit"]
 PROGRAMS = ROOT / "tests" / "released"
 
@@ -31,10 +33,11 @@ PROGRAMS = ROOT / "tests" / "released"
 def released(part: Part) -> None:
     """programs written for earlier releases still compile and run"""
     _items(part)
-    built.test(part, "baokit-released".__eq__)
-    _python(part)
-    _javascript(part)
-    _kotlin(part)
+    with released_servers() as servers:
+        built.test(part, "baokit-released".__eq__, env=servers)
+        _python_and_command(part, servers)
+        _javascript(part, servers)
+        _kotlin(part, servers)
 
 
 def _items(part: Part) -> None:
@@ -76,7 +79,7 @@ def _baseline() -> Path:
     return folder
 
 
-def _python(part: Part) -> None:
+def _python_and_command(part: Part, servers: dict[str, str]) -> None:
     interpreters = part_python._interpreters()
     newest = max(interpreters, key=part_python.VERSIONS.index)
     program = part_python._folder() / newest / "bin" / "python"
@@ -84,12 +87,15 @@ def _python(part: Part) -> None:
         wheel = part_python._build(part, interpreters[newest])
         program = wheel and part_python._environment(part, newest, interpreters[newest], wheel, "full")
     if program:
-        part.pytest("programs in Python", [program, "-m", "pytest", "-q", "-p", "no:cacheprovider", PROGRAMS / "python"])
+        pytest = [program, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
+        part.pytest("programs in Python", [*pytest, PROGRAMS / "python"], env=servers)
+        binary = {"RELEASED_COMMAND": str(built.programs("baokit") / "baokit")}
+        part.pytest("the command", [*pytest, PROGRAMS / "command"], env=servers | binary)
         mypy = [program, "-m", "mypy", "--strict", "--cache-dir", ROOT / "target" / "mypy", PROGRAMS / "python"]
         part.check("mypy on the programs", mypy)
 
 
-def _javascript(part: Part) -> None:
+def _javascript(part: Part, servers: dict[str, str]) -> None:
     package = part_wasm.package(part)
     if not package:
         return
@@ -102,10 +108,10 @@ def _javascript(part: Part) -> None:
         sources = sorted(project.glob("released*.ts"))
         if part.check("npm install", add, cwd=project) and part.check("tsc", [*tsc, "node.d.ts", *sources], cwd=project):
             for source in sources:
-                part.tap(source.name, ["node", "--test-reporter=tap", source.with_suffix(".js")], cwd=project)
+                part.tap(source.name, ["node", "--test-reporter=tap", source.with_suffix(".js")], cwd=project, env=servers)
 
 
-def _kotlin(part: Part) -> None:
+def _kotlin(part: Part, servers: dict[str, str]) -> None:
     tools.system_package("mvn", "maven")
     part_uniffi._require_java()
     programs = built.programs("baokit-bindgen", "baokit-devserver")
@@ -123,3 +129,5 @@ def _kotlin(part: Part) -> None:
         part.check("Released.kt", [*command, "compile", "exec:java"], env=environment, expect=says("released: ok"))
         newer = [*command, "-Dbaokit.program=released854dc26.Released854dc26Kt", "exec:java"]
         part.check("Released854dc26.kt", newer, env=environment, expect=says("released 854dc26: ok"))
+        newest = [*command, "-Dbaokit.program=released9a56cf04.Released9a56cf04Kt", "exec:java"]
+        part.check("Released9a56cf04.kt", newest, env=servers, expect=says("released 9a56cf04: ok"))

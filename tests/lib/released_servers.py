@@ -1,0 +1,51 @@
+"""The servers of the programs in tests/released that use other engines than KVv2."""
+
+from __future__ import annotations
+
+import json
+import urllib.request
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+import built
+import part_uniffi
+import tools
+from children import CannotRun, run, server
+from real_server import real_server
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+# Frozen programs rely on these mounts, roles and keys. Add to them, but don't change them.
+DEV_SETUP: Mapping[str, object] = {
+    "sys/mounts/database": {"type": "database"},
+    "database/roles/app": {"default_ttl": 3600, "max_ttl": 7200},
+}
+REAL_SETUP: Mapping[str, object] = {
+    "sys/mounts/transit": {"type": "transit"},
+    "transit/keys/orders": {"derived": True},
+    "transit/keys/signer": {"type": "rsa-2048"},
+    "sys/mounts/pki": {"type": "pki"},
+    "pki/root/generate/internal": {"common_name": "CA", "key_type": "ec", "ttl": "48h"},
+    "pki/roles/web": {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h"},
+}
+
+
+@contextmanager
+def released_servers() -> Iterator[dict[str, str]]:
+    """Runs the dev server, for KVv2 and leases, and OpenBao, for transit and PKI. Yields the variables with their URLs."""
+    tools.python_pip()
+    if run(["tests/openbao/fetch", "2.7.2"], timeout=tools.INSTALL_LIMIT)[0] != 0:
+        raise CannotRun("tests/openbao/fetch failed")
+    with server([built.programs("baokit-devserver") / "baokit-devserver"]) as (child, log), real_server() as real:
+        dev = part_uniffi._address(child, log)
+        _configure(dev, DEV_SETUP)
+        _configure(real, REAL_SETUP)
+        yield {"RELEASED_DEV_URL": dev, "RELEASED_REAL_URL": real}
+
+
+def _configure(url: str, setup: Mapping[str, object]) -> None:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    headers = {"X-Vault-Token": "root", "Content-Type": "application/json"}
+    for path, body in setup.items():
+        direct.open(urllib.request.Request(f"{url}/v1/{path}", json.dumps(body).encode(), headers), timeout=60).close()
