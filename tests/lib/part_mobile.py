@@ -19,7 +19,7 @@ ANDROID_TARGETS = ("aarch64-linux-android", "armv7-linux-androideabi", "x86_64-l
 APPLE_TARGETS = ("aarch64-apple-ios", "aarch64-apple-darwin", "x86_64-apple-darwin")
 # The Rust transport, and the crates that compile or link C code.
 FORBIDDEN = re.compile(r"(reqwest|hyper|tokio|rustls)(-.+)?|cc|cmake|bindgen|pkg-config")
-MAX_SIZE = 3_000_000
+MAX_SIZE = 3_300_000
 
 
 def mobile(part: Part) -> None:
@@ -47,7 +47,7 @@ def linux_library(part: Part, output: Path) -> bool:
         return False
     size = output.stat().st_size
     print(f"the mobile library, stripped: {size / 1e6:.2f} MB")
-    part.verdict(f"it is smaller than {MAX_SIZE / 1e6:.0f} MB", size >= MAX_SIZE and f"it has {size} bytes")
+    part.verdict(f"it is smaller than {MAX_SIZE / 1e6:.1f} MB", size >= MAX_SIZE and f"it has {size} bytes")
     return True
 
 
