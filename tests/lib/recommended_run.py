@@ -177,8 +177,21 @@ def roles(shell: Shell) -> None:
     token = shell.run(f"bao write -field=token auth/approle/login {ids}")
     shell.follow("bao lease revoke -force -prefix PATH", path="auth/approle/login")
     _until("the lease is revoked", lambda: not shell.query(f"token lookup {token}"))
+    lockout(shell)
     shell.follow("bao auth disable {APP_ROLE}", APP_ROLE="approle")
     assert "approle/" not in shell.read("sys/auth")
+
+
+def lockout(shell: Shell) -> None:
+    role_id = shell.read(f"{ROLE}/role-id")["role_id"]
+    for _ in range(5):
+        shell.attempt(f"bao write auth/approle/login role_id={role_id} secret_id=wrong")
+    locked = json.loads(shell.follow("bao read -format=json sys/locked-users"))["data"]
+    accessor = locked["by_namespace"][0]["mount_accessors"][0]["mount_accessor"]
+    shell.follow("bao write -f sys/locked-users/MOUNT_ACCESSOR/unlock/ALIAS", mount_accessor=accessor, alias=role_id)
+    assert shell.read("sys/locked-users")["total"] == 0
+    shell.follow("bao auth tune -user-lockout-disable=true {mount}", mount="approle/")
+    assert shell.read("sys/auth/approle/tune")["user_lockout_disable"]
 
 
 def tokens(shell: Shell) -> None:
@@ -206,7 +219,7 @@ def root_token(shell: Shell, key: str) -> None:
     user = "bao write auth/userpass/users/NAME password=@PASSWORD_FILE token_policies=admin token_ttl=1h token_max_ttl=4h"
     shell.follow(user, name="ada", password_file="password")
     shell.run("bao auth tune -user-lockout-disable=true userpass")
-    shell.follow("bao auth tune -user-lockout-disable=false {}", value="userpass/")
+    shell.follow("bao auth tune -user-lockout-disable=false {mount}", mount="userpass/")
     assert not shell.read("sys/auth")["userpass/"]["config"]["user_lockout_config"]["user_lockout_disable"]
     admin = shell.follow("bao login -token-only -method=userpass username=NAME", name="ada", extra="password=correct-horse")
     shell.follow("bao token revoke -self")

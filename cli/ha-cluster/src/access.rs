@@ -89,6 +89,9 @@ pub(crate) async fn ensure(cluster: &Cluster) -> Result<Vec<&'static str>> {
     if ensure_role(&operator).await? {
         changed.push("created the AppRole crudservice");
     }
+    if ensure_no_lockout(&operator).await? {
+        changed.push("turned off user lockout for AppRole");
+    }
     changed.extend(ensure_credentials(cluster, &operator).await?);
     wait_for_replication(cluster).await?;
     Ok(changed)
@@ -171,6 +174,18 @@ async fn ensure_role(operator: &Client) -> Result<bool> {
     Ok(changed)
 }
 
+/// Turns off user lockout for the AppRole mount, and returns `true` if it was on. All clients share one role, so five
+/// logins with an outdated secret ID would lock them all out. A generated secret ID can't be guessed.
+async fn ensure_no_lockout(operator: &Client) -> Result<bool> {
+    let path = format!("sys/auth/{APP_ROLE}/tune");
+    let tuning = operator.request("GET", &path, None).await?;
+    if tuning.expose().pointer("/data/user_lockout_disable").is_some_and(|it| it == true) {
+        return Ok(false);
+    }
+    operator.request("POST", &path, Some(json!({"user_lockout_config": {"lockout_disable": true}}).into())).await?;
+    Ok(true)
+}
+
 /// Ensures that `client.json` holds a valid credential, and returns what changed. A working credential is kept, because
 /// applications may be using it.
 async fn ensure_credentials(cluster: &Cluster, operator: &Client) -> Result<Option<&'static str>> {
@@ -229,8 +244,9 @@ fn day(time: SystemTime) -> String {
 async fn wait_for_replication(cluster: &Cluster) -> Result<()> {
     let poller = Poller::new(REPLICATION_TIMEOUT);
     for (id, url) in cluster.nodes() {
-        let client = cluster.client_builder()?.urls([url]).build()?;
         loop {
+            // Use a new client each time: one whose login a lagging node rejected would wait before it tries again.
+            let client = cluster.client_builder()?.urls([&url]).build()?;
             let error = match client.kv2(MOUNT).read(PROBE_PATH).await {
                 Ok(_) => break,
                 Err(error) if error.code() == Code::SecretNotFound => break,

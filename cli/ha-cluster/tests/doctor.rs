@@ -125,7 +125,8 @@ fn replace_certificate(dir: &TestDir, cluster: &Cluster, id: NodeId, names: &[&s
     reload(cluster, id);
 }
 
-/// Reverts a cluster to what the first release created: no audit device, and a secret ID that never expires.
+/// Reverts a cluster to what the first release created: no audit device, a secret ID that never expires, and user
+/// lockout. Then locks the role.
 async fn revert_to_first_release(dir: &TestDir, cluster: &Cluster, client: &Client) {
     for (id, _) in cluster.nodes() {
         let file = format!("{id}/node.hcl");
@@ -138,6 +139,13 @@ async fn revert_to_first_release(dir: &TestDir, cluster: &Cluster, client: &Clie
     post(client, role, json!({"secret_id_ttl": 0})).await;
     post(client, &format!("{role}/secret-id/destroy"), secret_id.clone()).await;
     post(client, &format!("{role}/custom-secret-id"), secret_id).await;
+    post(client, "sys/auth/approle/tune", json!({"user_lockout_config": {"lockout_disable": false}})).await;
+    let leader = cluster.url(cluster.leader().await.unwrap()).unwrap();
+    let role_id = cluster.credentials().unwrap().role_id;
+    for _ in 0..5 {
+        let replica = cluster.client_builder().unwrap().urls([&leader]).app_role(role_id.expose_str().unwrap(), "old");
+        replica.build().unwrap().lookup_self().await.unwrap_err();
+    }
     until("auditing is off", async || client.sys().audit_devices().await.is_ok_and(|devices| devices.is_empty())).await;
 }
 
@@ -167,7 +175,9 @@ async fn doctor_reports_injected_faults_and_passes_clean_cluster() {
     until("the node writes a new audit log", async || log.exists()).await;
 
     revert_to_first_release(&dir, &cluster, &client).await;
-    doctor(&dir, &[]).has(["AUDIT_OFF", "SECRET_ID_ENDLESS"]);
+    let old = doctor(&dir, &[]);
+    old.has(["AUDIT_OFF", "SECRET_ID_ENDLESS", "LOCKOUT_ACTIVE", "LOCKOUT_SHARED"]);
+    assert!(!old.text.contains(cluster.credentials().unwrap().role_id.expose_str().unwrap()));
     dir.run(["up"]).ok();
     assert_eq!(doctor(&dir, &[]).codes(), clean.codes());
     // A new leader initially reports the other nodes as unhealthy.

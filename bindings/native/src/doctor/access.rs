@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use self::lifetime::Lifetime;
 use super::checks::*;
-use super::facts::{Facts, Role, token_role};
+use super::facts::{Auth, Facts, Role, token_role};
 use super::policy::{self, Rule};
 use super::shell_quote;
 use super::{Finding, Unchecked};
@@ -43,11 +43,30 @@ pub(super) fn findings(facts: &Facts) -> Vec<Finding> {
     }
     found.extend(tokens(facts));
     found.extend(facts.roles.iter().flat_map(|role| check_role(role, facts)));
-    for (path, auth) in facts.auths.iter().filter(|(_, auth)| ["userpass", "ldap"].contains(&auth.kind.as_str())) {
-        if auth.config.pointer("/user_lockout_config/user_lockout_disable").is_some_and(|it| it == true) {
-            let fix = format!("bao auth tune -user-lockout-disable=false {}", shell_quote(path));
+    found.extend(facts.auths.iter().flat_map(|(path, auth)| check_lockout(path, auth, facts)));
+    found
+}
+
+fn check_lockout(path: &str, auth: &Auth, facts: &Facts) -> Vec<Finding> {
+    let (mut found, mount) = (Vec::new(), shell_quote(path));
+    if auth.config.pointer("/user_lockout_config/user_lockout_disable").is_some_and(|it| it == true) {
+        if ["userpass", "ldap"].contains(&auth.kind.as_str()) {
+            let fix = format!("bao auth tune -user-lockout-disable=false {mount}");
             found.push(LOCKOUT_OFF.found(format!("user lockout is off for auth/{path}"), fix));
         }
+        // OpenBao still lists earlier lockouts, but no longer enforces them.
+        return found;
+    }
+    if auth.kind == "approle" {
+        let fix = format!("bao auth tune -user-lockout-disable=true {mount}");
+        found.push(LOCKOUT_SHARED.found(format!("user lockout is on for auth/{path}"), fix));
+    }
+    // Report only the number: a locked role is listed by its role ID, which is part of a credential.
+    if let Some(count) = facts.locked.get(&auth.accessor).filter(|count| **count > 0) {
+        let fix = "stop or correct the client whose logins fail\n\
+                   list the locked user names and role IDs: bao read -format=json sys/locked-users\n\
+                   then: bao write -f sys/locked-users/MOUNT_ACCESSOR/unlock/ALIAS";
+        found.push(LOCKOUT_ACTIVE.found(format!("locked users or roles in auth/{path}: {count}"), fix));
     }
     found
 }

@@ -225,6 +225,7 @@ impl Collector<'_> {
         self.facts.mounts = self.fetch("mounts", ("sys/mounts", "\"read\""), sys.mounts()).await.unwrap_or_default();
         let auths = self.fetch("auth methods", ("sys/auth", "\"read\""), data(&client, "sys/auth")).await;
         self.facts.auths = auths.unwrap_or_default();
+        self.collect_lockouts(&client).await;
 
         let permission = ("sys/policies/acl", "\"list\"");
         let names = self.fetch("policies", permission, sys.policies()).await.unwrap_or_default();
@@ -258,6 +259,21 @@ impl Collector<'_> {
         for mount in &mounts {
             self.collect_roles(mount).await;
         }
+    }
+
+    async fn collect_lockouts(&mut self, client: &Client) {
+        let read = async {
+            match data(client, "sys/locked-users").await {
+                // Vault before 1.13 has no lockout.
+                Err(error) if matches!(error.code(), Code::NotFound | Code::NotSupported) => Ok(Value::Null),
+                response => response,
+            }
+        };
+        let locked = self.fetch("lockouts", ("sys/locked-users", "\"read\""), read).await;
+        let namespaces = locked.iter().filter_map(|locked| locked.get("by_namespace")?.as_array()).flatten();
+        let mounts = namespaces.filter_map(|namespace| namespace.get("mount_accessors")?.as_array()).flatten();
+        let count = |it: &Value| Some((it.get("mount_accessor")?.as_str()?.to_owned(), it.get("counts")?.as_u64()?));
+        self.facts.locked = mounts.filter_map(count).collect();
     }
 
     async fn collect_roles(&mut self, mount: &str) {

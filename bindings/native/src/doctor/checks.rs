@@ -95,6 +95,8 @@ checks! {
     SECRET_ID_ENDLESS: Warning, "A leaked secret ID can be used to log in indefinitely.";
     SECRET_ID_UNLIMITED: Note, "A leaked secret ID can be used from anywhere until it expires.";
     LOCKOUT_OFF: Warning, "Nothing limits password guessing.";
+    LOCKOUT_ACTIVE: Error, "After repeated failed logins, OpenBao rejects even the right credential, by default for 15 minutes.";
+    LOCKOUT_SHARED: Note, "Five failed logins lock a whole role, so one replica with an expired secret ID can lock out all others. A generated secret ID can't be guessed.";
     // Settings of CRUDService and the Secrets API.
     SETTINGS_LINE: Error, "Tools either skip such a line or reject the whole file.";
     SETTINGS_REFUSED: Error, "The service or its client won't start with this setting.";

@@ -40,6 +40,8 @@ pub struct Facts {
     pub(super) stuck_leases: u64,
     pub(super) mounts: BTreeMap<String, Mount>,
     pub(super) auths: BTreeMap<String, Auth>,
+    /// The number of locked users or roles, by the accessor of their auth method.
+    pub(super) locked: BTreeMap<String, u64>,
     /// The name and source of each policy.
     pub(super) policies: Vec<(String, String)>,
     /// The names of all policies, including those that weren't read.
@@ -86,6 +88,8 @@ pub(super) struct Node {
 pub(super) struct Auth {
     #[serde(rename = "type")]
     pub kind: String,
+    #[serde(default)]
+    pub accessor: String,
     #[serde(default)]
     pub config: serde_json::Value,
 }

@@ -8,6 +8,7 @@ path "sys/leases/count" { capabilities = ["read"] }
 path "sys/metrics" { capabilities = ["read"] }
 path "sys/mounts" { capabilities = ["read"] }
 path "sys/auth" { capabilities = ["read"] }
+path "sys/locked-users" { capabilities = ["read"] }
 path "sys/policies/acl" { capabilities = ["list"] }
 path "sys/policies/acl/*" { capabilities = ["read"] }
 path "auth/token/accessors" { capabilities = ["list", "sudo"] }

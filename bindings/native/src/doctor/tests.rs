@@ -44,7 +44,7 @@ fn healthy() -> Value {
             "syslog/": {"type": "syslog", "options": null}},
         "mounts": {"secret/": {"type": "kv", "accessor": "", "options": {"version": "2"}},
             "sys/": {"type": "system", "accessor": ""}},
-        "auths": {"userpass/": {"type": "userpass", "config": {}}},
+        "auths": {"userpass/": {"type": "userpass", "accessor": "marker-mount", "config": {}}},
         "policies": [["doctor", include_str!("policy.hcl")],
             ["app", "path \"secret/data/app/*\" { capabilities = [\"read\"] }"]],
         "policy_names": ["app", "default", "root"],
@@ -160,6 +160,8 @@ fn faults() -> Vec<(&'static str, &'static str, Value)> {
         ("SECRET_ID_ENDLESS", "/secret_ids/0/1/expiration_time", json!("0001-01-01T00:00:00Z")),
         ("SECRET_ID_UNLIMITED", "/roles/0/secret_id_num_uses", json!(0)),
         ("LOCKOUT_OFF", "/auths/userpass~1/config", json!({"user_lockout_config": {"user_lockout_disable": true}})),
+        ("LOCKOUT_ACTIVE", "/locked", json!({"marker-mount": 1})),
+        ("LOCKOUT_SHARED", "/auths/approle~1", json!({"type": "approle"})),
     ]
 }
 
