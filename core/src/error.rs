@@ -365,7 +365,7 @@ impl Error {
         self
     }
 
-    /// Sets the retry delay that the server asked for, if any.
+    /// Sets the retry delay, if any.
     pub(crate) fn after(mut self, time: Option<Duration>) -> Self {
         self.0.retry_after = time;
         self
@@ -437,7 +437,8 @@ impl Error {
     }
 
     /// How long to wait before retrying, if the server sent `Retry-After`. One second is added, because OpenBao rounds
-    /// down. The client has already waited as long as its deadline allowed.
+    /// down. The client has already waited as long as its deadline allowed. After a rejected login, it is the time
+    /// until the client sends the same credential again.
     #[must_use]
     pub fn retry_after(&self) -> Option<Duration> {
         self.0.retry_after

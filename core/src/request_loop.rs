@@ -13,6 +13,7 @@
 
 mod backoff;
 mod log_in;
+mod login_attempts;
 mod redirect;
 mod refusal;
 mod retry;
@@ -34,8 +35,9 @@ use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::nodes::NodeId;
 use crate::session::token::{Generation, Need, Purpose, Renewed};
-use crate::shared_request::Waiter;
+use crate::shared_request::{Requester, Waiter};
 use log_in::{Login, LoginProgress};
+use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
 
 /// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
@@ -87,6 +89,9 @@ pub(crate) struct CallRun {
     reserved_attempt: Option<u32>,
     /// Whether a retry is waiting to reserve another token use. It then resumes instead of starting over.
     is_suspended: bool,
+    /// Set while this call tests an inline credential for all others.
+    trial: Option<Requester>,
+    inline_attempts: LoginAttempts,
     phase: Phase,
 }
 
@@ -118,7 +123,15 @@ impl CallRun {
     /// seeds the backoff jitter.
     pub fn new(spec: Arc<RequestSpec>, node: Option<NodeId>, deadline: Duration, seed: u64) -> Self {
         let request = RetriedRequest::new(spec, node, deadline, seed);
-        Self { request, generation: None, reserved_attempt: None, is_suspended: false, phase: Phase::Fresh }
+        Self {
+            request,
+            generation: None,
+            reserved_attempt: None,
+            is_suspended: false,
+            trial: None,
+            inline_attempts: LoginAttempts::default(),
+            phase: Phase::Fresh,
+        }
     }
 
     pub fn summary(&self) -> CallSummary {
@@ -149,7 +162,7 @@ impl CallRun {
                 self.get_token(session, now, log_in, progress)
             }
             (Phase::Calling, input) => {
-                let progress = self.request.step(session, now, input);
+                let progress = self.step_request(session, now, input);
                 self.call(session, now, progress)
             }
             (Phase::Fresh | Phase::Waiting(_) | Phase::Done, _) => {
@@ -189,6 +202,10 @@ impl CallRun {
             }
             Bearer::Client => match session.tokens.token_for_request(now, session.rules) {
                 Ok(Need::Use(proof, generation)) => self.use_token(session, proof, generation),
+                Ok(Need::Trial(requester, proof, generation)) => {
+                    self.trial = Some(requester);
+                    self.use_token(session, proof, generation);
+                }
                 Ok(Need::Get(requester, step, purpose, token)) => {
                     let mut until = self.request.deadline;
                     if let Some((proof, generation)) = token {
@@ -229,9 +246,32 @@ impl CallRun {
         let progress = if std::mem::take(&mut self.is_suspended) {
             self.request.resume(session, now)
         } else {
-            self.request.step(session, now, Input::Start)
+            self.step_request(session, now, Input::Start)
         };
         self.call(session, now, progress)
+    }
+
+    /// Advances the request. With inline authentication, each attempt is also a login.
+    fn step_request(&mut self, session: &mut Session, now: Duration, input: Input) -> Progress {
+        let is_inline = matches!(self.request.proof, Some(Proof::Inline(..)));
+        let progress = if is_inline && session.tokens.is_current(self.generation) {
+            self.inline_attempts.step(&mut self.request, session, now, input)
+        } else {
+            self.request.step(session, now, input)
+        };
+        match (self.trial.take(), &progress) {
+            (None, _) => {}
+            (Some(trial), Progress::Next(step)) => {
+                let pause = if let Step::Sleep(time) | Step::Wait(_, time) = step { *time } else { Duration::ZERO };
+                session.tokens.extend(&trial, now.saturating_add(pause));
+                self.trial = Some(trial);
+            }
+            (Some(trial), _) => {
+                session.tokens.end_trial(&trial);
+                session.finished.push(trial);
+            }
+        }
+        progress
     }
 
     /// Continues or finishes the login or renewal that all calls share. This call keeps using the old token if it is
@@ -264,6 +304,7 @@ impl CallRun {
                 }
             }
             (Purpose::Login, Err(error)) => {
+                let error = session.tokens.backoff.explain(now, error);
                 // All waiters share a rejection. After a timeout, waiters with a later deadline may retry.
                 let grace = grace(now.saturating_sub(log_in.began));
                 let until =
@@ -314,6 +355,7 @@ impl CallRun {
                 let is_replaceable = self.generation.is_some_and(|generation| session.tokens.evict(generation, rules));
                 // Replace the token only once. If the new one is rejected too, return the error.
                 if !is_replaceable || std::mem::replace(&mut self.request.has_new_token, true) {
+                    let error = session.tokens.backoff.explain(now, error);
                     return self.done(session, Err(session.tokens.explain(error)));
                 }
                 self.get_token_then_send(session, now)

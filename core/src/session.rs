@@ -10,6 +10,7 @@ pub(crate) mod kept;
 pub(crate) mod last_seen;
 pub(crate) mod leases;
 pub(crate) mod log_in_step;
+pub(crate) mod login_backoff;
 pub(crate) mod mounts;
 pub(crate) mod nodes;
 pub(crate) mod semaphore;

@@ -8,12 +8,12 @@ use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::object::null_as_default;
+use super::object::{Object, null_as_default};
 use super::{Bearer, Call, Fields, Replay, RequestSpec, ServerResponse};
 use crate::config::check_token;
 use crate::error::{Code, Error, Result};
-use crate::http::{Header, Method};
-use crate::secret::to_body;
+use crate::http::{Header, Method, Response};
+use crate::secret::{read_json, to_body};
 use crate::uri::path::{ApiPath, Mount};
 
 /// The credential that authenticates a request.
@@ -177,11 +177,8 @@ impl<T> Call<T> {
 
 fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginResponse> {
     let in_doubt = response.in_doubt;
-    let requires_mfa =
-        response.is_success() && response.part(spec, "auth", |mut auth| auth.object("mfa_requirement")).is_ok();
-    if requires_mfa {
-        let reason = "the login requires a second factor (MFA), which baokit doesn't support: use a role without one";
-        return Err(Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason));
+    if response.is_success() && requires_mfa(&response.response) {
+        return Err(mfa_error(spec));
     }
     let grant = response.auth_as(spec, |mut auth| {
         let Renewal { lease_duration, renewable } = auth.parse()?;
@@ -218,7 +215,18 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
     }
 }
 
-const LOG_IN_REFUSED: &str = "the login was refused: the server doesn't accept the role or its credential";
+/// Returns `true` if a login's response asks for a second factor instead of returning a token.
+pub(crate) fn requires_mfa(response: &Response) -> bool {
+    let document = read_json(response.body()).ok().and_then(Object::of);
+    document.and_then(|mut document| document.object("auth")?.object("mfa_requirement")).is_some()
+}
+
+pub(crate) fn mfa_error(spec: &RequestSpec) -> Error {
+    let reason = "the login requires a second factor (MFA), which baokit doesn't support: use a role without one";
+    Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
+}
+
+pub(crate) const LOG_IN_REFUSED: &str = "the login was refused: the server doesn't accept the role or its credential";
 
 /// Information about the client's own token.
 ///

@@ -6,6 +6,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
+use super::login_attempts::LoginAttempts;
 use super::retry::{Progress, RetriedRequest};
 use super::{Input, Step};
 use crate::call::auth::{LeasedProof, LoginResponse};
@@ -32,6 +33,7 @@ pub(super) struct Login {
     /// When the last request was sent.
     sent: Duration,
     stage: Stage,
+    attempts: LoginAttempts,
 }
 
 #[derive(Debug)]
@@ -44,7 +46,15 @@ enum Stage {
 
 impl Login {
     pub fn new(requester: Requester, purpose: Purpose, began: Duration, until: Duration) -> Self {
-        Self { requester, purpose, began, until, sent: Duration::ZERO, stage: Stage::Loading }
+        Self {
+            requester,
+            purpose,
+            began,
+            until,
+            sent: Duration::ZERO,
+            stage: Stage::Loading,
+            attempts: LoginAttempts::default(),
+        }
     }
 
     /// Starts the step `next`, or finishes with its token or error.
@@ -94,7 +104,12 @@ impl Login {
             (Stage::Loading, Input::Loaded(loaded)) => session.tokens.loaded(loaded),
             (Stage::Loading, _) => Err(Error::new(Code::Internal).because("a login received an unexpected input")),
             (Stage::Requesting(call, request), input) => {
-                let result = match request.step(session, now, input) {
+                let progress = if request.carries_credential() {
+                    self.attempts.step(request, session, now, input)
+                } else {
+                    request.step(session, now, input)
+                };
+                let result = match progress {
                     Progress::Next(step) => return ControlFlow::Continue(step),
                     Progress::TokenDead(error) | Progress::Done(Err(error)) => Err(error),
                     Progress::Done(Ok(response)) => {

@@ -20,9 +20,14 @@ pub(super) enum Refusal {
 }
 
 impl RetriedRequest {
-    /// Returns `true` if this is the first rejection and a trusted node is available to confirm it.
+    /// Returns `true` if this is the first rejection and a trusted node is available to confirm it. A rejected
+    /// credential isn't sent again if that could cause a lockout.
     pub(super) fn awaits_confirmation(&self, session: &Session) -> bool {
-        self.reflects_health() && self.refusal.is_none() && session.nodes.choose_trusted(&self.asked).is_some()
+        let risks_lockout = session.tokens.backoff.risks_lockout() && self.carries_credential();
+        !risks_lockout
+            && self.reflects_health()
+            && self.refusal.is_none()
+            && session.nodes.choose_trusted(&self.asked).is_some()
     }
 
     pub(super) fn confirm_refusal(&mut self, session: &mut Session, now: Duration, refusal: Refusal) -> Progress {

@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use secrecy::SecretString;
+use secrecy::{ExposeSecret, SecretString};
 
 use super::log_in_step::{LoginStep, check_creation_path, first, trim_file};
+use super::login_backoff::LoginBackoff;
 use crate::call::auth::{LeasedProof, LoginResponse, Proof, Renewal, look_up_lease, renew_proof};
 use crate::call::wrapping::unwrap_secret_id;
 use crate::call::{Call, Replay, RequestSpec};
@@ -62,6 +63,8 @@ pub(crate) enum Need {
     Use(Proof, Generation),
     /// Obtain a token for all callers, starting with this step. The old token, if any, remains usable afterwards.
     Get(Requester, LoginStep, Purpose, Option<(Proof, Generation)>),
+    /// Use this inline credential, while other calls wait to learn whether the server accepts it.
+    Trial(Requester, Proof, Generation),
     /// Wait for another call to obtain a token, at most for the given duration.
     Wait(Waiter, Duration),
 }
@@ -101,8 +104,9 @@ pub(crate) struct Tokens {
     namespace: Option<Arc<str>>,
     token: Option<Token>,
     generations: u64,
-    /// The in-flight login, renewal or replacement.
+    /// The in-flight login, renewal, replacement or inline trial.
     log_in: SharedRequest,
+    pub backoff: LoginBackoff,
     /// How long before expiry a token is renewed.
     threshold: Duration,
     /// Set while the lease of a supplied token is unknown.
@@ -131,6 +135,7 @@ impl Tokens {
         };
         let is_looked_up = matches!(credential, Some(Credential::Token(_))) && !threshold.is_zero();
         let mut tokens = Self {
+            backoff: LoginBackoff::new(credential.as_ref()),
             credential,
             namespace,
             token: None,
@@ -161,6 +166,12 @@ impl Tokens {
         if lease.is_none_or(|lease| now < lease.use_until || is_supplied)
             && let Some((proof, generation)) = self.reserve_use()
         {
+            if self.is_inline() && self.backoff.needs_trial(now) {
+                return Ok(match self.log_in.under_way(now) {
+                    Some((waiter, left)) => Need::Wait(waiter, left),
+                    None => Need::Trial(self.log_in.begin(now, LEASE), proof, generation),
+                });
+            }
             // Don't renew a limited-use token: the renewal would take a use that another request may have reserved.
             let may_renew = !self.has_limited_uses();
             let is_due = match (lease, &mut self.unknown) {
@@ -210,6 +221,11 @@ impl Tokens {
     /// Returns the current token's generation, and until when it is usable according to its login or last renewal.
     pub fn usable_until(&self) -> Option<(Generation, Duration)> {
         self.token.as_ref().and_then(|token| Some((token.generation, token.lease?.use_until)))
+    }
+
+    /// Returns `true` unless the token `generation` was evicted or replaced.
+    pub fn is_current(&self, generation: Option<Generation>) -> bool {
+        self.token.as_ref().map(|token| token.generation) == generation
     }
 
     /// Returns `true` if the token itself comes from a file or a function.
@@ -267,7 +283,9 @@ impl Tokens {
             };
             error(code).because(failure.into_reason())
         })?;
-        let step = self.step(Some(&trim_file(&text)))?;
+        let text = trim_file(&text);
+        self.backoff.loaded(text.expose_secret());
+        let step = self.step(Some(&text))?;
         match (&step, self.dead.take()) {
             (LoginStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {
                 Err(error(Code::AuthenticationFailed).because("it still holds a token that the server rejects"))
@@ -326,6 +344,11 @@ impl Tokens {
             let lease = self.lease(&grant, sent);
             self.put(grant.proof, lease, grant.num_uses);
         }
+    }
+
+    /// Ends an inline trial, so that its waiters check the backoff again.
+    pub fn end_trial(&mut self, requester: &Requester) {
+        self.log_in.finish(requester, None);
     }
 
     /// Fails a login, and passes the error to all waiters with deadlines up to `until`.

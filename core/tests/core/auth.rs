@@ -395,6 +395,7 @@ fn rejected_inline_auth_fails_without_retry() {
         let world = World::new(move |_| refusal());
         let client = client(&world, Ok(Credential::user_pass("ann", "canary").unwrap().inline()));
         for tries in 1..=2 {
+            world.pass(10);
             let error = world.run(client.read(URI)).unwrap_err();
             assert_eq!((error.code(), world.seen().len()), (Code::AuthenticationFailed, tries));
             assert!(!format!("{error} {error:?}").contains("canary"));

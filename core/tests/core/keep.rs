@@ -268,7 +268,8 @@ fn rejected_logins_back_off_to_minutes() {
             assert_eq!(kept.current().unwrap_err().code(), Code::AuthenticationFailed);
         },
     );
-    assert!(server.count("/v1/auth/approle/login") < 45, "{}", server.count("/v1/auth/approle/login"));
+    // The first login, three rejected ones within two minutes, and then one per 16 minutes.
+    assert_eq!(server.count("/v1/auth/approle/login"), 1 + 3 + 3);
 }
 
 #[test]
@@ -281,9 +282,8 @@ fn outage_does_not_lengthen_backoff_after_rejected_login() {
         server.admin("DELETE", "auth/approle/role/app", Value::Null);
         server.network.set(Network::Up);
         let before = server.count("/v1/auth/approle/login");
-        server.world.sleep(60 * SECOND).await;
-        let logins = server.count("/v1/auth/approle/login") - before;
-        assert!((3..8).contains(&logins), "{logins}");
+        server.world.sleep(160 * SECOND).await;
+        assert_eq!(server.count("/v1/auth/approle/login") - before, 3);
     });
 }
 

@@ -16,6 +16,7 @@ mod growth;
 mod keep;
 mod kv2;
 mod kv2_lists;
+mod login_backoff;
 mod mounts;
 mod names;
 mod notices;

@@ -16,8 +16,10 @@ const MAX_REFRESHES: usize = 2;
 const MIN_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(3600);
 
-/// The time between two failed checks.
+/// The time between two failed checks: during an outage, and at most after any other error. The session decides whether
+/// a check may repeat a rejected login.
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+const ERROR_PAUSE: Duration = Duration::from_secs(30);
 
 impl<H: Host> Client<H> {
     /// Logs in, and then renews or replaces the token halfway through its TTL, even if the client is idle. Hosts run it
@@ -26,26 +28,28 @@ impl<H: Host> Client<H> {
     /// It returns when the client is closed, or if its credential has no token to renew. Failures are reported as
     /// [`Notice::UpkeepFailed`], and retried.
     pub async fn keep_token_alive(&self) {
-        let (mut due, mut failures) = (Duration::ZERO, 0);
+        let (mut due, mut is_failing) = (Duration::ZERO, false);
         while self.sleep_until(due).await {
             let result = self.begin_without_slot().fresh_token().await;
             let now = self.host.now().monotonic;
             let pause = match result {
                 Ok(token) => {
-                    failures = 0;
+                    is_failing = false;
                     token.remaining(now).map_or(MAX_PAUSE, |remaining| remaining / 2)
                 }
                 Err(error) if error.code() == Code::ClientClosed => return,
                 Err(error) => {
-                    if failures == 0 {
+                    if !std::mem::replace(&mut is_failing, true) {
                         self.host.notice(&Notice::UpkeepFailed { name: "the token", error: &error.to_string() });
                     }
                     if error.code() == Code::NotSupported {
                         return;
                     }
-                    // Back off after a rejection: repeated failed logins can lock the account.
-                    failures = if error.is_retryable() { 1 } else { (failures + 1).min(12) };
-                    RETRY_PAUSE * (1 << (failures - 1))
+                    if error.is_retryable() {
+                        RETRY_PAUSE
+                    } else {
+                        error.retry_after().unwrap_or(ERROR_PAUSE).min(ERROR_PAUSE)
+                    }
                 }
             };
             due = now.saturating_add(pause.clamp(MIN_PAUSE, MAX_PAUSE));

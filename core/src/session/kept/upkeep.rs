@@ -34,9 +34,6 @@ const MAX_RETIRED: usize = 16;
 /// The bounds of the delay after a failed job, which doubles with each failure.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
 
-/// The same after a rejected login, because repeating it can lock the account.
-const LOGIN_BACKOFF: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(300));
-
 /// How many consecutive failures a caller waits for before it gets the error.
 const PATIENCE: u32 = 3;
 
@@ -118,8 +115,6 @@ struct Failure {
     at: Duration,
     /// The number of consecutive failures.
     count: u32,
-    /// How many of them were rejected logins. Counted separately, so that an outage doesn't lengthen their backoff.
-    rejections: u32,
 }
 
 #[derive(Debug)]
@@ -419,14 +414,12 @@ impl Upkeep {
         if !self.creates && invalidates(&error) {
             self.retire();
         }
-        let is_rejected = error.code() == Code::AuthenticationFailed;
-        let (count, rejections) = self.failure.as_ref().map_or((0, 0), |failure| (failure.count, failure.rejections));
-        let (count, rejections) = (count.saturating_add(1), rejections.saturating_add(is_rejected.into()));
-        let ((shortest, longest), doublings) = if is_rejected { (LOGIN_BACKOFF, rejections) } else { (BACKOFF, count) };
+        let count = self.failure.as_ref().map_or(0, |failure| failure.count).saturating_add(1);
+        let (shortest, longest) = BACKOFF;
         let remaining = self.valid(now).map_or(Duration::MAX, |held| held.use_until.saturating_sub(now));
-        let delay = (shortest * (1 << doublings.min(8))).min(remaining / 4).clamp(shortest, longest);
+        let delay = (shortest * (1 << count.min(8))).min(remaining / 4).clamp(shortest, longest);
         self.not_before = now.saturating_add(delay - fraction(delay / 2, jitter));
-        self.failure = Some(Failure { error: error.clone(), at: now, count, rejections });
+        self.failure = Some(Failure { error: error.clone(), at: now, count });
         (count == 1 && self.generation > 0 && !self.is_closed).then_some(error)
     }
 

@@ -24,7 +24,7 @@ fn logged_in() -> Tokens {
 fn purpose(tokens: &mut Tokens, seconds: u32) -> Option<Purpose> {
     match tokens.token_for_request(SECOND * seconds, Rules::default()).unwrap() {
         Need::Get(_, _, purpose, _) => Some(purpose),
-        Need::Use(..) | Need::Wait(..) => None,
+        Need::Use(..) | Need::Trial(..) | Need::Wait(..) => None,
     }
 }
 

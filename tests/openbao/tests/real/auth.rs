@@ -334,6 +334,36 @@ async fn limited_uses(server: AnyServer) {
     client.log_out().await.unwrap();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_secret_id_does_not_lock_the_role_for_other_clients() {
+    let server = Server::start(Version::V2_7_2).unwrap();
+    let (url, admin) = (server.url(), admin(server.url()).await);
+    let healthy = client_of_role(&admin, url, json!({})).await;
+    let role_id = admin.sys().app_role("approle").unwrap().role_id("app").await.unwrap();
+    let wrong = || Credential::app_role(role_id.expose_str().unwrap(), "expired");
+    for credential in [wrong(), wrong().map(Credential::inline)] {
+        let broken = with(url, credential);
+        let mut callers = tokio::task::JoinSet::new();
+        for _ in 0..20 {
+            let broken = broken.clone();
+            callers.spawn(async move {
+                for _ in 0..5 {
+                    assert_eq!(code(broken.read(URI).await), Code::AuthenticationFailed);
+                }
+            });
+        }
+        callers.join_all().await;
+        assert_can_read(&healthy).await;
+        revoke_token(&admin, &healthy).await;
+        assert_error(broken.read(URI).await, Code::AuthenticationFailed, &["next login attempt", "avoid a lockout"]);
+    }
+    // Five clients still lock the role, and the error of the next one says so.
+    for _ in 0..5 {
+        assert_eq!(code(with(url, wrong()).read(URI).await), Code::AuthenticationFailed);
+    }
+    assert_error(healthy.read(URI).await, Code::AuthenticationFailed, &["may be a lockout", "sys/locked-users"]);
+}
+
 async fn batch_token(server: AnyServer) {
     let client = client_of_role(&admin(server.url()).await, server.url(), json!({"token_type": "batch"})).await;
     assert_can_read(&client).await;

@@ -1,0 +1,94 @@
+//! Applies the [login backoff](crate::session::login_backoff) to each attempt that carries the client's credential: a
+//! login, or any request with inline authentication. OpenBao counts a retry on another node like any other attempt.
+
+use std::time::Duration;
+
+use super::retry::{Progress, RetriedRequest};
+use super::verdict::{self, Verdict};
+use super::{Input, Step};
+use crate::call::answer::ErrorResponse;
+use crate::call::auth::{LOG_IN_REFUSED, Proof, mfa_error, requires_mfa};
+use crate::error::Code;
+use crate::http::{FailureKind, Response};
+use crate::session::Session;
+use crate::session::login_backoff::{Attempt, Outcome};
+
+/// The login attempts of one request.
+#[derive(Debug, Default)]
+pub(super) struct LoginAttempts {
+    in_flight: Option<Attempt>,
+    /// How many got no response before any was rejected. They count only if a rejection follows.
+    lost: u32,
+}
+
+impl LoginAttempts {
+    /// Like [`RetriedRequest::step`], but returns [`Progress::TokenDead`] instead of sending a rejected credential too
+    /// early.
+    pub fn step(
+        &mut self,
+        request: &mut RetriedRequest,
+        session: &mut Session,
+        now: Duration,
+        input: Input,
+    ) -> Progress {
+        if let Some(attempt) = self.in_flight.take() {
+            let outcome = match &input {
+                Input::Response(response) => outcome(request, response),
+                Input::Failed(failure) => match failure.kind() {
+                    FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout => Outcome::Lost,
+                    _ => Outcome::Unchecked,
+                },
+                _ => Outcome::Unchecked,
+            };
+            self.lost = session.tokens.backoff.finish(now, attempt, outcome, self.lost);
+        }
+        let blocked = session.tokens.backoff.blocks(now).map(|error| error.about(request.spec.path().to_owned()));
+        // Check before a node is chosen, which waits during an outage.
+        if let (Input::Start, Some(error)) = (&input, &blocked) {
+            return Progress::TokenDead(error.clone());
+        }
+        let progress = request.step(session, now, input);
+        // The query for the leader that may follow a redirect has another target, and no credential.
+        if matches!(&progress, Progress::Next(Step::Send(sent, _)) if sent.target == request.spec.target) {
+            if let Some(error) = blocked.filter(|_| session.tokens.backoff.risks_lockout()) {
+                request.take_back();
+                return Progress::TokenDead(error);
+            }
+            self.in_flight = Some(session.tokens.backoff.begin(now));
+        }
+        progress
+    }
+}
+
+impl RetriedRequest {
+    /// Returns `true` if the request is a login, or has inline authentication.
+    pub(super) fn carries_credential(&self) -> bool {
+        match &self.proof {
+            Some(proof) => matches!(proof, Proof::Inline(..)),
+            None => self.spec.path().starts_with("auth/"),
+        }
+    }
+}
+
+/// Returns what a response says about the credential.
+fn outcome(request: &RetriedRequest, response: &Response) -> Outcome {
+    let (spec, status) = (&request.spec, response.status());
+    let is_login = request.proof.is_none();
+    let error = match verdict::of_response(spec, response) {
+        Verdict::Success if is_login && requires_mfa(response) => mfa_error(spec),
+        Verdict::Success => return Outcome::Accepted,
+        Verdict::Refused(refusal) => {
+            let error = refusal.into_error(spec, status);
+            match error.code() {
+                Code::AuthenticationFailed => error,
+                Code::RequestRejected | Code::PermissionDenied if is_login => error.because(LOG_IN_REFUSED),
+                _ if is_login || refusal == ErrorResponse::Foreign => return Outcome::Unchecked,
+                // The inline login succeeded, and the request itself failed.
+                _ => return Outcome::Accepted,
+            }
+        }
+        // This includes a plain 403 for an inline request, which some endpoints return for a valid credential.
+        _ => return Outcome::Unchecked,
+    };
+    Outcome::Rejected { error, is_forbidden: status == 403 }
+}
