@@ -17,6 +17,7 @@ import swift
 import tools
 from children import ROOT, CannotRun, run, server
 from part_vectors import REPORTS
+from released_servers import released_servers
 from report import says
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
 SOURCE = ROOT / "bindings" / "uniffi" / "swift"
 RELEASED = ROOT / "tests" / "released" / "swift" / "quickstart.swift"
+RELEASED_9A56CF04 = RELEASED.with_name("released_9a56cf04.swift")
 ROTATED = says("rotated: version 1 -> 2")
 TEST_CASE = re.compile(r"^Test Case '(.+)' (passed|failed|skipped) \(", re.MULTILINE)
 START_LIMIT = 30
@@ -40,6 +42,7 @@ let package = Package(
     targets: [
         .executableTarget(name: "Example", dependencies: [baokit]),
         .executableTarget(name: "Released", dependencies: [baokit], swiftSettings: [.swiftLanguageMode(.v5)]),
+        .executableTarget(name: "Released9a56cf04", dependencies: [baokit]),
     ]
 )
 """
@@ -86,16 +89,20 @@ def _xctest(part: Part, programs: Path, folder: Path) -> None:
 
 
 def _quickstarts(part: Part, programs: Path, folder: Path) -> None:
-    """Runs the example in language mode 6, and the released quickstart, with only an import added, in mode 5."""
+    """Runs the example and the released programs. The released quickstart gets an import, and uses language mode 5."""
     project = folder / "quickstarts"
-    for name in ("Example", "Released"):
+    for name in ("Example", "Released", "Released9a56cf04"):
         (project / "Sources" / name).mkdir(parents=True)
     (project / "Package.swift").write_text(QUICKSTARTS.format(package=swift.PACKAGE))
     shutil.copy(ROOT / "examples" / "quickstart.swift", project / "Sources" / "Example" / "main.swift")
     (project / "Sources" / "Released" / RELEASED.name).write_text("import Baokit\n" + RELEASED.read_text())
+    shutil.copy(RELEASED_9A56CF04, project / "Sources" / "Released9a56cf04")
     executables = swift.build(project)
     for name in ("Example", "Released"):
         part.check(name, [programs / "baokit-devserver", *swift.command(executables / name)], expect=ROTATED)
+    with released_servers() as servers:
+        program = swift.command(executables / "Released9a56cf04")
+        part.check(RELEASED_9A56CF04.name, program, env=servers, expect=says("released 9a56cf04: ok"))
 
 
 def _generated_sources(part: Part, programs: Path, folder: Path) -> None:
