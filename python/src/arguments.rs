@@ -366,6 +366,7 @@ arguments! {
     Overwrite(bool) = flag("overwrite", InvalidValue);
     Version(u64) = unsigned("version", InvalidVersion);
     MinVersion(u64) = unsigned("min_version", InvalidVersion);
+    Strong(bool) = flag("strong", InvalidValue);
     Versions(Vec<u64>) = unsigned_list("versions", InvalidVersion);
     Depth(u64) = unsigned("depth", InvalidValue);
     Config(Kv2Config) = kv2_config("config", InvalidValue);

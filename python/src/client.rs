@@ -17,7 +17,7 @@ use crate::arguments::{
     AllVersions, Alphabet, AltNames, AssociatedData, Body, Changes, Checked, CommonName, Context, Data, Every,
     Extension, FromUri, HashAlgorithm, Headers, Increment, IpSans, LeaseId, Length, Method, MinVersion, Mount,
     MustExist, Namespace, OperationId, Overwrite, Owner, Path, Query, Recorded, ServiceUrl, SignatureAlgorithm, Steps,
-    Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
+    Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
 };
 use crate::certificate::CertificateOptions;
 use crate::errors::{Causes, raise};
@@ -122,16 +122,21 @@ macro_rules! client {
             }
 
             /// Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
-            /// is at least that version. Use it to read what another process just wrote.
-            #[pyo3(signature = (uri, *, min_version = None, timeout = None))]
+            /// is at least that version. Use it to read what another process just wrote. With strong, the leader
+            /// proves that the result is current, which takes a second request and a Raft write.
+            #[pyo3(signature = (uri, *, min_version = None, strong = None, timeout = None))]
             fn read(
                 &self,
                 py: Python<'_>,
                 uri: Uri,
                 min_version: Option<MinVersion>,
+                strong: Option<Strong>,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Secret>> {
-                let options = ReadOptions::new().min_version(min_version.map_or(0, |it| it.0));
+                let mut options = ReadOptions::new().min_version(min_version.map_or(0, |it| it.0));
+                if strong.is_some_and(|it| it.0) {
+                    options = options.strong();
+                }
                 self.run(py, timeout, |client| async move { client.read_with(uri.0, options).await })
             }
 

@@ -7,8 +7,8 @@ use pyo3::types::PyDict;
 
 use crate::answers::{Blocking, Coroutine, Entries, Names, names};
 use crate::arguments::{
-    Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Timeout, Version, Versions, custom_metadata, flag,
-    unsigned,
+    Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Strong, Timeout, Version, Versions, custom_metadata,
+    flag, unsigned,
 };
 use crate::durations::seconds;
 use crate::errors::{raise, with_code};
@@ -61,19 +61,23 @@ macro_rules! kv2 {
         #[pymethods]
         impl $kv2 {
             /// Reads the given version of a secret, by default the latest. With min_version, the result is at least
-            /// that version.
-            #[pyo3(signature = (path, version = None, *, min_version = None, timeout = None))]
+            /// that version. With strong, the leader proves that it is current.
+            #[pyo3(signature = (path, version = None, *, min_version = None, strong = None, timeout = None))]
             fn read(
                 &self,
                 py: Python<'_>,
                 path: Path,
                 version: Option<Version>,
                 min_version: Option<MinVersion>,
+                strong: Option<Strong>,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Secret>> {
                 let mut read = self.at(py, timeout)?.read(path.0).min_version(min_version.map_or(0, |it| it.0));
                 if let Some(version) = version {
                     read = read.version(version.0);
+                }
+                if strong.is_some_and(|it| it.0) {
+                    read = read.strong();
                 }
                 $of::run(py, read, |call| call.into_future())
             }

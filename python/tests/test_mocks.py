@@ -84,6 +84,6 @@ def test_methods_of_instances_and_classes_can_be_patched(cls: type[Client], baok
 def test_async_methods_keep_signature_and_check_arguments_eagerly(baokit_server: DevServer) -> None:
     client = AsyncClient.from_env(baokit_server.env)
     assert inspect.iscoroutinefunction(client.read)
-    assert list(inspect.signature(client.read).parameters) == ["uri", "min_version", "timeout"]
+    assert list(inspect.signature(client.read).parameters) == ["uri", "min_version", "strong", "timeout"]
     with pytest.raises(TypeError, match="uri must be str"):
         client.read(1)

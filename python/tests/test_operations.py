@@ -43,6 +43,8 @@ def test_versions_are_deleted_undeleted_and_destroyed(calls: tuple[Any, Wait], p
     assert wait(client.patch(f"{uri}#limits", {"reads": 5})) == (2, 3)
     assert wait(client.read(uri, min_version=3)).expose() == {"token": "two", "limits": {"reads": 5}}
     assert code_of(wait, client.read, uri, min_version=4) == "STALE_READ"
+    assert wait(client.read(uri, strong=True)).version == 3
+    assert code_of(wait, client.read, uri, min_version=4, strong=True) == "STALE_READ"
     wait(client.delete(uri))
     assert wait(client.undelete(uri, [3])) is None
     assert wait(client.read(uri)).version == 3

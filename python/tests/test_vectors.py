@@ -116,7 +116,7 @@ def call(client, step):
     """The call that a step names: an answer of Client, a coroutine of AsyncClient."""
     match step["op"]:
         case "read" | "read_text":
-            return client.read(step["uri"])
+            return client.read(step["uri"], strong=step.get("strong"))
         case "write":
             return client.write(step["uri"], step["value"])
         case "rotate":
@@ -124,7 +124,7 @@ def call(client, step):
         case "delete" | "versions" | "list" as op:
             return getattr(client, op)(step["uri"])
         case "kv2_read":
-            return client.kv2(step["mount"]).read(step["path"], step["version"])
+            return client.kv2(step["mount"]).read(step["path"], step["version"], strong=step["strong"])
         case "kv2_write":
             return client.kv2(step["mount"]).write(step["path"], step["value"], step["cas"])
         case "kv2_delete":

@@ -43,7 +43,7 @@ const NEEDS_CREATE: [&str; 4] =
 /// Operations that the other languages expose as an argument of another operation.
 const AS_ARGUMENT: [(&str, &str); 9] = [
     ("keep_certificate", "`keep` with a common name"),
-    ("read_with", "`read` with `min_version`"),
+    ("read_with", "`read` with `min_version` or `strong`"),
     ("read_uri", "`read`"),
     ("rotate_existing", "`rotate` with `must_exist`"),
     ("delete_versions", "`delete` with versions"),

@@ -10,7 +10,7 @@ const COMMON = ["timeout", "signal"];
 
 /** The calls whose options differ from `COMMON`. @type {Calls} */
 const BASIC_CALLS = {
-  "client.read": { form: "client.read(uri, ", options: ["minVersion", ...COMMON] },
+  "client.read": { form: "client.read(uri, ", options: ["minVersion", "strong", ...COMMON] },
   "client.rotate": { form: "client.rotate(uri, value, ", options: ["mustExist", ...COMMON] },
   "client.rotation": { form: "client.rotation(", options: ["value", "length", "alphabet", "mustExist", "operationId"] },
   "client.copy": { form: "client.copy(from, to, ", options: ["overwrite", "allVersions", ...COMMON] },
@@ -18,13 +18,13 @@ const BASIC_CALLS = {
   "client.watch": { form: "client.watch(uri, ", options: ["every", "signal"] },
   "client.send": { form: "client.send(method, path, ", options: ["query", "headers", "body", "token", "namespace", "checked", ...COMMON] },
   "client.renewSelf": { form: "client.renewSelf(", options: ["increment", ...COMMON] },
-  "kv2.read": { form: "kv2(mount).read(path, ", options: ["version", "minVersion", ...COMMON] },
+  "kv2.read": { form: "kv2(mount).read(path, ", options: ["version", "minVersion", "strong", ...COMMON] },
   "kv2.write": { form: "kv2(mount).write(path, data, ", options: ["cas", ...COMMON] },
   "kv2.patch": { form: "kv2(mount).patch(path, changes, ", options: ["cas", ...COMMON] },
   "kv2.delete": { form: "kv2(mount).delete(path, ", options: ["versions", ...COMMON] },
   "kv2.writeMetadata": { form: "kv2(mount).writeMetadata(path, change, ", options: ["cas", ...COMMON] },
   "kv2.patchMetadata": { form: "kv2(mount).patchMetadata(path, change, ", options: ["cas", ...COMMON] },
-  "kv2.subkeys": { form: "kv2(mount).subkeys(path, ", options: ["version", "minVersion", "depth", ...COMMON] },
+  "kv2.subkeys": { form: "kv2(mount).subkeys(path, ", options: ["version", "minVersion", "strong", "depth", ...COMMON] },
   "sys.renewLease": { form: "sys().renewLease(leaseId, ", options: ["increment", ...COMMON] },
   "sys.enableMount": { form: "sys().enableMount(path, kind, ", options: ["description", "options", ...COMMON] },
   "sys.enableAuth": { form: "sys().enableAuth(path, kind, ", options: ["description", "options", ...COMMON] },

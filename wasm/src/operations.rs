@@ -21,7 +21,8 @@ use crate::steps::Steps;
 #[wasm_bindgen]
 impl Client {
     /// Reads a secret, or one of its keys if the URI has a fragment such as `#token`. `minVersion` requires at least
-    /// that version, for example one that another process has written.
+    /// that version, for example one that another process has written. With `strong`, the leader proves that the
+    /// result is current, which takes a second request and a Raft write.
     #[wasm_bindgen(unchecked_return_type = "Promise<Secret>")]
     pub fn read(&self, uri: &Uri, options: Option<ReadOptions>) -> Promise {
         let read_options = read_options(options.as_deref())?;

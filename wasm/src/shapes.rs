@@ -39,12 +39,15 @@ extern "C" {
 
     #[wasm_bindgen(typescript_type = "CallOptions")]
     pub type CallOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { minVersion?: Whole | null }")]
+    #[wasm_bindgen(typescript_type = "CallOptions & { minVersion?: Whole | null; strong?: boolean | null }")]
     pub type ReadOptions;
-    #[wasm_bindgen(typescript_type = "CallOptions & { version?: Whole | null; minVersion?: Whole | null }")]
+    #[wasm_bindgen(
+        typescript_type = "CallOptions & { version?: Whole | null; minVersion?: Whole | null; strong?: boolean | null }"
+    )]
     pub type PinOptions;
     #[wasm_bindgen(
-        typescript_type = "CallOptions & { version?: Whole | null; minVersion?: Whole | null; depth?: Whole | null }"
+        typescript_type = "CallOptions & { version?: Whole | null; minVersion?: Whole | null; strong?: boolean | null; \
+                           depth?: Whole | null }"
     )]
     pub type SubkeysOptions;
     #[wasm_bindgen(typescript_type = "CallOptions & { mustExist?: boolean | null }")]
@@ -227,6 +230,10 @@ pub fn copy_options(options: Option<&JsValue>) -> Result<baokit_core::CopyOption
 
 /// Converts the options of a read.
 pub fn read_options(options: Option<&JsValue>) -> Result<baokit_core::ReadOptions, JsValue> {
-    let min_version = if options.is_some() { number(options, "minVersion")? } else { None };
-    Ok(baokit_core::ReadOptions::new().min_version(min_version.unwrap_or_default()))
+    let read = baokit_core::ReadOptions::new();
+    if options.is_none() {
+        return Ok(read);
+    }
+    let read = read.min_version(number(options, "minVersion")?.unwrap_or_default());
+    Ok(if flag(options, "strong")? { read.strong() } else { read })
 }

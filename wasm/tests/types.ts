@@ -27,6 +27,8 @@ export async function generated(client: Client, signal: AbortSignal): Promise<st
   await client.request("GET", "sys/health");
   const rotated = await client.rotateWith("openbao+kv2://secret/a#b", client.rotation({ length: 40 }), { signal });
   const kv2: Kv2 = client.kv2(rotated.operationId);
+  await client.read("openbao+kv2://secret/a", { strong: true });
+  await Promise.all([kv2.read("a", { strong: true }), kv2.subkeys("a", { strong: true })]);
   // @ts-expect-error: the module's memory is no matter of users.
   client.free();
   // @ts-expect-error: there is no such option.

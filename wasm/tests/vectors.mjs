@@ -77,13 +77,13 @@ const transitArguments = (item) => [bytes(item.bytes), item.text].filter((it) =>
 const transitValue = (it) => ({ value: it instanceof Plaintext ? [...it.expose()] : it });
 
 const OPERATIONS = {
-  read: async (client, step) => secret(await client.read(step.uri)),
+  read: async (client, step) => secret(await client.read(step.uri, { strong: step.strong })),
   read_text: async (client, step) => ({ value: (await client.read(step.uri)).exposeString() }),
   write: async (client, step) => change(await client.write(step.uri, step.value)),
   rotate: async (client, step) => change(await client.rotate(step.uri, step.value, { mustExist: step.must_exist })),
   delete: async (client, step) => nothing(await client.delete(step.uri)),
   versions: async (client, step) => versions(await client.versions(step.uri)),
-  kv2_read: async (client, step) => secret(await client.kv2(step.mount).read(step.path, { version: step.version })),
+  kv2_read: async (client, step) => secret(await client.kv2(step.mount).read(step.path, { version: step.version, strong: step.strong })),
   async kv2_write(client, step) {
     const written = await client.kv2(step.mount).write(step.path, step.value, { cas: step.cas });
     return { version: written.version, created_time: written.createdTime };

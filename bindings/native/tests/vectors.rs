@@ -11,7 +11,9 @@ mod rotation;
 
 use std::collections::BTreeMap;
 
-use baokit::{Client, Error, Provider, Result, Secret, SecretPointer, SecretUri, SecretValue, Settings, Versions};
+use baokit::{
+    Client, Error, Provider, ReadOptions, Result, Secret, SecretPointer, SecretUri, SecretValue, Settings, Versions,
+};
 use baokit_core::uri::{ParseOptions, SecretRef};
 use baokit_vectors::Suite;
 use serde_json::{Value, json};
@@ -171,6 +173,9 @@ async fn call(client: &Client, handles: &Handles, step: &Value) -> Result<Value>
     let path = || text(step, "path");
     let value = || SecretValue::from(&step["value"]);
     match text(step, "op") {
+        "read" if step["strong"] == true => {
+            client.read_with(uri(), ReadOptions::new().strong()).await.map(|secret| read(&secret))
+        }
         "read" => client.read(uri()).await.map(|secret| read(&secret)),
         "read_text" => Ok(json!({"value": client.read(uri()).await?.expose_str()?})),
         "write" => client.write(uri(), value()).await.map(change),
@@ -178,11 +183,16 @@ async fn call(client: &Client, handles: &Handles, step: &Value) -> Result<Value>
         "rotate" => client.rotate(uri(), value()).await.map(change),
         "delete" => client.delete(uri()).await.map(|()| json!({})),
         "versions" => client.versions(uri()).await.map(|found| versions(&found)),
-        "kv2_read" => match step["version"].as_u64() {
-            Some(version) => kv2().read(path()).version(version).await,
-            None => kv2().read(path()).await,
+        "kv2_read" => {
+            let mut call = kv2().read(path());
+            if let Some(version) = step["version"].as_u64() {
+                call = call.version(version);
+            }
+            if step["strong"] == true {
+                call = call.strong();
+            }
+            call.await.map(|secret| read(&secret))
         }
-        .map(|secret| read(&secret)),
         "kv2_write" => match step["cas"].as_u64() {
             Some(cas) => kv2().write(path(), value()).cas(cas).await,
             None => kv2().write(path(), value()).await,

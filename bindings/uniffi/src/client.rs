@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use baokit_core::http::ApiRequest;
-use baokit_core::{CopyOptions, ReadOptions, Settings};
+use baokit_core::{CopyOptions, Settings};
 use futures_util::FutureExt;
 
 use crate::answers::{Change, Copied, IntoFfi, Metadata, Names, Renewal, Search, TokenInfo, Versions};
@@ -13,7 +13,7 @@ use crate::cancellation::{Cancellation, until_cancelled};
 use crate::error::Result;
 use crate::host::FfiHost;
 use crate::item::{SecretItem, items};
-use crate::kv2::Kv2;
+use crate::kv2::{Kv2, read_options};
 use crate::pages::{Pages, all};
 use crate::secret::{ApiResponse, Secret, SecretValue};
 use crate::timeout::Seconds;
@@ -69,10 +69,17 @@ impl Client {
     }
 
     /// Reads a secret, or one key of it if the URI has a fragment such as `#token`. Use `min_version` to read what
-    /// another process just wrote: the call fails with `STALE_READ` if the latest version is older.
-    #[uniffi::method(default(min_version = None, timeout = None))]
-    pub async fn read(&self, uri: String, min_version: Option<u64>, timeout: Option<Seconds>) -> Result<Secret> {
-        let options = ReadOptions::new().min_version(min_version.unwrap_or_default());
+    /// another process just wrote: the call fails with `STALE_READ` if the latest version is older. With `strong`, the
+    /// leader proves that the result is current.
+    #[uniffi::method(default(min_version = None, timeout = None, strong = false))]
+    pub async fn read(
+        &self,
+        uri: String,
+        min_version: Option<u64>,
+        timeout: Option<Seconds>,
+        strong: bool,
+    ) -> Result<Secret> {
+        let options = read_options(min_version, strong);
         Ok(Secret(self.run(self.core(timeout).read_with(uri, options)).await?))
     }
 

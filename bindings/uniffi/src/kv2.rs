@@ -78,16 +78,17 @@ pub struct Kv2 {
 #[uniffi::export]
 impl Kv2 {
     /// Reads the given version of a secret, by default the latest. Fails with `STALE_READ` if the latest version is
-    /// older than `min_version`.
-    #[uniffi::method(default(version = None, min_version = None, timeout = None))]
+    /// older than `min_version`. With `strong`, the leader proves that the result is current.
+    #[uniffi::method(default(version = None, min_version = None, timeout = None, strong = false))]
     pub async fn read(
         &self,
         path: String,
         version: Option<u64>,
         min_version: Option<u64>,
         timeout: Option<Seconds>,
+        strong: bool,
     ) -> Result<Secret> {
-        let options = ReadOptions::new().min_version(min_version.unwrap_or_default());
+        let options = read_options(min_version, strong);
         Ok(Secret(self.client.run(self.client.core(timeout).kv2_read(&self.mount, &path, version, options)).await?))
     }
 
@@ -245,4 +246,9 @@ impl Kv2 {
     pub async fn write_config(&self, config: Kv2Config, timeout: Option<Seconds>) -> Result<()> {
         self.client.run(self.client.core(timeout).kv2_write_config(&self.mount, &config.into())).await
     }
+}
+
+pub(crate) fn read_options(min_version: Option<u64>, strong: bool) -> ReadOptions {
+    let options = ReadOptions::new().min_version(min_version.unwrap_or_default());
+    if strong { options.strong() } else { options }
 }

@@ -237,10 +237,11 @@ class AsyncClient:
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
         a fragment, only that key changes.
         """
-    async def read(self, /, uri: str, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
+    async def read(self, /, uri: str, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
-        is at least that version. Use it to read what another process just wrote.
+        is at least that version. Use it to read what another process just wrote. With strong, the leader
+        proves that the result is current, which takes a second request and a Raft write.
         """
     async def read_many(self, /, uris: Iterable[str], *, timeout: float | timedelta | None = None) -> builtins.list[Secret | BaokitError]:
         """
@@ -427,10 +428,10 @@ class AsyncKv2:
         """
         Like write_metadata, but merges custom_metadata: other keys are kept, and None removes a key.
         """
-    async def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
+    async def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads the given version of a secret, by default the latest. With min_version, the result is at least
-        that version.
+        that version. With strong, the leader proves that it is current.
         """
     async def scan(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """
@@ -832,10 +833,11 @@ class Client:
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
         a fragment, only that key changes.
         """
-    def read(self, /, uri: str, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
+    def read(self, /, uri: str, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
-        is at least that version. Use it to read what another process just wrote.
+        is at least that version. Use it to read what another process just wrote. With strong, the leader
+        proves that the result is current, which takes a second request and a Raft write.
         """
     def read_many(self, /, uris: Iterable[str], *, timeout: float | timedelta | None = None) -> builtins.list[Secret | BaokitError]:
         """
@@ -1074,10 +1076,10 @@ class Kv2:
         """
         Like write_metadata, but merges custom_metadata: other keys are kept, and None removes a key.
         """
-    def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, timeout: float | timedelta | None = None) -> Secret:
+    def read(self, /, path: str, version: int | None = None, *, min_version: int | None = None, strong: bool | None = None, timeout: float | timedelta | None = None) -> Secret:
         """
         Reads the given version of a secret, by default the latest. With min_version, the result is at least
-        that version.
+        that version. With strong, the leader proves that it is current.
         """
     def scan(self, /, folder: str | None = None, *, timeout: float | timedelta | None = None) -> Names:
         """

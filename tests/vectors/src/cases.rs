@@ -15,7 +15,7 @@ const PATH: &str = include_str!("../path.json");
 const TENANT: &str = include_str!("../tenant.json");
 const CONFIG: &str = include_str!("../config.json");
 /// The flow files: one for each topic, with its own defaults.
-const FLOWS: [(&str, &str); 9] = [
+const FLOWS: [(&str, &str); 10] = [
     ("calls", include_str!("../flows/calls.json")),
     ("engines", include_str!("../flows/engines.json")),
     ("keep", include_str!("../flows/keep.json")),
@@ -25,6 +25,7 @@ const FLOWS: [(&str, &str); 9] = [
     ("names", include_str!("../flows/names.json")),
     ("rotation", include_str!("../flows/rotation.json")),
     ("servers", include_str!("../flows/servers.json")),
+    ("strong", include_str!("../flows/strong.json")),
 ];
 
 /// A test case.
@@ -175,12 +176,12 @@ fn path(case: &Value, env: &BTreeMap<String, String>) -> ParsedCase {
     let at = |pattern: &str| wire.map(|wire| pattern.replace('*', wire));
     let (call, target, absent) = match text(case, "kind")? {
         "mount" => (
-            Call::Kv2Read { mount: input()?, path: "x".to_owned(), version: None },
+            Call::Kv2Read { mount: input()?, path: "x".to_owned(), version: None, strong: false },
             at("/v1/*/data/x"),
             "SECRET_NOT_FOUND",
         ),
         "secret" => (
-            Call::Kv2Read { mount: "secret".to_owned(), path: input()?, version: None },
+            Call::Kv2Read { mount: "secret".to_owned(), path: input()?, version: None, strong: false },
             at("/v1/secret/data/*"),
             "SECRET_NOT_FOUND",
         ),
@@ -224,7 +225,7 @@ fn tenant(case: &Value, defaults: &BTreeMap<String, String>) -> ParsedCase {
             scenario.env.insert("HASHICORP_TOKEN".to_owned(), token);
         }
     }
-    let call = if is_prefix { Call::AdmitPrefix { uri } } else { Call::Read { uri } };
+    let call = if is_prefix { Call::AdmitPrefix { uri } } else { Call::Read { uri, strong: false } };
     if is_prefix {
         needs.push("prefix");
     }

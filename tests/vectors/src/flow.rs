@@ -54,6 +54,8 @@ const fn one() -> usize {
 pub(crate) enum Call {
     Read {
         uri: String,
+        #[serde(default)]
+        strong: bool,
     },
     ReadText {
         uri: String,
@@ -77,6 +79,8 @@ pub(crate) enum Call {
         mount: String,
         path: String,
         version: Option<u64>,
+        #[serde(default)]
+        strong: bool,
     },
     Kv2Write {
         mount: String,

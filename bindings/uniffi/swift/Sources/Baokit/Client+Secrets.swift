@@ -6,7 +6,15 @@ extension Client {
     /// Reads a secret, or one key of it if the URI has a fragment such as `#token`. Fails with `STALE_READ` if the
     /// latest version is older than `minVersion`.
     public func read(uri: String, minVersion: UInt64? = nil, timeout: Seconds? = nil) async throws -> Secret {
-        try await run { try await $0.read(uri: uri, minVersion: minVersion, timeout: timeout) }
+        try await read(uri: uri, minVersion: minVersion, strong: false, timeout: timeout)
+    }
+
+    /// Reads like the other overload. With `strong`, the leader proves that the result is current, which takes a second
+    /// request and a Raft write.
+    public func read(
+        uri: String, minVersion: UInt64? = nil, strong: Bool, timeout: Seconds? = nil
+    ) async throws -> Secret {
+        try await run { try await $0.read(uri: uri, minVersion: minVersion, timeout: timeout, strong: strong) }
     }
 
     /// Reads several secrets or keys concurrently, with one request per secret. Returns one result per URI, in order.

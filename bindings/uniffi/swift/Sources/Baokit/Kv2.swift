@@ -12,7 +12,16 @@ public struct Kv2: Sendable {
     public func read(
         path: String, version: UInt64? = nil, minVersion: UInt64? = nil, timeout: Seconds? = nil
     ) async throws -> Secret {
-        try await run { try await $0.read(path: path, version: version, minVersion: minVersion, timeout: timeout) }
+        try await read(path: path, version: version, minVersion: minVersion, strong: false, timeout: timeout)
+    }
+
+    /// Reads like the other overload. With `strong`, the leader proves that the result is current.
+    public func read(
+        path: String, version: UInt64? = nil, minVersion: UInt64? = nil, strong: Bool, timeout: Seconds? = nil
+    ) async throws -> Secret {
+        try await run {
+            try await $0.read(path: path, version: version, minVersion: minVersion, timeout: timeout, strong: strong)
+        }
     }
 
     /// Reads a secret's keys with null in place of their values. `depth` limits the nesting; 0 means no limit.

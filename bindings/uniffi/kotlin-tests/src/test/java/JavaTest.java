@@ -3,6 +3,7 @@
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -12,6 +13,7 @@ import java.net.ServerSocket;
 import java.net.Socket;
 import java.security.KeyPairGenerator;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ExecutionException;
@@ -164,6 +166,24 @@ class JavaTest {
             try (var app = BlockingClient.viaSecretsApi(url, () -> { throw new IOException(); })) {
                 assertInstanceOf(IOException.class, assertThrows(BaokitException.class, () -> app.read(URI)).getCause());
             }
+        }
+    }
+
+    @Test
+    void strongReadIsWrapped() throws Exception {
+        try (var server = new MockWebServer()) {
+            server.start(LOOPBACK, 0);
+            String wrapped = "{\"wrap_info\":{\"token\":\"wrap-1\",\"ttl\":60,\"creation_path\":\"secret/data/app/api\"}}";
+            String secret = "{\"data\":{\"data\":{\"token\":\"v\"},\"metadata\":{\"version\":2,\"created_time\":\"2026-01-01T00:00:00Z\"}}}";
+            for (String body : List.of(wrapped, secret)) {
+                server.enqueue(new MockResponse().setHeader("content-type", "application/json").setBody(body));
+            }
+            var env = new HashMap<>(env("http://127.0.0.1:" + server.getPort()));
+            env.put("OPENBAO_TOKEN_RENEWAL_THRESHOLD", "0");
+            try (var reader = BlockingClient.fromEnv(env)) {
+                assertEquals("v", reader.read(URI + "#token", 0, true).exposeString());
+            }
+            assertNotNull(server.takeRequest().getHeader("x-vault-wrap-ttl"));
         }
     }
 

@@ -3,6 +3,7 @@
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.runBlocking
 import org.baokit.BaokitException
+import org.baokit.BlockingClient
 import org.baokit.Client
 import org.baokit.Kv2
 import org.baokit.SecretPrefix
@@ -125,6 +126,8 @@ class CallsTest {
         }
         val ofClient = setOf(
             "read(String, Continuation)",
+            "read-l4TnP14(String, ULong, Duration, Continuation)",
+            "read-l4TnP14\$default(Client, String, ULong, Duration, Continuation, int, Object)",
             "write(String, Object, Continuation)",
             "rotate(String, Object, Continuation)",
             "delete(String, Continuation)",
@@ -138,6 +141,8 @@ class CallsTest {
         val ofKv2 = setOf(
             "read-trFcsSw(String, ULong, Continuation)",
             "read-trFcsSw\$default(Kv2, String, ULong, Continuation, int, Object)",
+            "read-NxaYnMo(String, ULong, ULong, Duration, Continuation)",
+            "read-NxaYnMo\$default(Kv2, String, ULong, ULong, Duration, Continuation, int, Object)",
             "write-hD4c688(String, Object, ULong, Continuation)",
             "write-hD4c688\$default(Kv2, String, Object, ULong, Continuation, int, Object)",
             "delete(String, List, Continuation)",
@@ -153,6 +158,7 @@ class CallsTest {
         assertEquals(emptySet<String>(), ofClient - signatures(Client::class.java))
         assertEquals(emptySet<String>(), ofKv2 - signatures(Kv2::class.java))
         assertEquals(emptySet<String>(), ofCompanion - signatures(Client.Companion::class.java))
+        assertTrue("read\$default(BlockingClient, String, long, int, Object)" in signatures(BlockingClient::class.java))
         assertTrue(signatures(Class.forName("org.baokit.ffi.SysInterface")).any { it.matches(Regex("health.*default.*")) })
         // 18 and 35 settings, and 36 with `transport`, plus the parameters that the compiler adds for default arguments.
         val (newer, older) = Client::class.java.constructors.partition { Transport::class.java in it.parameterTypes }

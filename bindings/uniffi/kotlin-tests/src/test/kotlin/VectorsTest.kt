@@ -117,13 +117,13 @@ private suspend fun call(client: Client, engines: EngineSteps, step: JsonNode): 
     fun path() = step.text("path")!!
     fun kv2() = client.kv2(step.text("mount")!!)
     return when (step["op"].asText()) {
-        "read" -> client.read(uri()).use(::secret)
+        "read" -> client.read(uri(), strong = step["strong"].asBoolean()).use(::secret)
         "read_text" -> client.read(uri()).use { mapOf("value" to it.exposeString()) }
         "write" -> change(client.write(uri(), plain(step["value"])))
         "rotate" -> change(client.rotate(uri(), plain(step["value"]), mustExist = step["must_exist"].asBoolean()))
         "delete" -> client.delete(uri()).let { emptyMap<String, Any>() }
         "versions" -> versions(client.versions(uri()))
-        "kv2_read" -> kv2().read(path(), step.number("version")).use(::secret)
+        "kv2_read" -> kv2().read(path(), step.number("version"), strong = step["strong"].asBoolean()).use(::secret)
         "kv2_write" -> kv2().write(path(), plain(step["value"]), step.number("cas")).let {
             mapOf("version" to it.version.toLong(), "created_time" to it.createdTime)
         }

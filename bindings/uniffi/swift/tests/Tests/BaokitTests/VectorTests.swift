@@ -87,7 +87,7 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
     let (uri, path, method, value) = (step["uri"].text, step["path"].text, step["method"].text, step["value"])
     let (kv2, body) = (client.kv2(mount: step["mount"].text), step["body"] == .null ? nil : step["body"])
     switch step["op"].text {
-    case "read": return try describe(await client.read(uri: uri))
+    case "read": return try describe(await client.read(uri: uri, strong: step["strong"] == true))
     case "read_text": return ["value": .text(value: try await client.read(uri: uri).exposeString())]
     case "write": return try describe(await client.write(uri: uri, value: value))
     case "rotate":
@@ -98,7 +98,8 @@ private func call(_ client: Client, _ step: Value, handles: Log<Kept>) async thr
         let sequence = try client.names(prefix: uri)
         let names = try await sequence.reduce(into: []) { $0.append($1) }
         return try describe(Names(names: names, isComplete: await sequence.isComplete))
-    case "kv2_read": return try describe(await kv2.read(path: path, version: step["version"].number))
+    case "kv2_read":
+        return try describe(await kv2.read(path: path, version: step["version"].number, strong: step["strong"] == true))
     case "kv2_write":
         let written = try await kv2.write(path: path, data: value, cas: step["cas"].number)
         return try object(["version": written.version, "created_time": written.createdTime])

@@ -27,7 +27,12 @@ public class BlockingClient private constructor(private val client: Client, priv
     /** Reads a secret, or one key of it if the URI has a fragment. Fails with `STALE_READ` if it is older than [minVersion]. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun read(uri: String, minVersion: Long = 0): Secret = runBlocking { client.read(uri, version(minVersion), timeout) }
+    public fun read(uri: String, minVersion: Long = 0): Secret = read(uri, minVersion, strong = false)
+
+    /** Reads like the other overloads. With [strong], the leader proves that the result is current. See [Client.read]. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun read(uri: String, minVersion: Long, strong: Boolean): Secret =
+        runBlocking { client.read(uri, version(minVersion), timeout, strong) }
 
     /** Reads several secrets or keys concurrently, with one request per secret. Returns one result per URI, in order. */
     @Throws(BaokitException::class, InterruptedException::class)

@@ -243,9 +243,16 @@ public class Client private constructor(private val native: NativeClient, privat
      *
      * With [minVersion], its newest version is that one or a later one: so you see what another program wrote. If there is no
      * such version, it fails with `STALE_READ`.
+     *
+     * With [strong], the leader proves that the result is current, which takes a second request and a Raft write.
      */
+    public suspend fun read(uri: String, minVersion: ULong? = null, timeout: Duration? = null, strong: Boolean = false): Secret =
+        Secret(native.read(uriText(uri), minVersion, timeout, strong))
+
+    /** Binary compatibility with applications compiled before `strong` was added. */
+    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
     public suspend fun read(uri: String, minVersion: ULong? = null, timeout: Duration? = null): Secret =
-        Secret(native.read(uriText(uri), minVersion, timeout))
+        read(uri, minVersion, timeout, strong = false)
 
     /** Reads several secrets or keys concurrently, with one request per secret. Returns one result per URI, in order. */
     public suspend fun readMany(uris: List<String>, timeout: Duration? = null): List<Result<Secret>> =

@@ -12,14 +12,20 @@ public typealias MetadataChange = org.baokit.ffi.MetadataChange
 public class Kv2 internal constructor(private val native: NativeKv2) {
     /**
      * Reads the given [version] of a secret, by default the latest. Fails with `STALE_READ` if the latest version is
-     * older than [minVersion].
+     * older than [minVersion]. With [strong], the leader proves that the result is current.
      */
     public suspend fun read(
         path: String,
         version: ULong? = null,
         minVersion: ULong? = null,
         timeout: Duration? = null,
-    ): Secret = Secret(native.read(pathText(path), version, minVersion, timeout))
+        strong: Boolean = false,
+    ): Secret = Secret(native.read(pathText(path), version, minVersion, timeout, strong))
+
+    /** Binary compatibility with applications compiled before `strong` was added. */
+    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
+    public suspend fun read(path: String, version: ULong? = null, minVersion: ULong? = null, timeout: Duration? = null): Secret =
+        read(path, version, minVersion, timeout, strong = false)
 
     /** Reads a secret's keys with null in place of their values. [depth] limits the nesting; 0 means no limit. */
     public suspend fun subkeys(path: String, version: ULong? = null, depth: ULong = 0U, timeout: Duration? = null): Secret =
