@@ -3,8 +3,7 @@
 use std::rc::Rc;
 
 use baokit_wasm_host::{
-    DpopKey, FetchHost, Lookup, Promise, js_error, keep_token_alive, read_environment, settings, start, to_js,
-    warn_of_setting,
+    DpopKey, FetchHost, Lookup, Promise, js_error, keep_token_alive, settings, start, to_js, warn_of_setting,
 };
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
@@ -17,7 +16,7 @@ pub(crate) type Core = baokit_core::Client<FetchHost>;
 /// Returns the settings in `env`, without the credential. Doesn't create a client.
 #[wasm_bindgen(js_name = describeSettings)]
 pub fn describe_settings(env: &Lookup, provider: Option<String>) -> Result<JsValue, JsValue> {
-    to_js(&read_environment(provider, Some(env))?.build().map_err(js_error)?.describe())
+    to_js(&settings(provider, &[], None, None, Some(env), false)?.describe())
 }
 
 /// A client of one OpenBao cluster.

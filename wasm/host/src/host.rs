@@ -46,6 +46,11 @@ extern "C" {
     fn is_foreign(url: &str) -> bool;
 }
 
+/// Returns `true` if CORS restricts the requests to any node, because this is a web page of another origin.
+pub(crate) fn is_cross_origin(settings: &Settings) -> bool {
+    is_page() && settings.nodes().iter().any(|node| is_foreign(node.as_str()))
+}
+
 #[wasm_bindgen(raw_module = "../files.js")]
 extern "C" {
     /// Returns a function that reads the file at `path`.

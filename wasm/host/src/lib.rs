@@ -20,7 +20,7 @@ mod values;
 pub use background::keep_token_alive;
 pub use host::{DpopKey, FetchHost, call, warn};
 pub use secrets::{response, secret, secret_value};
-pub use settings::{Lookup, read_environment, settings, warn_of_setting};
+pub use settings::{Lookup, settings, warn_of_setting};
 pub use task::{Promise, RawTask, spawn, start};
 pub use values::{ErrorTemplate, Header, js_error, pairs, parse_value, to_js, to_json};
 

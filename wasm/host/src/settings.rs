@@ -5,6 +5,7 @@ use baokit_core::{Code, Error};
 use secrecy::ExposeSecret;
 use wasm_bindgen::prelude::*;
 
+use crate::host::is_cross_origin;
 use crate::values::{js_error, pairs};
 
 #[wasm_bindgen]
@@ -75,11 +76,16 @@ pub fn settings(
     if has_token {
         builder = builder.credential(Credential::HostToken);
     }
-    builder.build().map_err(js_error)
+    let settings = builder.build().map_err(js_error)?;
+    // A Secrets API reads with its own consistency.
+    if is_cross_origin(&settings) && !settings.is_via_secrets_api() {
+        return settings.for_page().map_err(js_error);
+    }
+    Ok(settings)
 }
 
 /// Reads the environment variables. Exceptions from `env` propagate to the caller.
-pub fn read_environment(provider: Option<String>, env: Option<&Lookup>) -> Result<SettingsBuilder, JsValue> {
+fn read_environment(provider: Option<String>, env: Option<&Lookup>) -> Result<SettingsBuilder, JsValue> {
     SettingsBuilder::from_environment(provider.as_deref(), |key| env.map_or(Ok(None), |env| env.text(key)))
 }
 

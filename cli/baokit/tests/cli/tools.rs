@@ -46,6 +46,20 @@ fn resolve_sends_no_request_and_prints_no_credential() {
 }
 
 #[test]
+fn consistency_comes_from_the_environment() {
+    let fixture = Fixture::new();
+    let resolve = |mode| {
+        let mut command = fixture.command(&["resolve", "openbao+kv2://secret/app"]);
+        command.env("TENANT_ALLOWED_MOUNTS", "secret").env("OPENBAO_CONSISTENCY", mode).finish()
+    };
+    for (mode, shown) in [("", "leader"), ("session", "session")] {
+        let output = resolve(mode).success();
+        assert!(output.lines().any(|line| line.contains("consistency") && line.contains(shown)), "{output}");
+    }
+    resolve("eventual").failure(1, "OPENBAO_CONSISTENCY");
+}
+
+#[test]
 fn doctor_checks_env_file_without_server() {
     let fixture = Fixture::new();
     fixture.file("app.env", "OPENBAO_URL=https://127.0.0.1:1\nOPENBAO_TOKEN=canary\nVAULT_VERIFY_SSL=no\n");

@@ -160,10 +160,10 @@ class CallsTest {
         assertEquals(emptySet<String>(), ofCompanion - signatures(Client.Companion::class.java))
         assertTrue("read\$default(BlockingClient, String, long, int, Object)" in signatures(BlockingClient::class.java))
         assertTrue(signatures(Class.forName("org.baokit.ffi.SysInterface")).any { it.matches(Regex("health.*default.*")) })
-        // 18 and 35 settings, and 36 with `transport`, plus the parameters that the compiler adds for default arguments.
+        // 18 and 35 settings, and 36 and 37 with `transport`, plus the parameters that the compiler adds for default arguments.
         val (newer, older) = Client::class.java.constructors.partition { Transport::class.java in it.parameterTypes }
         assertEquals(emptySet<Int>(), setOf(19, 20, 36, 38) - older.map { it.parameterCount })
-        assertEquals(emptySet<Int>(), setOf(37, 39) - newer.map { it.parameterCount })
+        assertEquals(emptySet<Int>(), setOf(37, 39, 38, 40) - newer.map { it.parameterCount })
     }
 
     @Test
@@ -176,6 +176,15 @@ class CallsTest {
         for (word in listOf("VAULT_MAX_RETRIES", "SSL_CERT_FILE /absent/ca.pem", "ROTATION_CREATED")) {
             assertTrue(warnings.any { word in it }) { "$word: $warnings" }
         }
+    }
+
+    @Test
+    fun `consistency appears in client settings, and is rejected for a Secrets API`() {
+        val url = "https://127.0.0.1:1"
+        assertEquals("leader", Client(url = url, token = "t").use { it.settings["consistency"] })
+        assertEquals("session", Client(url = url, token = "t", consistency = "session").use { it.settings["consistency"] })
+        val error = runCatching { Client.viaSecretsApi(url, options = mapOf("consistency" to "session")) { "t" } }
+        assertEquals("INVALID_SETTING", (error.exceptionOrNull() as BaokitException).code)
     }
 
     @Test

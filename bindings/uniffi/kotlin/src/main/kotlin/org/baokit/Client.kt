@@ -57,6 +57,7 @@ public class Client private constructor(private val native: NativeClient, privat
      * @param transport sends the requests, and owns the TLS and proxy settings. The default is the Rust transport, or an
      *   [OkHttpTransport] on Android
      * @param keepTokenAlive whether the token is renewed in the background, so that it doesn't expire while the client is idle
+     * @param consistency `leader`, the default, reads the completed changes of all clients; `session` lets standbys serve reads
      */
     public constructor(
         url: String? = null,
@@ -96,6 +97,7 @@ public class Client private constructor(private val native: NativeClient, privat
         cacheStaleIfError: Double? = null,
         transport: Transport? = null,
         keepTokenAlive: Boolean? = null,
+        consistency: String? = null,
     ) : this(
         translated {
             NativeClient(
@@ -110,12 +112,59 @@ public class Client private constructor(private val native: NativeClient, privat
                     "token_file" to tokenFile, "id_token" to idToken, "username" to username, "password" to password,
                     "wrapped_secret_id" to wrappedSecretId, "inline" to inline?.toString(),
                     "cache_ttl" to cacheTtl?.toString(), "cache_stale_if_error" to cacheStaleIfError?.toString(),
-                    "keep_token_alive" to keepTokenAlive?.toString(),
+                    "keep_token_alive" to keepTokenAlive?.toString(), "consistency" to consistency,
                 ),
                 tokenFrom?.let(::tokenSource), nativeTransport(transport),
             )
         },
         revokeOnClose,
+    )
+
+    /** Binary compatibility with applications compiled before `consistency` was added. */
+    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
+    public constructor(
+        url: String? = null,
+        urls: List<String>? = null,
+        token: String? = null,
+        roleId: String? = null,
+        secretId: String? = null,
+        namespace: String? = null,
+        caPem: String? = null,
+        clientCertificatePem: String? = null,
+        clientKeyPem: String? = null,
+        verifyTls: Boolean? = null,
+        timeout: Double? = null,
+        renewalThreshold: Double? = null,
+        poolSize: UInt? = null,
+        maxConcurrent: UInt? = null,
+        tenantId: String? = null,
+        allowedMounts: List<String>? = null,
+        acceptLegacy: Boolean? = null,
+        provider: String = DEFAULT_PROVIDER,
+        caPath: String? = null,
+        tlsServerName: String? = null,
+        proxy: String? = null,
+        authMethod: String? = null,
+        authRole: String? = null,
+        authMount: String? = null,
+        authNamespace: String? = null,
+        tokenFile: String? = null,
+        idToken: String? = null,
+        revokeOnClose: Boolean = false,
+        username: String? = null,
+        password: String? = null,
+        wrappedSecretId: String? = null,
+        inline: Boolean? = null,
+        tokenFrom: (suspend () -> String)? = null,
+        cacheTtl: Double? = null,
+        cacheStaleIfError: Double? = null,
+        transport: Transport? = null,
+        keepTokenAlive: Boolean? = null,
+    ) : this(
+        url, urls, token, roleId, secretId, namespace, caPem, clientCertificatePem, clientKeyPem, verifyTls, timeout,
+        renewalThreshold, poolSize, maxConcurrent, tenantId, allowedMounts, acceptLegacy, provider, caPath, tlsServerName, proxy,
+        authMethod, authRole, authMount, authNamespace, tokenFile, idToken, revokeOnClose, username, password, wrappedSecretId,
+        inline, tokenFrom, cacheTtl, cacheStaleIfError, transport, keepTokenAlive, consistency = null,
     )
 
     /** Binary compatibility with applications compiled before `keepTokenAlive` was added. */
