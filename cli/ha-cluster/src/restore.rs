@@ -65,8 +65,8 @@ enum KeySource {
 }
 
 impl Restore {
-    /// Prepares to restore a snapshot into the local cluster in `folder`, or into a new one if there is none. For a new
-    /// cluster, this stops and removes anything left by an interrupted restore.
+    /// Prepares to restore a snapshot into the local cluster in `folder`, or into a new one if there is none. Changes
+    /// nothing.
     ///
     /// # Errors
     /// Fails if the snapshot is damaged, the keys can't decrypt it, or the cluster has no leader.
@@ -126,7 +126,8 @@ impl Restore {
         Ok(Self { snapshot, target: Target::Running(Box::new(running)) })
     }
 
-    /// Runs the restore, and returns once all nodes serve the restored data.
+    /// Runs the restore, and returns once all nodes serve the restored data. For a new cluster, this first stops and
+    /// removes anything left by an interrupted restore.
     ///
     /// # Errors
     /// Fails if a step fails. The message states what was done and what to do next.
@@ -202,7 +203,7 @@ impl fmt::Display for Restore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "restore {}", self.snapshot)?;
         match &self.target {
-            Target::New(new) => write!(f, "{new}"),
+            Target::New(new) => write!(f, "{new}")?,
             Target::Running(running) => {
                 let Running { key_source, backup, .. } = running.as_ref();
                 writeln!(f, "  1. back up the current data to {}", backup.display())?;
@@ -211,9 +212,14 @@ impl fmt::Display for Restore {
                     KeySource::Own => writeln!(f, "  3. check that all nodes serve it, after about 10 s"),
                     KeySource::With(_) => writeln!(f, "  3. restart all nodes, and unseal them with the old keys"),
                     KeySource::Forced => writeln!(f, "  3. wait for all nodes to be restarted and unsealed manually"),
-                }
+                }?;
             }
         }
+        writeln!(
+            f,
+            "  warning: leases created after the snapshot are dropped without being revoked. Their database users and \
+             other credentials stay valid: remove them where they were created"
+        )
     }
 }
 

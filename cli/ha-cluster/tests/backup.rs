@@ -13,6 +13,7 @@ mod support;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -21,7 +22,7 @@ use std::time::Instant;
 use baokit::{Client, Code};
 use baokit_openbao::{Server, Version};
 use serde_json::{Value, json};
-use support::{RunOutput, TestDir, until};
+use support::{RunOutput, TestDir, cluster_pids, own_files, until};
 
 /// A backup folder outside the cluster, for snapshots, keys and the CA.
 struct BackupDir(PathBuf);
@@ -172,6 +173,50 @@ fn check_failure_tolerance(dir: &TestDir, balancer: &str, root: &str) {
     assert!(table.contains("node-3") && table.contains("1 node may fail: 3 of 3 voters are up"), "{table}");
 }
 
+/// The part of a restore plan that warns about leases.
+const LEASE_WARNING: &str = "leases created after the snapshot are dropped without being revoked";
+
+/// Checks that no dry run changes a file, a process or the membership of a running cluster.
+fn check_dry_runs(dir: &TestDir, backup: &BackupDir, balancer: &str, root: &str) {
+    let state = || {
+        let autopilot: Value = serde_json::from_str(&dir.run(["autopilot", "--format", "json"]).out).unwrap();
+        let members = autopilot["members"].as_array().unwrap().len();
+        (
+            own_files(dir.path()),
+            own_files(&backup.0),
+            dir.open().snapshots().exists(),
+            cluster_pids(dir.path()),
+            members,
+        )
+    };
+    let (before, ca) = (state(), dir.file("ca.crt"));
+    let (good, foreign, keys) = (backup.path("good.snap"), backup.path("foreign.snap"), backup.path("foreign.json"));
+    let local = |arguments: &[&str]| dir.run([arguments, &["--dry-run"]].concat());
+    let remote = |arguments: &[&str]| run_remote(balancer, root, Some(&ca), &[arguments, &["--dry-run"]].concat());
+    for command in
+        [&["add"][..], &["replace", "leader"], &["upgrade"], &["rotate-certs"], &["rotate-certs", "--prepare"]]
+    {
+        local(command).ok();
+    }
+    for command in [&["add", "openbao-4.internal"][..], &["replace", "node-2"], &["upgrade", "--version", "2.8.0"]] {
+        remote(command).ok();
+    }
+    for refused in [local(&["remove", "node-2"]), remote(&["remove", "node-2"])] {
+        refused.fails_with(&["tolerate no failure"]);
+    }
+    for plan in [
+        local(&["restore", &good]),
+        local(&["restore", &foreign, "--keys", &keys]),
+        remote(&["restore", &good]),
+        remote(&["restore", &foreign, "--force"]),
+    ] {
+        let plan = plan.ok().err;
+        assert!(plan.contains(LEASE_WARNING), "{plan}");
+    }
+    // Not `assert_eq!`, which would print the keys.
+    assert!(state() == before, "a dry run changed something");
+}
+
 #[tokio::test]
 async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     let (dir, backup, start) = (TestDir::new().await, BackupDir::new(), Instant::now());
@@ -215,6 +260,8 @@ async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     step("snapshots at intervals");
     check_invalid_commands(&dir, &backup, "foreign.snap");
     step("invalid commands are rejected");
+    check_dry_runs(&dir, &backup, &balancer, &root);
+    step("dry runs");
     check_failure_tolerance(&dir, &balancer, &root);
 
     step("autopilot");
@@ -256,9 +303,18 @@ async fn client_recovers_after_cluster_is_rebuilt_from_snapshot() {
     let half = dir.path().with_file_name(format!(".{name}.restoring"));
     let mut killed = dir.command(restore).stderr(Stdio::null()).spawn().unwrap();
     until("the first node runs", async || half.join("node-1/server.log").exists()).await;
+    let state: Value = serde_json::from_slice(&fs::read(half.join("cluster.json")).unwrap()).unwrap();
+    let raft = format!("127.0.0.1:{}", state["nodes"][0]["cluster_port"]);
+    until("the first node holds its Raft port", async || TcpStream::connect(&raft).is_ok()).await;
     killed.kill().unwrap();
     killed.wait().unwrap();
     dir.run(["status"]).fails_with(&["there is no cluster"]);
+    // A dry run leaves the remains alone, although their node holds one of the ports.
+    let remains = || half.exists().then(|| (own_files(&half), cluster_pids(&half)));
+    let interrupted = remains();
+    let plan = dir.run(restore.iter().chain(&["--dry-run"])).ok().err;
+    assert!(remains() == interrupted, "the dry run changed the interrupted restore");
+    assert!(plan.contains(&format!("remove {}", half.display())) && plan.contains(LEASE_WARNING), "{plan}");
     dir.run(restore).ok();
     assert!(!half.exists());
 

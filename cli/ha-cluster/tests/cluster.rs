@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use baokit::{Client, Code};
 use ha_cluster::{Cluster, ProcessState};
 use serde_json::{Value, json};
-use support::{RunOutput, TestDir, code, until};
+use support::{RunOutput, TestDir, cluster_pids, code, files, own_files, ps, until};
 
 /// The promised time for `up` with three and five nodes, excluding the build and the server download.
 const THREE_NODE_LIMIT: Duration = Duration::from_secs(60);
@@ -46,37 +46,6 @@ fn status(dir: &TestDir) -> (Option<i32>, Value) {
     let ran = dir.run(["status", "--format", "json"]);
     assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
     (ran.status, serde_json::from_str(&ran.out).unwrap())
-}
-
-/// Returns the content of all files except those that OpenBao and HAProxy write.
-fn own_files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
-    let mut found = BTreeMap::new();
-    for path in files(folder) {
-        let is_theirs = path.components().any(|part| part.as_os_str() == "data");
-        if !is_theirs && path.extension().is_none_or(|extension| extension != "log") {
-            let content = fs::read(&path).unwrap();
-            found.insert(path, content);
-        }
-    }
-    found
-}
-
-fn files(folder: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
-    entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
-}
-
-fn ps(columns: &str) -> String {
-    let output = Command::new("ps").args(["-axww", "-o", columns]).output().unwrap();
-    String::from_utf8_lossy(&output.stdout).into_owned()
-}
-
-/// Returns the PIDs of the nodes and HAProxy, whose command lines mention this folder.
-fn cluster_pids(dir: &TestDir) -> Vec<String> {
-    let config = format!("{}/", dir.path().display());
-    let is_ours = |line: &&str| line.contains(&config) && (line.contains("bao server") || line.contains("haproxy -db"));
-    let listing = ps("pid=,command=");
-    listing.lines().filter(is_ours).filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect()
 }
 
 /// Returns the name and value of each secret that must not leak.
@@ -138,7 +107,7 @@ fn check_no_secret_leaks(dir: &TestDir, processes: &str, said: &str) {
     assert!(logs >= 4, "three nodes and HAProxy write logs");
     assert_eq!(fs::metadata(dir.path()).unwrap().permissions().mode() & 0o777, 0o700);
     if Path::new("/proc/self/environ").exists() {
-        for pid in cluster_pids(dir) {
+        for pid in cluster_pids(dir.path()) {
             let environment = fs::read(format!("/proc/{pid}/environ")).unwrap();
             assert!(environment.starts_with(b"HOME="), "the environment is not inherited");
             assert_clean(&environment, &secrets, "an environment");
@@ -238,13 +207,13 @@ async fn life_cycle(version: &str) {
     least_privilege(&dir, version).await;
 
     // `up` is idempotent.
-    let (files, processes_before) = (own_files(dir.path()), cluster_pids(&dir));
+    let (files, processes_before) = (own_files(dir.path()), cluster_pids(dir.path()));
     assert_eq!(processes_before.len(), 4);
     let again = dir.run(["up"]).ok();
     // On a stalled machine, the `voters` step may have to wait.
     let is_ok = |line: &str| line.starts_with("    ok  ") || line.contains(" voters ");
     assert!(again.err.lines().all(is_ok), "{}", again.err);
-    assert_eq!((own_files(dir.path()), cluster_pids(&dir), again.out), (files, processes_before, up.out));
+    assert_eq!((own_files(dir.path()), cluster_pids(dir.path()), again.out), (files, processes_before, up.out));
     for contradiction in [["--nodes", "5"], ["--version", "1.2.3"], ["--port-base", "1234"]] {
         dir.run(["up"].iter().chain(&contradiction)).fails_with(&["omit that option"]);
     }
@@ -258,7 +227,7 @@ async fn life_cycle(version: &str) {
     client.write("openbao+kv2://secret/kept#it", "kept").await.unwrap();
     dir.run(["stop", "node-3"]).ok();
     dir.run(["down"]).ok();
-    assert!(cluster_pids(&dir).is_empty());
+    assert!(cluster_pids(dir.path()).is_empty());
     assert_eq!(status(&dir).0, Some(1));
     dir.run(["down"]).ok();
     dir.run(["up"]).ok();
@@ -275,7 +244,7 @@ async fn life_cycle(version: &str) {
     let down = dir.run(["down", "--delete-data"]).ok();
     assert!(down.out.contains("notes.txt"), "{}", down.out);
     assert_eq!(files_of(&dir), ["notes.txt"]);
-    assert!(cluster_pids(&dir).is_empty());
+    assert!(cluster_pids(dir.path()).is_empty());
 }
 
 /// Writes and reads back until `end` is set, and returns the number of writes. Fails on the first error.
@@ -411,7 +380,7 @@ fn check_fault_recovery(dir: &TestDir) {
     assert!(repaired.err.contains("continued node-"), "{}", repaired.err);
     is_healthy(dir);
 
-    let balancer = cluster_pids(dir).into_iter().find(|pid| {
+    let balancer = cluster_pids(dir.path()).into_iter().find(|pid| {
         ps("pid=,command=")
             .lines()
             .any(|line| line.trim_start().starts_with(&format!("{pid} ")) && line.contains("haproxy"))
@@ -566,21 +535,21 @@ async fn up_command_resumes_after_being_killed() {
     }
     dir.run(["up"]).ok();
     is_healthy(&dir);
-    assert_eq!(cluster_pids(&dir).len(), 4, "no duplicate processes");
+    assert_eq!(cluster_pids(dir.path()).len(), 4, "no duplicate processes");
 }
 
 /// Checks that two clusters have different IDs, and that stopping the second leaves the first running.
 async fn check_clusters_are_independent(one: &TestDir, two: &TestDir) {
-    let (first, running) = (one.open(), cluster_pids(one));
+    let (first, running) = (one.open(), cluster_pids(one.path()));
     let mut ids = Vec::new();
     for cluster in [&first, &two.open()] {
         ids.push(cluster.operator().unwrap().sys().health().await.unwrap().cluster_id.unwrap());
     }
     assert_ne!(ids[0], ids[1]);
-    assert_eq!(cluster_pids(two).len(), 3);
+    assert_eq!(cluster_pids(two.path()).len(), 3);
     two.run(["down"]).ok();
-    assert!(cluster_pids(two).is_empty());
-    assert_eq!(cluster_pids(one), running);
+    assert!(cluster_pids(two.path()).is_empty());
+    assert_eq!(cluster_pids(one.path()), running);
 }
 
 #[tokio::test]
@@ -589,7 +558,7 @@ async fn cluster_problems_are_reported_with_advice() {
     // A missing HAProxy is reported before anything is started.
     let ran = RunOutput::new(dir.command(["up"]).env("HAPROXY_BIN", "/nowhere/haproxy").output().unwrap());
     ran.fails_with(&["/nowhere/haproxy", "install the package haproxy"]);
-    assert!(cluster_pids(&dir).is_empty() && !dir.file("cluster.json").exists());
+    assert!(cluster_pids(dir.path()).is_empty() && !dir.file("cluster.json").exists());
     dir.run(["up"]).ok();
 
     // A command fails while another one holds the lock.

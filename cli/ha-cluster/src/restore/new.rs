@@ -21,6 +21,7 @@ use crate::cluster::Cluster;
 use crate::folder::{Folder, reject_foreign};
 use crate::node::NodeId;
 use crate::ports::{self, Ports};
+use crate::process::ProcessState;
 use crate::server;
 use crate::snapshot::{Snapshot, leader};
 use crate::state::State;
@@ -33,6 +34,8 @@ pub(super) struct New {
     folder: PathBuf,
     /// The folder in which the cluster is built before it is moved to `folder`.
     staging: PathBuf,
+    /// Whether an interrupted restore left a cluster in `staging`.
+    is_interrupted: bool,
     state: State,
     old: OldKeys,
     /// Whether the old CA is available, so that clients can keep their CA file.
@@ -60,13 +63,8 @@ impl New {
             }
         }
         let staging = staging(folder)?;
-        if let Ok(interrupted) = Cluster::open(&staging) {
-            interrupted.down(true).await?;
-        }
-        ports::check(state.balancer_port, "haproxy").await?;
-        for node in &state.nodes {
-            node.check_ports().await?;
-        }
+        let interrupted = Cluster::open(&staging).ok();
+        check_ports(&state, interrupted.as_ref()).await?;
         let has = |name| old.folder.join(name).exists();
         if has("ca.crt") != has("ca.key") {
             return Err(Error::new(
@@ -74,10 +72,15 @@ impl New {
                 "add the missing file: clients trust only this CA",
             ));
         }
-        Ok(Self { folder: folder.to_owned(), staging, state, has_authority: has("ca.crt"), old })
+        let (is_interrupted, has_authority) = (interrupted.is_some(), has("ca.crt"));
+        Ok(Self { folder: folder.to_owned(), staging, is_interrupted, state, has_authority, old })
     }
 
     pub(super) async fn run(self, snapshot: &Snapshot, progress: &(dyn Fn(&Step<'_>) + Send + Sync)) -> Result<()> {
+        if let Ok(interrupted) = Cluster::open(&self.staging) {
+            interrupted.down(true).await?;
+            check_ports(&self.state, None).await?;
+        }
         let place = Folder::make(&self.folder)?;
         let lock = place.lock().await?;
         if place.load()?.is_some() {
@@ -101,6 +104,26 @@ impl New {
         }
         up(&self.folder, progress).await
     }
+}
+
+/// Checks that the new cluster's ports are free, except those that stopping the `interrupted` restore will release.
+async fn check_ports(state: &State, interrupted: Option<&Cluster>) -> Result<()> {
+    let mut held = Vec::new();
+    if let Some(cluster) = interrupted {
+        for node in &cluster.state().nodes {
+            // Its API listens on a temporary port.
+            if cluster.process_state(node.id)? != ProcessState::Down {
+                held.push(node.cluster_port);
+            }
+        }
+    }
+    ports::check(state.balancer_port, "haproxy").await?;
+    for node in &state.nodes {
+        for port in [node.port, node.cluster_port].into_iter().filter(|port| !held.contains(port)) {
+            ports::check(port, &node.id.to_string()).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the staging folder, `.NAME.restoring`. It can't collide with a cluster, whose name never starts with a dot.
@@ -178,6 +201,9 @@ impl fmt::Display for New {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (folder, version, port) = (self.folder.display(), self.state.version(), self.state.balancer_port);
         let count = self.state.nodes.len();
+        if self.is_interrupted {
+            writeln!(f, "  0. stop and remove {}, which an interrupted restore left", self.staging.display())?;
+        }
         writeln!(f, "  1. create a new cluster in {folder}: OpenBao {version}, ports from {port}")?;
         writeln!(f, "  2. restore the snapshot into its first node, and unseal it with the old keys")?;
         writeln!(f, "  3. join the other nodes: {count} in total, ready after about 30 s")?;

@@ -8,6 +8,7 @@
     reason = "each test uses only some helpers, and helpers fail by panicking"
 )]
 
+use std::collections::BTreeMap;
 use std::env;
 use std::ffi::OsStr;
 use std::fs;
@@ -143,6 +144,37 @@ pub async fn new_cluster(version: Version, nodes: u8) -> Running {
     let options = Options { nodes: Some(nodes), version: Some(version.as_str().to_owned()), ..Options::default() };
     let cluster = Cluster::up(dir.path(), &options, &|_| ()).await.unwrap();
     Running { cluster, _dir: dir }
+}
+
+/// Returns the content of all files except those that OpenBao and HAProxy write.
+pub fn own_files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut found = BTreeMap::new();
+    for path in files(folder) {
+        let is_theirs = path.components().any(|part| part.as_os_str() == "data");
+        if !is_theirs && path.extension().is_none_or(|extension| extension != "log") {
+            let content = fs::read(&path).unwrap();
+            found.insert(path, content);
+        }
+    }
+    found
+}
+
+pub fn files(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    entries.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+pub fn ps(columns: &str) -> String {
+    let output = Command::new("ps").args(["-axww", "-o", columns]).output().unwrap();
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+/// Returns the PIDs of the nodes and HAProxy, whose command lines mention this folder.
+pub fn cluster_pids(folder: &Path) -> Vec<String> {
+    let config = format!("{}/", folder.display());
+    let is_ours = |line: &&str| line.contains(&config) && (line.contains("bao server") || line.contains("haproxy -db"));
+    let listing = ps("pid=,command=");
+    listing.lines().filter(is_ours).filter_map(|line| line.split_whitespace().next().map(str::to_owned)).collect()
 }
 
 /// Returns the error code of a call that is expected to fail.
