@@ -269,20 +269,29 @@ impl Bearer {
         if !known.is_some_and(|known| is_current(&known)) {
             self.lock().remove(&hash);
             let jws = jws.map_or_else(parse, Ok)?;
-            let thumbprint = self.signer(&jws, kid, &set).await?.thumbprint.as_str().into();
+            let mut thumbprint = self.signer(&jws, kid, &set).await;
+            // Boxed to keep the future small for valid tokens. Keys that this request just fetched are final.
+            if thumbprint.is_err()
+                && set.generation <= begun
+                && let Some(newer) = Box::pin(keys.newer(host, &set)).await
+            {
+                set = newer;
+                thumbprint = Box::pin(self.signer(&jws, kid, &set)).await;
+            }
+            let thumbprint = thumbprint?.into();
             self.lock().put(hash, Verified { claims: claims.clone(), thumbprint, bytes: token.len() });
         }
         Ok((claims, set.fetched))
     }
 
-    /// Returns the key in `set` that signed `jws`.
-    async fn signer<'k>(&self, jws: &Jws<'_>, kid: Option<&str>, set: &'k KeySet) -> Result<&'k jwk::Key> {
+    /// Returns the thumbprint of the key in `set` that signed `jws`.
+    async fn signer(&self, jws: &Jws<'_>, kid: Option<&str>, set: &KeySet) -> Result<String> {
         let mut tried = false;
         for key in set.candidates(kid, jws.algorithm) {
             tried = true;
             self.checks.fetch_add(1, Ordering::Relaxed);
             if jws.is_signed_by(key, self.host_signatures()).await {
-                return Ok(key);
+                return Ok(key.thumbprint.clone());
             }
         }
         Err(match (tried, kid, kid.and_then(|kid| set.flaw(kid))) {

@@ -6,6 +6,7 @@
 //! | age at which one caller refreshes the keys while the others keep using them | [`REFRESH`], 30 s |
 //! | key lifetime from the start of the last successful fetch, while fetches fail | `AUTH_JWKS_TTL_S` |
 //! | minimum interval between fetches for an unknown `kid`, which the caller waits for | [`MIN_INTERVAL`], 1 s |
+//! | age at which a token that the keys don't verify causes a fetch | [`MIN_INTERVAL`], 1 s |
 //! | backoff after a failed fetch | [`FAILURE_BACKOFF`], 5 s |
 //! | fetch timeout, including discovery | [`FETCH_TIMEOUT`], 5 s |
 //! | minimum interval after a cancelled fetch | [`MIN_INTERVAL`], 1 s |
@@ -49,7 +50,7 @@ pub(super) struct KeyEntry {
 pub(super) struct KeySet {
     keys: Arc<[KeyEntry]>,
     /// The sequence number of the fetch.
-    generation: u64,
+    pub generation: u64,
     /// The time from which the keys' age is measured: the start of their fetch. Failed refreshes move it forward.
     pub fetched: Duration,
     /// The upper bound for `fetched`, which limits how long failed fetches can extend the keys' lifetime.
@@ -122,6 +123,15 @@ impl Keys {
                 }
             }
         }
+    }
+
+    /// Returns keys that are newer than `set`, which failed to verify a token: the issuer may have replaced a key
+    /// without changing its ID. Returns `None` if `set` is under a second old, or the fetch fails.
+    pub async fn newer<H: Host>(&self, host: &H, set: &KeySet) -> Option<KeySet> {
+        if host.now().monotonic.saturating_sub(set.fetched) < MIN_INTERVAL {
+            return None;
+        }
+        self.get(host, set.generation).await.ok()
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

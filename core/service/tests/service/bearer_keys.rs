@@ -126,6 +126,38 @@ fn cached_token_does_not_outlive_its_key() {
 }
 
 #[test]
+fn new_key_under_old_kid_is_accepted_immediately() {
+    for key in [Key::ec(2), Key::ed(2)] {
+        let (world, bearer) = (World::new([jwk(1)]), service());
+        assert!(world.bearer(&bearer, &token(1)).is_ok());
+        world.pass(1);
+        world.state().keys = vec![key.jwk_with(json!({"kid": "k1"}))];
+        world.state().delay = Duration::from_millis(100);
+        let new = key.token("k1", &claims());
+        let callers = world.run_all((0..5).map(|_| world.authenticate(&bearer, &new)));
+        assert!(callers.iter().all(Result::is_ok), "{callers:?}");
+        assert_eq!(world.fetches(), 2);
+        assert_eq!(rejection(world.bearer(&bearer, &token(1))).0, Code::TokenInvalid);
+    }
+}
+
+#[test]
+fn wrong_signatures_cause_at_most_one_fetch_per_second_and_stay_invalid() {
+    let (world, bearer) = (World::new([jwk(1)]), service());
+    let wrong = Key::ec(2).token("k1", &claims());
+    for second in 0..3 {
+        for _ in 0..3 {
+            assert_eq!(rejection(world.bearer(&bearer, &wrong)).0, Code::TokenInvalid);
+        }
+        assert_eq!((world.fetches(), world.elapsed().as_secs()), (second + 1, second as u64), "no caller waits");
+        world.pass(1);
+    }
+    world.state().down = true;
+    assert_eq!(rejection(world.bearer(&bearer, &wrong)).0, Code::TokenInvalid);
+    assert!(world.bearer(&bearer, &token(1)).is_ok());
+}
+
+#[test]
 fn cached_keys_last_one_hour_during_issuer_outage() {
     let (world, bearer) = (World::new([jwk(1)]), service());
     assert!(world.bearer(&bearer, &token(1)).is_ok());

@@ -237,6 +237,20 @@ fn proofs_are_always_single_use_and_tokens_only_if_configured() {
     }
 }
 
+/// Pins the limit that `docs/access.md` describes.
+#[test]
+fn restarted_memory_store_rejects_only_proofs_dated_before_its_start() {
+    let restarted = MemoryStore::new();
+    restarted.begin(at(100));
+    let proof = |iat: u64| {
+        let checked = now_or_never(check_proof(&restarted, &caller(), ("k", "1"), at(iat + 60).wall, at(101)));
+        checked.map_err(|error| error.code())
+    };
+    assert_eq!(proof(99), Err(Code::ProofReplayed));
+    assert_eq!(proof(99 + 30), Ok(()), "the client's clock is 30 s ahead");
+    assert_eq!(proof(99 + 30), Err(Code::ProofReplayed));
+}
+
 fn named(subject: &str) -> Caller {
     let mut caller = caller();
     caller.subject = Some(subject.to_owned());

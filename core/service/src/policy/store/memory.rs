@@ -15,8 +15,9 @@ use crate::policy::Key;
 /// Stores grants, denials, and used proofs and tokens in the memory of this process.
 ///
 /// **State is not shared between processes**, or between isolates of an edge runtime: a DPoP proof or a grant with
-/// `max_uses: 1` can be used once in each. After a restart, the store is empty and earlier proofs are rejected. To
-/// share state, use an [`OpenBaoStore`](super::OpenBaoStore) or implement [`Store`].
+/// `max_uses: 1` can be used once in each. After a restart, the store is empty, and rejects proofs whose `iat` is
+/// earlier. A used proof from a client whose clock is ahead may have a later `iat`, and then works once more. To share
+/// state, use an [`OpenBaoStore`](super::OpenBaoStore) or implement [`Store`].
 ///
 /// Used proofs, used tokens and decisions are each limited to [`MemoryStore::CAPACITY`] entries, about 100 MiB in all.
 /// When the proof or token table is full, requests are rejected until entries expire; one caller can fill at most half
