@@ -1,5 +1,7 @@
 //! The Secrets API as an axum router, which can run standalone or be merged into another application.
 
+mod body;
+
 use std::convert::Infallible;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -27,14 +29,9 @@ use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 use zeroize::Zeroizing;
 
+use self::body::{Budget, Received};
 use crate::service::SecretsApi;
 
-/// Timeout for receiving a request body.
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Memory budget in bytes, shared by all large request bodies.
-const MAX_BODY_MEMORY: usize = 256 * 1024 * 1024;
-/// The size up to which a body is exempt from the memory budget, so that slow large uploads can't block small requests.
-const SMALL_BODY: usize = 64 * 1024;
 /// How long a read keeps running after its caller disconnects.
 const ABANDONED_READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// Keep-alive interval of event streams. Proxies and browsers close idle ones.
@@ -51,7 +48,7 @@ pub struct ClientCertificate(pub Arc<[u8]>);
 /// The router reads these request extensions if present: [`ConnectInfo`] for the peer address, [`ClientCertificate`],
 /// and [`Caller`]. A layer that has already authenticated the caller can insert a [`Caller`] to skip token validation.
 /// The router rejects bodies that exceed [`api::Request::MAX_BODY`] bytes or take more than 30 s to arrive, and bodies
-/// over 64 KiB while large bodies already use 256 MiB in total.
+/// over 16 KiB while large bodies already use 32 MiB in total.
 ///
 /// A write runs to completion even if the caller disconnects, so that it isn't left half done. Wait for such requests
 /// with [`SecretsApi::finished`] before the runtime shuts down.
@@ -96,12 +93,11 @@ struct RouterState {
     requests: Option<[Arc<Semaphore>; 2]>,
     /// The request timeout.
     time: Duration,
-    /// The memory budget for large bodies, one permit per byte.
-    memory: Arc<Semaphore>,
+    memory: Budget,
 }
 
 fn routes(api: SecretsApi, requests: Option<[Arc<Semaphore>; 2]>, time: Duration) -> Router {
-    let state = Arc::new(RouterState { api, requests, time, memory: Arc::new(Semaphore::new(MAX_BODY_MEMORY)) });
+    let state = Arc::new(RouterState { api, requests, time, memory: Budget::new() });
     let mut paths: Vec<_> = api::paths().collect();
     paths.dedup();
     paths.into_iter().fold(Router::new(), |router, path| router.route(path, any(serve))).with_state(state)
@@ -111,18 +107,12 @@ async fn serve(State(state): State<Arc<RouterState>>, request: Request) -> Respo
     let RouterState { api, requests, time, memory } = &*state;
     let (parts, body) = request.into_parts();
     let announced = parts.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<usize>().ok());
-    let announced = announced.unwrap_or_default();
     let origin = parts.headers.get(ORIGIN).cloned();
     let origin = origin.as_ref().and_then(|origin| origin.to_str().ok());
     let turn_away = |code| api.share(origin, api.turn_away(code));
-    // Reject before reading, so that a client with `Expect: 100-continue` doesn't have to send the body.
-    if announced > api::Request::MAX_BODY {
-        return close_with(turn_away(Code::BodyTooLarge));
-    }
-    let body = match timeout(BODY_TIMEOUT, read_body(announced, body, memory)).await {
-        Ok(Some(body)) => body,
-        Ok(None) => return close_with(turn_away(Code::Overloaded)),
-        Err(_) => return close_with(turn_away(Code::BodyTimeout)),
+    let body = match memory.receive(body, announced).await {
+        Ok(body) => body,
+        Err(code) => return close_with(turn_away(code)),
     };
     let (mut permit, mut abandoned_slots) = (None, None);
     if let Some([served, abandoned]) = requests.clone().filter(|_| parts.uri.path().starts_with("/api/")) {
@@ -133,8 +123,8 @@ async fn serve(State(state): State<Arc<RouterState>>, request: Request) -> Respo
     let work = {
         let state = state.clone();
         async move {
-            let (_in_progress, (body, _memory)) = (state.api.begin_request(), body);
-            state.api.handle(from_axum(&parts, body)).await
+            let (_in_progress, Received { bytes, memory: _memory }) = (state.api.begin_request(), body);
+            state.api.handle(from_axum(&parts, bytes)).await
         }
     };
     let work = RunToCompletion { work: Some(Box::pin(work)), is_read, permit, abandoned_slots };
@@ -194,35 +184,6 @@ fn from_axum(parts: &Parts, body: Zeroizing<Vec<u8>>) -> api::Request<'_> {
     request.caller = parts.extensions.get::<Caller>().cloned();
     request.body = body;
     request
-}
-
-/// Reads up to one byte more than the size limit into a single zeroizing buffer, and returns it with its memory
-/// permits. Returns `None` if the memory budget is exhausted.
-async fn read_body(
-    announced: usize,
-    body: Body,
-    memory: &Arc<Semaphore>,
-) -> Option<(Zeroizing<Vec<u8>>, Option<OwnedSemaphorePermit>)> {
-    let mut taken: Option<OwnedSemaphorePermit> = None;
-    let limit = api::Request::MAX_BODY + 1;
-    let mut bytes = Zeroizing::new(Vec::with_capacity(announced.min(limit)));
-    let mut stream = body.into_data_stream();
-    while bytes.len() < limit
-        && let Some(chunk) = stream.next().await
-    {
-        // Return an empty body on error, so that a truncated one isn't mistaken for a complete one.
-        let Ok(chunk) = chunk else { return Some(Default::default()) };
-        if bytes.len() + chunk.len() > SMALL_BODY {
-            let part = memory.clone().try_acquire_many_owned(u32::try_from(chunk.len()).ok()?).ok()?;
-            match &mut taken {
-                Some(taken) => taken.merge(part),
-                None => taken = Some(part),
-            }
-        }
-        let left = limit - bytes.len();
-        bytes.extend_from_slice(chunk.get(..left.min(chunk.len())).unwrap_or_default());
-    }
-    Some((bytes, taken))
 }
 
 /// Responds to a request whose body wasn't fully read. Closes the connection, since the rest may still arrive.

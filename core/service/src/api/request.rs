@@ -1,6 +1,7 @@
 //! The HTTP request type.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use zeroize::Zeroizing;
 
@@ -32,6 +33,14 @@ pub struct Request<'a> {
 impl<'a> Request<'a> {
     /// The maximum body size, in bytes. It fits an escaped 1 MiB value, which is the limit of Raft storage.
     pub const MAX_BODY: usize = 2 * 1024 * 1024;
+    /// The memory that all large bodies may use together, in bytes. Bodies arrive before authentication, so hosts
+    /// should count what they have received, and reject the excess with [`Overloaded`](crate::Code::Overloaded).
+    pub const MAX_BODY_MEMORY: usize = 32 * 1024 * 1024;
+    /// The size up to which a body is exempt from [`MAX_BODY_MEMORY`](Self::MAX_BODY_MEMORY), so that stalled uploads
+    /// can't block small requests.
+    pub const SMALL_BODY: usize = 16 * 1024;
+    /// How long a body may take to arrive.
+    pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
     /// Creates a request without headers or a body.
     #[must_use]
