@@ -56,6 +56,50 @@ fn required_audit_rejects_requests_and_keeps_events_while_disk_is_full() {
     assert!(text.trim_start().starts_with("{\"event\":\"SECRET_WRITTEN\""), "{text}");
 }
 
+fn wait_for_readiness(service: &Service, status: u16) {
+    wait(&format!("/readyz to return {status}"), || (service.get("/readyz", &[]).status == status).then_some(()));
+}
+
+#[test]
+fn required_audit_failure_and_recovery_are_noticed_without_requests() {
+    let folder = TempDir::new();
+    let path = folder.path("audit.jsonl");
+    symlink("/dev/full", &path).unwrap();
+    let service = Service::start(&[("AUDIT_FILE", path.to_str().unwrap()), ("AUDIT_REQUIRED", "true")]);
+    assert_eq!(write(&service).0, 200);
+    wait_for_readiness(&service, 503);
+    assert_eq!(code(&service.get("/readyz", &[])), "AUDIT_FAILED");
+    assert_eq!(write(&service), (503, "AUDIT_FAILED".to_owned()), "the very next request is rejected");
+    std::fs::remove_file(&path).unwrap();
+    service.signal(Signal::HUP);
+    wait_for_readiness(&service, 200);
+    assert_eq!(write(&service).0, 200, "the very next request is served");
+}
+
+#[test]
+fn deleted_audit_file_is_recreated() {
+    let folder = TempDir::new();
+    let (logs, path) = (folder.path("logs"), folder.path("logs/audit.jsonl"));
+    std::fs::create_dir(&logs).unwrap();
+    let service = Service::start(&[("AUDIT_FILE", path.to_str().unwrap()), ("AUDIT_REQUIRED", "true")]);
+    let expect_only = |event: &str| {
+        let text = wait(event, || std::fs::read_to_string(&path).ok().filter(|text| text.ends_with('\n')));
+        assert!(text.contains(event) && text.lines().count() == 1, "{text}");
+    };
+    std::fs::remove_file(&path).unwrap();
+    assert_eq!(write(&service).0, 200);
+    expect_only("SECRET_WRITTEN");
+    service.log_with("the audit file was deleted");
+    // Without its folder, the file can't be recreated.
+    std::fs::remove_dir_all(&logs).unwrap();
+    wait_for_readiness(&service, 200);
+    assert_eq!(service.value(&[]).status, 200);
+    wait_for_readiness(&service, 503);
+    std::fs::create_dir(&logs).unwrap();
+    wait_for_readiness(&service, 200);
+    expect_only("SECRET_PERMIT");
+}
+
 #[test]
 fn blocked_log_delays_neither_requests_nor_shutdown() {
     let mut service = Service::with_log(&[("LOG_LEVEL", "debug")], TempDir::new(), Stdio::piped());
@@ -153,6 +197,7 @@ fn authorized_callers_get_cached_secrets_during_openbao_outage() {
     drop(server);
     // Wait until the entry is stale, since a fresh one is served without contacting the server.
     std::thread::sleep(Duration::from_millis(1100));
+    assert_eq!((with.get("/readyz", &[]).status, without.get("/readyz", &[]).status), (200, 503));
     let response = with.value(&[]);
     assert_eq!((response.status, &json(&response)["value"]), (200, &json!("v")));
     permits.store(false, Ordering::Relaxed);

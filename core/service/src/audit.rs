@@ -3,19 +3,19 @@
 //!
 //! Every operation records one event per secret, whether it succeeds, is denied or fails. Events go to the host's
 //! [`Sink`]s and to subscribers, and the latest [`RECENT_EVENTS`] are kept in memory. A sink failure increments
-//! `audit_sink_failed_total` but doesn't fail the operation. With `AUDIT_REQUIRED`, later operations are rejected until
-//! the sink recovers.
+//! `audit_sink_failed_total` but doesn't fail the operation. With `AUDIT_REQUIRED`, later operations are rejected and
+//! the service isn't ready until the sink recovers.
 
 mod event;
 mod metrics;
+mod monitored;
 mod recent;
 mod reference;
 mod time;
 
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 pub use self::event::{Effect, Event, Kind, KvVersion, MAX_TEXT, MAX_VERSIONS};
@@ -24,6 +24,7 @@ pub use self::recent::{Delivery, Page, RECENT_EVENTS, Recorded, Subscription};
 pub use self::reference::References;
 pub use self::time::rfc3339;
 
+use self::monitored::MonitoredSink;
 use self::recent::Recent;
 use crate::caller::{Caller, SenderKey};
 use crate::purpose::Purpose;
@@ -37,11 +38,24 @@ pub trait Sink: Shared {
     /// # Errors
     /// [`SinkFailed`] if the event was or may have been lost. The operation continues regardless.
     fn record(&self, event: &Event) -> Result<(), SinkFailed>;
+
+    /// Returns whether the sink is failing now, if it can tell without recording an event. A sink that writes in the
+    /// background should implement this, and must not block.
+    ///
+    /// With the default, `None`, the sink is failing if [`record`](Self::record) last failed. With `AUDIT_REQUIRED`,
+    /// each readiness check then passes that event to it again.
+    fn is_failing(&self) -> Option<bool> {
+        None
+    }
 }
 
 impl<S: Sink + ?Sized> Sink for Box<S> {
     fn record(&self, event: &Event) -> Result<(), SinkFailed> {
         (**self).record(event)
+    }
+
+    fn is_failing(&self) -> Option<bool> {
+        (**self).is_failing()
     }
 }
 
@@ -87,8 +101,7 @@ pub struct Audit {
     references: References,
     sample: u32,
     hits: AtomicU32,
-    sinks: Vec<Box<dyn Sink>>,
-    is_failing: AtomicBool,
+    sinks: Vec<MonitoredSink>,
     recent: Arc<Recent>,
     metrics: Metrics,
 }
@@ -105,7 +118,6 @@ impl Audit {
             sample: settings.sample_cache_hits.max(1),
             hits: AtomicU32::new(0),
             sinks: Vec::new(),
-            is_failing: AtomicBool::new(false),
             recent: Arc::new(Recent::new(origin)),
             metrics: Metrics::default(),
         }
@@ -114,7 +126,7 @@ impl Audit {
     /// Adds a sink.
     #[must_use]
     pub fn with_sink(mut self, sink: impl Sink + 'static) -> Self {
-        self.sinks.push(Box::new(sink));
+        self.sinks.push(MonitoredSink::new(Box::new(sink)));
         self
     }
 
@@ -182,22 +194,28 @@ impl Audit {
     /// Records an event. This is infallible and only blocks on the sinks, so it is safe to call from `Drop`.
     pub fn record(&self, event: Event) {
         let recorded = self.recent.push(event.bounded());
-        let mut is_failing = false;
         for sink in &self.sinks {
-            // A panicking sink must not fail the operation: the secret has already been read or written.
-            let result = catch_unwind(AssertUnwindSafe(|| sink.record(&recorded.event)));
-            if !matches!(result, Ok(Ok(()))) {
+            if sink.record(&recorded).is_err() {
                 self.metrics.sink_failed();
-                is_failing = true;
             }
         }
-        self.is_failing.store(is_failing, Ordering::Relaxed);
     }
 
-    /// Returns `true` if a sink failed to record the latest event.
+    /// Returns `true` if a sink is failing. See [`Sink::is_failing`].
     #[must_use]
     pub fn is_failing(&self) -> bool {
-        self.is_failing.load(Ordering::Relaxed)
+        self.sinks.iter().any(MonitoredSink::is_failing)
+    }
+
+    /// Retries the sinks that failed, and returns `true` if all work. Failures are counted, so that alerts keep firing
+    /// after load balancers have stopped sending requests.
+    pub(crate) fn probe(&self) -> bool {
+        self.sinks.iter().for_each(MonitoredSink::retry);
+        let is_failing = self.is_failing();
+        if is_failing {
+            self.metrics.sink_failed();
+        }
+        !is_failing
     }
 
     /// Records an event for an operation that used a stored permit. Returns `false` if sampling skipped the event.

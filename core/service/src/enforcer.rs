@@ -26,6 +26,7 @@ use baokit_core::{Client, Code as CoreCode, Error as CoreError, Host, SecretValu
 use serde_json::Value;
 
 use self::provider::{Mounts, is_unreachable};
+use self::readiness::Readiness;
 use self::record::{Completion, OpenEvent, Progress};
 use self::rules::{Rule, Rules};
 pub use self::who::Who;
@@ -39,7 +40,6 @@ use crate::providers::Providers;
 use crate::purpose::Purpose;
 use crate::resource::{Resource, ResourceGuard};
 use crate::settings::Settings;
-use crate::shared_answer::SharedResult;
 
 /// The maximum age of the events replayed to a reconnecting subscriber.
 const MAX_REPLAY_AGE: Duration = Duration::from_secs(120);
@@ -64,7 +64,7 @@ pub struct Enforcer<H, S = MemoryStore> {
     host: H,
     guard: ResourceGuard,
     mounts: Mounts,
-    readiness: SharedResult<Result<()>>,
+    readiness: Readiness,
     bearer: Bearer,
     pdp: Option<Pdp>,
     /// `None` if no rules are configured. If `SECRETS_POLICY` is set, this starts out empty and denies everything.
@@ -142,7 +142,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
             providers: Providers::default(),
             guard,
             mounts: Mounts::default(),
-            readiness: SharedResult::default(),
+            readiness: Readiness::default(),
             bearer: Bearer::new(&settings),
             pdp: settings.pdp.as_ref().map(Pdp::new),
             rules: RwLock::new(settings.policy.as_ref().map(|_| Rules::default())),
@@ -389,7 +389,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         progress.identified(&caller);
         policy::check_audience(&self.settings, &caller)?;
         policy::check_scope(&self.settings, &caller, purpose)?;
-        // This rejection is itself audited, which is how a recovered sink is detected.
+        // This rejection is itself audited, which tests a sink that can't report its own state.
         if self.settings.audit_required && self.audit.is_failing() {
             return Err(Error::new(Code::AuditFailed));
         }
@@ -448,12 +448,19 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let event = OpenEvent::new(|completion| self.record_completion(&permit, kind, completion));
         let Access { purpose, resource, .. } = &permit.access;
         let covers_it = *purpose == operation.purpose() && resource.widened_for(&operation).is_none();
+        let stale_reads = self.stale_reads(&permit.access);
         let result = if covers_it {
             self.perform(&permit, operation, began.wall).await
         } else {
             Err(Error::new(Code::PolicyDenied)
                 .because("the permit is for another purpose, or for one key of the secret"))
         };
+        // A read that wasn't served stale left an entry in the cache, however long ago the last probe was.
+        if let (Ok(_), Some((client, before))) = (&result, stale_reads)
+            && client.cache_metrics().stale == before
+        {
+            self.mark_up(client);
+        }
         let spent = self.host.now().monotonic.saturating_sub(began.monotonic);
         self.audit.metrics().provider_latency(permit.access.resource.provider(), name, spent);
         event.end(Completion::of(&result, named));
@@ -472,16 +479,6 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         self.record_read(permit);
         let events = self.audit.subscribe(after).lasting(who.valid_for(now));
         events.not_before(now.wall.saturating_sub(MAX_REPLAY_AGE))
-    }
-
-    /// Checks that each cluster has an initialised, unsealed node. With `VAULT_ENABLE_FALLBACK`, one cluster is enough.
-    /// OpenBao is probed at most once a second, with a 900 ms timeout.
-    ///
-    /// # Errors
-    /// The error from the last node probed.
-    pub async fn ready(&self) -> Result<()> {
-        let (clients, any) = (self.clients.values().map(AsRef::as_ref), !self.settings.fallback.is_empty());
-        readiness::check(&self.readiness, &self.host, clients, any).await
     }
 
     /// Returns the monotonic time.

@@ -127,7 +127,11 @@ const AUDIT: &[Row] = &[
         Words("random per process"),
         "The key for hashing references in the audit log, at least 16 bytes",
     ),
-    ("AUDIT_REQUIRED", Literal("false"), "Rejects requests (503 `AUDIT_FAILED`) while the audit log can't be written"),
+    (
+        "AUDIT_REQUIRED",
+        Literal("false"),
+        "Rejects requests (503 `AUDIT_FAILED`) and fails `/readyz` while the audit log can't be written",
+    ),
     ("AUDIT_SAMPLE_CACHE_HIT_N", Literal("1"), "Logs only every Nth request that a cached permit allows"),
     ("TENANT_ID", Literal("dev"), "The tenant ID in the audit log"),
 ];

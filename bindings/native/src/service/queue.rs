@@ -20,8 +20,8 @@ const BATCH_DELAY: Duration = Duration::from_millis(2);
 /// A queue in front of a slow sink, such as a file. Clones share the queue.
 ///
 /// Each event is retried until the sink records it, so a temporarily full disk loses nothing. If an event takes more
-/// than a second, or 8192 are queued, [`record`](Sink::record) fails: this is logged, and `AUDIT_REQUIRED` rejects
-/// requests. Events that don't fit in the queue are dropped and counted.
+/// than a second, or 8192 are queued, [`record`](Sink::record) fails and this is logged. Until the sink recovers,
+/// `AUDIT_REQUIRED` rejects requests. Events that don't fit in the queue are dropped and counted.
 ///
 /// ```
 /// use std::time::Duration;
@@ -62,6 +62,12 @@ struct State {
     since: Option<Instant>,
     /// Whether the current failure has been logged.
     is_reported: bool,
+}
+
+impl State {
+    fn is_stalled(&self) -> bool {
+        self.since.is_some_and(|since| since.elapsed() >= STALL_TIMEOUT)
+    }
 }
 
 impl Progress {
@@ -131,7 +137,7 @@ impl Sink for AuditQueue {
         let is_taken = self.events.try_send(event).is_ok();
         state.waiting += usize::from(is_taken);
         state.lost += usize::from(!is_taken);
-        if is_taken && state.since.is_none_or(|since| since.elapsed() < STALL_TIMEOUT) {
+        if is_taken && !state.is_stalled() {
             return Ok(());
         }
         let (waiting, is_reported) = (state.waiting, std::mem::replace(&mut state.is_reported, true));
@@ -143,5 +149,10 @@ impl Sink for AuditQueue {
             );
         }
         Err(SinkFailed)
+    }
+
+    fn is_failing(&self) -> Option<bool> {
+        let state = self.progress.lock();
+        Some(state.is_stalled() || state.waiting >= CAPACITY)
     }
 }

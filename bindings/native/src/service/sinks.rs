@@ -2,7 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Stderr, Stdout, Write};
-use std::path::Path;
+use std::path::{self, Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use baokit_service::audit::{Effect, Event, Kind, KvVersion, Sink, SinkFailed};
@@ -38,6 +38,28 @@ struct Lines<W> {
     is_torn: bool,
     /// The buffer for the current line, which is kept to avoid reallocating it.
     line: Vec<u8>,
+    /// `None` unless the writer is a file that was opened by its path.
+    source: Option<Source<W>>,
+}
+
+/// Where a writer came from, so that it can be replaced.
+struct Source<W> {
+    path: PathBuf,
+    /// Returns a new writer if the given one has been deleted.
+    recreate: fn(&W, &Path) -> io::Result<Option<W>>,
+}
+
+impl<W> Lines<W> {
+    /// Replaces the file if it was deleted. Writes to a deleted file succeed, but can never be read.
+    fn recreate_if_deleted(&mut self) -> io::Result<()> {
+        if let Some(Source { path, recreate }) = &self.source
+            && let Some(writer) = recreate(&self.writer, path)?
+        {
+            (self.writer, self.is_torn) = (writer, false);
+            tracing::warn!("the audit file was deleted or replaced, and has been opened again");
+        }
+        Ok(())
+    }
 }
 
 impl<W> Clone for JsonLines<W> {
@@ -49,7 +71,7 @@ impl<W> Clone for JsonLines<W> {
 impl<W: Write + Send> JsonLines<W> {
     /// Creates a sink that writes to `writer`.
     pub fn new(writer: W) -> Self {
-        Self(Arc::new(Mutex::new(Lines { writer, is_torn: false, line: Vec::new() })))
+        Self(Arc::new(Mutex::new(Lines { writer, is_torn: false, line: Vec::new(), source: None })))
     }
 
     fn lines(&self) -> MutexGuard<'_, Lines<W>> {
@@ -58,12 +80,15 @@ impl<W: Write + Send> JsonLines<W> {
 }
 
 impl JsonLines<File> {
-    /// Appends to a file. A newly created file is readable only by its owner.
+    /// Appends to a file. A newly created file is readable only by its owner. On Unix, a deleted file is created again
+    /// for the next event. A renamed one stays in use until [`reopen`](Self::reopen).
     ///
     /// # Errors
     /// Fails if the file can't be opened.
     pub fn append(path: impl AsRef<Path>) -> io::Result<Self> {
-        open(path.as_ref()).map(Self::new)
+        let sink = Self::new(open(path.as_ref())?);
+        sink.lines().source = Some(source(path.as_ref())?);
+        Ok(sink)
     }
 
     /// Reopens the file, for example after logrotate has renamed it.
@@ -71,11 +96,29 @@ impl JsonLines<File> {
     /// # Errors
     /// Fails if the file can't be opened, in which case the old file stays in use.
     pub fn reopen(&self, path: impl AsRef<Path>) -> io::Result<()> {
-        let writer = open(path.as_ref())?;
+        let (writer, source) = (open(path.as_ref())?, source(path.as_ref())?);
+        let mut lines = self.lines();
         // Keep `is_torn`, since this may be the same file.
-        self.lines().writer = writer;
+        (lines.writer, lines.source) = (writer, Some(source));
+        drop(lines);
         Ok(())
     }
+}
+
+fn source(path: &Path) -> io::Result<Source<File>> {
+    let recreate = |file: &File, path: &Path| is_deleted(file).then(|| open(path)).transpose();
+    // The working directory may change.
+    Ok(Source { path: path::absolute(path)?, recreate })
+}
+
+#[cfg(unix)]
+fn is_deleted(file: &File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.is_file() && std::os::unix::fs::MetadataExt::nlink(&metadata) == 0)
+}
+
+#[cfg(not(unix))]
+fn is_deleted(_: &File) -> bool {
+    false
 }
 
 fn open(path: &Path) -> io::Result<File> {
@@ -105,7 +148,8 @@ impl JsonLines<Stderr> {
 impl<W: Write + Send> Sink for JsonLines<W> {
     fn record(&self, event: &Event) -> Result<(), SinkFailed> {
         let mut lines = self.lines();
-        let Lines { writer, is_torn, line } = &mut *lines;
+        let opened = lines.recreate_if_deleted();
+        let Lines { writer, is_torn, line, .. } = &mut *lines;
         line.clear();
         // Terminate any partial line left by a failed write.
         line.extend(is_torn.then_some(b'\n'));
@@ -113,7 +157,7 @@ impl<W: Write + Send> Sink for JsonLines<W> {
         line.push(b'\n');
         // Set the flag before writing, in case the writer panics.
         let was_torn = std::mem::replace(is_torn, true);
-        let written = writer.write_all(line).and_then(|()| writer.flush());
+        let written = opened.and_then(|()| writer.write_all(line)).and_then(|()| writer.flush());
         *is_torn = written.is_err();
         drop(lines);
         written.map_err(|error| {

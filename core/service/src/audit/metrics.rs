@@ -56,8 +56,11 @@ const PDP_ERRORS: Metric = counter("pdp_error_total", &[], "PDP requests that re
 const CIRCUITS_OPEN: Metric =
     counter("provider_circuit_open_total", &["provider"], "Operations that could not reach their provider");
 const REPLAYS: Metric = counter("anti_replay_total", &[], "Requests with a replayed DPoP proof or access token");
-const SINKS_FAILED: Metric =
-    counter("audit_sink_failed_total", &[], "Audit events that a sink failed to record or delayed");
+const SINKS_FAILED: Metric = counter(
+    "audit_sink_failed_total",
+    &[],
+    "Audit events that a sink failed to record or delayed, and readiness checks that failed for that reason",
+);
 
 /// All metrics, in output order.
 static ALL: [Metric; 13] = [

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use baokit_core::Host;
 use baokit_core::config::CacheConfig;
+use baokit_core::{Client, Host};
 
-use super::{Access, Enforcer};
+use super::{Access, Enforcer, readiness};
 use crate::caller::Caller;
 use crate::error::Result;
 use crate::policy::{ResourceAttributes, Store};
@@ -39,13 +39,19 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         Ok(found)
     }
 
+    /// Returns the client and its number of stale reads so far, if `access` is a read that may be served stale.
+    pub(super) fn stale_reads(&self, access: &Access) -> Option<(&Client<H>, u64)> {
+        let client = self.client_of(&access.resource).filter(|_| access.purpose == Purpose::Execute)?;
+        (!readiness::stale_if_error(client).is_zero()).then(|| (client, client.cache_metrics().stale))
+    }
+
     /// Returns the last known attributes for a read, but only if no node is ready and the client's cache could still
     /// hold the secret.
     async fn attributes_in_outage(&self, access: &Access) -> Option<ResourceAttributes> {
         let longest = self.max_cache_age(access)?;
         let (at, known) = self.last_attributes.lock().get(access.resource.uri().ok()?.uri().whole().as_str())?.clone();
         let is_young = self.now().saturating_sub(at) < longest;
-        (is_young && self.ready().await.is_err()).then_some(known)
+        (is_young && self.is_in_outage().await).then_some(known)
     }
 
     /// Remembers the attributes for a read, if the client has a cache.
@@ -61,7 +67,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
     /// Returns the maximum age of a secret served from the cache. Returns `None` unless `access` is a read, there is
     /// only one client, and it has a cache.
     fn max_cache_age(&self, access: &Access) -> Option<Duration> {
-        // With several clusters, `ready` doesn't report which one is down.
+        // With several clusters, the probe doesn't report which one is down.
         let client = self.client_of(&access.resource).filter(|_| self.clients.len() == 1)?;
         client.settings().cache().filter(|_| access.purpose == Purpose::Execute).map(CacheConfig::longest)
     }

@@ -1,69 +1,185 @@
-//! The readiness probe. It is unauthenticated, so the result is cached and OpenBao is queried at most once a second.
+//! Decides whether this instance should receive requests. The check is unauthenticated, so OpenBao is probed at most
+//! once a second, and never with a login: a rejected one could lock out all instances.
 
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baokit_core::config::Origin;
-use baokit_core::{Client, Code as CoreCode, Error as CoreError, Host, within};
-use futures_util::future::{join_all, select_ok};
+use baokit_core::uri::Provider;
+use baokit_core::{Client, Code as CoreCode, Error as CoreError, Family, Host, within};
+use futures_util::future::{join_all, select_all, select_ok};
 
-use crate::error::Result;
+use super::Enforcer;
+use crate::error::{Code, Error, Result};
+use crate::policy::Store;
 use crate::shared_answer::SharedResult;
 
-/// How long a result is cached.
+/// How long a probe's result is cached.
 const MAX_AGE: Duration = Duration::from_secs(1);
-/// The health check timeout. It is just under the one second that many probes allow.
+/// The timeout for a probe, including its retries. It is just under the one second that many callers allow.
 const TIMEOUT: Duration = Duration::from_millis(900);
+/// The maximum number of requests per address in one probe. A load balancer may pass several to the same dead node.
+const ATTEMPTS: usize = 5;
+/// How long an attempt may go without a response before the next one starts beside it.
+const HEDGE_DELAY: Duration = Duration::from_millis(150);
 
-/// Checks that every cluster has an initialised, unsealed node. If `any` is set, one cluster is enough.
-pub(super) async fn check<'a, H: Host + 'a>(
-    shared: &SharedResult<Result<()>>,
-    host: &H,
-    clients: impl Iterator<Item = &'a Client<H>>,
-    any: bool,
-) -> Result<()> {
-    let work = async {
-        let asked = host.now().monotonic;
-        let checks = clients.map(|client| Box::pin(check_in_time(host, client)));
-        let response =
-            if any { select_ok(checks).await.map(drop) } else { join_all(checks).await.into_iter().collect() };
-        (response, asked.saturating_add(MAX_AGE))
-    };
-    shared.get(host, TIMEOUT, work).await.map_or_else(|| Err(late().into()), |(response, _)| response)
+/// The latest probe, and when each cluster last worked.
+#[derive(Default)]
+pub(super) struct Readiness {
+    probe: SharedResult<Result<Availability>>,
+    last_up: Mutex<BTreeMap<Provider, Duration>>,
+}
+
+/// Where secrets can be read from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Availability {
+    Cluster,
+    /// The cluster is down, but the client still serves stale secrets.
+    Cache,
+}
+
+impl Readiness {
+    fn last_up(&self) -> MutexGuard<'_, BTreeMap<Provider, Duration>> {
+        self.last_up.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<H: Host, S: Store> Enforcer<H, S> {
+    /// Checks that this instance can serve requests:
+    ///
+    /// - Each cluster has an initialised, unsealed node, or had one within its cache's `stale_if_error`. With
+    ///   `VAULT_ENABLE_FALLBACK`, one cluster is enough. OpenBao is probed at most once a second, with up to five
+    ///   attempts in 900 ms.
+    /// - With `AUDIT_REQUIRED`, the audit log can be written.
+    ///
+    /// # Errors
+    /// [`Code::AuditFailed`], or the error from the last node probed.
+    pub async fn ready(&self) -> Result<()> {
+        if self.settings.audit_required && !self.audit.probe() {
+            return Err(Error::new(Code::AuditFailed));
+        }
+        self.availability().await.map(drop)
+    }
+
+    /// Returns `true` if the probe finds no unsealed node, whether or not the cache covers the outage.
+    pub(super) async fn is_in_outage(&self) -> bool {
+        !matches!(self.availability().await, Ok(Availability::Cluster))
+    }
+
+    /// Records that the client's cluster works now.
+    pub(super) fn mark_up(&self, client: &Client<H>) {
+        self.readiness.last_up().insert(client.settings().provider(), self.now());
+    }
+
+    async fn availability(&self) -> Result<Availability> {
+        let work = async {
+            let expiry = self.now().saturating_add(MAX_AGE);
+            let checks = self.clients.values().map(|client| Box::pin(self.availability_of(client)));
+            let result = if self.settings.fallback.is_empty() {
+                all_available(join_all(checks).await)
+            } else {
+                select_ok(checks).await.map(|(availability, _)| availability)
+            };
+            (result, expiry)
+        };
+        match self.readiness.probe.get(&self.host, TIMEOUT, work).await {
+            Some((result, _)) => result,
+            None => all_available(self.clients.values().map(|client| self.fall_back_to_cache(client, late()))),
+        }
+    }
+
+    async fn availability_of(&self, client: &Client<H>) -> Result<Availability> {
+        if let Err(error) = probe(&self.host, client, Requirement::Unsealed).await {
+            return self.fall_back_to_cache(client, error);
+        }
+        self.mark_up(client);
+        Ok(Availability::Cluster)
+    }
+
+    /// Returns `error`, unless it means an outage that is still within the cache's `stale_if_error`.
+    fn fall_back_to_cache(&self, client: &Client<H>, error: CoreError) -> Result<Availability> {
+        // A load balancer without a healthy node returns a server error.
+        let is_outage = matches!(error.code(), CoreCode::ServerSealed | CoreCode::ServerError)
+            || (error.code().family() == Family::Transport && error.is_retryable());
+        let last_up = self.readiness.last_up().get(&client.settings().provider()).copied();
+        let is_covered = last_up.is_some_and(|at| self.now().saturating_sub(at) < stale_if_error(client));
+        if is_outage && is_covered { Ok(Availability::Cache) } else { Err(error.into()) }
+    }
+}
+
+/// Returns the first error, or else the lowest availability.
+fn all_available(clusters: impl IntoIterator<Item = Result<Availability>>) -> Result<Availability> {
+    clusters.into_iter().try_fold(Availability::Cluster, |lowest, cluster| {
+        Ok(if cluster? == Availability::Cache { Availability::Cache } else { lowest })
+    })
+}
+
+/// Returns how long the client serves secrets past their TTL during an outage.
+pub(super) fn stale_if_error<H: Host>(client: &Client<H>) -> Duration {
+    let Some(cache) = client.settings().cache() else { return Duration::ZERO };
+    cache.longest().saturating_sub(cache.stale_if_error(Duration::ZERO).longest())
+}
+
+/// Returns `true` if any node responds, regardless of its state. A proxy's error response for a dead node doesn't
+/// count.
+pub(super) async fn is_reachable<H: Host>(host: &H, client: &Client<H>) -> bool {
+    probe(host, client, Requirement::Responding).await.is_ok()
+}
+
+/// What a node must be to pass a probe.
+#[derive(Clone, Copy)]
+enum Requirement {
+    Responding,
+    Unsealed,
 }
 
 fn late() -> CoreError {
     CoreError::new(CoreCode::DeadlineExceeded).because("no node responded to the health check within 900 ms")
 }
 
-/// Checks that the cluster has a ready node, with a timeout.
-async fn check_in_time<H: Host>(host: &H, client: &Client<H>) -> Result<()> {
-    Ok(within(host, TIMEOUT, has_serving_node(client)).await.unwrap_or_else(|| Err(late()))?)
+/// Succeeds as soon as one node meets `requirement`, and otherwise returns the last error.
+///
+/// All addresses are queried concurrently, so that a hung node causes no delay. They are queried again if they fail or
+/// hang, since an address may be a load balancer that has other nodes.
+async fn probe<H: Host>(host: &H, client: &Client<H>, requirement: Requirement) -> baokit_core::Result<()> {
+    let end = host.now().monotonic.saturating_add(TIMEOUT);
+    let (mut checks, mut result) = (Vec::new(), None);
+    for attempt in 1..=ATTEMPTS {
+        let left = end.saturating_sub(host.now().monotonic);
+        if left.is_zero() {
+            break;
+        }
+        checks.extend(client.settings().nodes().iter().map(|node| Box::pin(check(client, node, requirement))));
+        let limit = if attempt < ATTEMPTS { left.min(HEDGE_DELAY) } else { left };
+        result = within(host, limit, first_success(&mut checks)).await;
+        if matches!(result, Some(Ok(()))) {
+            break;
+        }
+    }
+    result.unwrap_or_else(|| Err(late()))
 }
 
-/// Returns `true` if any node responds, regardless of its state. A proxy's error response for a dead node doesn't
-/// count.
-pub(super) async fn is_reachable<H: Host>(host: &H, client: &Client<H>) -> bool {
-    let checks = client
-        .settings()
-        .nodes()
-        .iter()
-        .map(|node| Box::pin(async move { client.sys().at(node.as_str())?.health().await }));
-    within(host, TIMEOUT, select_ok(checks)).await.is_some_and(|response| response.is_ok())
+/// Waits until one of `checks` succeeds or all have failed. If this is cancelled, the unfinished ones stay in `checks`,
+/// which must not be empty.
+async fn first_success(
+    checks: &mut Vec<impl Future<Output = baokit_core::Result<()>> + Unpin>,
+) -> baokit_core::Result<()> {
+    loop {
+        let (result, index, _) = select_all(checks.iter_mut()).await;
+        drop(checks.swap_remove(index));
+        if result.is_ok() || checks.is_empty() {
+            return result;
+        }
+    }
 }
 
-/// Checks all nodes concurrently, so that a hung node causes no delay. Returns the last error if none is ready.
-async fn has_serving_node<H: Host>(client: &Client<H>) -> baokit_core::Result<()> {
-    // `select_ok` needs at least one future; the settings guarantee at least one node.
-    let checks = client.settings().nodes().iter().map(|node| Box::pin(serves(client, node)));
-    select_ok(checks).await.map(|((), _)| ())
-}
-
-async fn serves<H: Host>(client: &Client<H>, node: &Origin) -> baokit_core::Result<()> {
+async fn check<H: Host>(client: &Client<H>, node: &Origin, requirement: Requirement) -> baokit_core::Result<()> {
     let health = client.sys().at(node.as_str())?.health().await?;
-    let code = match (health.initialized, health.sealed) {
-        (true, false) => return Ok(()),
-        (true, true) => CoreCode::ServerSealed,
-        (false, _) => CoreCode::ServerNotInitialized,
+    let code = match (requirement, health.initialized, health.sealed) {
+        (Requirement::Responding, ..) | (Requirement::Unsealed, true, false) => return Ok(()),
+        (Requirement::Unsealed, true, true) => CoreCode::ServerSealed,
+        (Requirement::Unsealed, false, _) => CoreCode::ServerNotInitialized,
     };
     Err(CoreError::new(code).about(node.to_string()))
 }

@@ -34,6 +34,7 @@ mod policy_pdp;
 mod policy_pdps;
 mod policy_rules;
 mod providers;
+mod readiness;
 mod refusals;
 mod secrets_api_client;
 mod settings;
