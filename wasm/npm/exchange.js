@@ -81,7 +81,7 @@ function isReachable(fetch, url, signal) {
  * Reads the whole body. Returns `undefined` if it is longer than `limit`.
  * @param {Body} stream @param {number} announced @param {number} limit
  */
-export async function read(stream, announced, limit) {
+async function read(stream, announced, limit) {
   /** @type {Uint8Array<ArrayBuffer>[]} */
   const chunks = [];
   let length = 0;

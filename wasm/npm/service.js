@@ -3,10 +3,10 @@
 import { call, operate } from "./boundary.js";
 import { lookup, ownEnvironment } from "./environment.js";
 import { BaokitError } from "./error.js";
-import { read } from "./exchange.js";
 import { warn } from "./host.js";
 import { SETTING, SecretValue, address, object, wrong } from "./shapes.js";
-import { Service, longestBody } from "./wasm/service.js";
+import { Upload } from "./upload.js";
+import { Service, bodyLimits } from "./wasm/service.js";
 
 export { BaokitError, SecretValue };
 
@@ -95,10 +95,16 @@ export class SecretsApi {
   async #handle(request, service, peer) {
     const { method, headers } = request;
     const { pathname, search } = new URL(request.url);
-    const body = await read(request.body, Number(headers.get("content-length")), longestBody());
-    if (!body) return service.tooLarge(headers.get("origin") ?? undefined);
-    const response = await service.handle(method, pathname, search.slice(1), [...headers], body, peer);
-    return method === "HEAD" ? new Response(null, response) : response;
+    const [longest, small, memory, timeout] = bodyLimits();
+    const upload = new Upload({ longest, small, memory, timeout });
+    try {
+      const body = await upload.receive(request);
+      if (typeof body === "string") return service.reject(body, headers.get("origin") ?? undefined);
+      const response = await service.handle(method, pathname, search.slice(1), [...headers], body, peer);
+      return method === "HEAD" ? new Response(null, response) : response;
+    } finally {
+      upload.release();
+    }
   }
 }
 

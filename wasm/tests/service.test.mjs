@@ -53,6 +53,64 @@ test("HEAD returns no body, and an oversized body is rejected", async () => {
   assert.deepEqual([refused.status, refused.code], [413, "BODY_TOO_LARGE"]);
 });
 
+/** Starts an upload that announces 2 MiB, sends `size` bytes and stalls. Resolves once they were read. */
+async function stall({ api, env }, size) {
+  const upload = {};
+  await new Promise((resolve) => {
+    const source = {
+      start(controller) {
+        controller.enqueue(new Uint8Array(size));
+        upload.end = () => upload.response ?? controller.close();
+      },
+      pull: resolve,
+      cancel: resolve,
+    };
+    const body = new ReadableStream(source, { highWaterMark: 0 });
+    const headers = { "content-length": String(2 ** 21), "content-type": "application/json" };
+    const request = new Request(BASE, { method: "POST", headers, body, duplex: "half" });
+    upload.done = api.fetch(request, env).then((response) => {
+      upload.response = response;
+    });
+  });
+  await new Promise(setImmediate);
+  return upload;
+}
+
+test("stalled uploads share a memory budget, which counts only received bytes", async () => {
+  const service = start();
+  const write = async (size) => (await service.call("/rotate", { body: { uri: URI, value: "x".repeat(size) } })).status;
+  for (const [size, rejected, large] of [[2 ** 21 - 1, 112, 503], [1, 0, 200]]) {
+    const uploads = [];
+    for (let count = 0; count < 128; count++) uploads.push(await stall(service, size));
+    try {
+      assert.equal(uploads.filter(({ response }) => response?.status === 503).length, rejected);
+      assert.deepEqual([await write(1000), await write(900_000)], [200, large]);
+    } finally {
+      for (const upload of uploads) upload.end();
+      await Promise.all(uploads.map(({ done }) => done));
+    }
+  }
+});
+
+test("a stalled upload times out after 30 s", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const upload = await stall(start(), 1);
+  t.mock.timers.tick(30_000);
+  await new Promise(setImmediate);
+  assert.equal(upload.response?.status, 408);
+});
+
+test("with AUDIT_REQUIRED, readiness follows the audit function", async () => {
+  const server = new DevServer();
+  const env = { ...server.env, ...OPEN, AUDIT_REQUIRED: "true" };
+  let isFull = true;
+  const api = new SecretsApi({ fetch: server.fetch, audit: () => assert.ok(!isFull) });
+  const status = async (path) => (await api.fetch(new Request(`http://api.example${path}`), env)).status;
+  assert.deepEqual([await status(`/api/secrets/value?uri=${encodeURIComponent(URI)}`), await status("/readyz")], [404, 503]);
+  isFull = false;
+  assert.equal(await status("/readyz"), 200);
+});
+
 test("numbers round-trip exactly", async () => {
   const { call } = start();
   await call("/rotate", { body: { uri: URI, value: [0.1, 1e21, -3, 1.5e-7, 12345678901234] } });

@@ -132,20 +132,26 @@ impl Service {
         Ok(start(work, JsValue::UNDEFINED, self.host.token_function()))
     }
 
-    /// Returns the response to a request from `origin` whose body is too large.
-    #[wasm_bindgen(js_name = tooLarge)]
+    /// Returns the response to a request from `origin` whose body `npm/upload.js` rejected for `reason`.
     #[must_use]
-    pub fn too_large(&self, origin: Option<String>) -> JsValue {
-        let answer = self.api.share(origin.as_deref(), self.api.turn_away(Code::BodyTooLarge));
+    pub fn reject(&self, reason: &str, origin: Option<String>) -> JsValue {
+        let code = match reason {
+            "too-large" => Code::BodyTooLarge,
+            "timeout" => Code::BodyTimeout,
+            _ => Code::Overloaded,
+        };
+        let answer = self.api.share(origin.as_deref(), self.api.turn_away(code));
         to_js_response(&self.platform, answer, self.host.clone())
     }
 }
 
-/// Returns the maximum size of a request body, in bytes.
-#[wasm_bindgen(js_name = longestBody)]
+/// Returns the limits for request bodies: the maximum size, the size of a small body and the memory budget in bytes,
+/// and the timeout in milliseconds.
+#[wasm_bindgen(js_name = bodyLimits)]
 #[must_use]
-pub fn longest_body() -> usize {
-    api::Request::MAX_BODY
+pub fn body_limits() -> Vec<usize> {
+    let timeout = usize::try_from(api::Request::BODY_TIMEOUT.as_millis()).unwrap_or(usize::MAX);
+    vec![api::Request::MAX_BODY, api::Request::SMALL_BODY, api::Request::MAX_BODY_MEMORY, timeout]
 }
 
 /// Splits repeated headers, which the platform has joined. Drops non-ASCII headers, which the API doesn't need.
