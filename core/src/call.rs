@@ -15,6 +15,7 @@ mod observation;
 mod paths;
 pub(crate) mod secrets_api;
 pub(crate) mod size;
+pub(crate) mod status;
 mod time;
 pub(crate) mod wrapping;
 
@@ -131,6 +132,18 @@ impl RequestSpec {
     /// Returns `true` if the request only reads stored data. A `GET` that creates a credential doesn't count as a read.
     pub fn is_read(&self) -> bool {
         self.method == Method::Get && self.replay == Replay::Harmless && self.depends_on_storage()
+    }
+
+    /// Returns `true` if the request may concern the node that receives it, like `sys/seal` and `sys/metrics`, so that
+    /// it must not be diverted to the leader. Unknown endpoints below `sys/` count too.
+    pub fn is_about_node(&self) -> bool {
+        const STORED: [&str; 6] = ["auth", "internal/ui/mounts", "leases", "mounts", "namespaces", "polic"];
+        self.target.strip_prefix("/v1/sys/").is_some_and(|path| !STORED.iter().any(|name| path.starts_with(name)))
+    }
+
+    /// Returns `true` if the request only describes the client's token or the mounts that it can use.
+    pub fn is_about_client(&self) -> bool {
+        ["auth/token/lookup-self", "sys/internal/ui/mounts"].contains(&self.path())
     }
 
     /// Returns `true` if a slow attempt may be abandoned to try another node. Reads are harmless to repeat, and only

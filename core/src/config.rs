@@ -100,6 +100,7 @@ struct Values {
     provider: Provider,
     namespace: Option<String>,
     consistency: Option<Consistency>,
+    is_for_page: bool,
     tls: Tls,
     proxy: Option<Proxy>,
     deadline: Duration,
@@ -119,6 +120,7 @@ impl Values {
             provider,
             namespace: None,
             consistency: None,
+            is_for_page: false,
             tls: Tls {
                 ca: None,
                 client: None,
@@ -198,6 +200,7 @@ impl Settings {
     /// # Errors
     /// [`Code::InvalidSetting`](crate::Code::InvalidSetting) if [`Consistency::Leader`] was set explicitly.
     pub fn for_page(mut self) -> Result<Self> {
+        self.values.is_for_page = true;
         match self.values.consistency.replace(Consistency::Session) {
             Some(Consistency::Leader) => Err(draft::invalid(
                 "consistency",
@@ -206,6 +209,10 @@ impl Settings {
             )),
             _ => Ok(self),
         }
+    }
+
+    pub(crate) fn is_for_page(&self) -> bool {
+        self.values.is_for_page
     }
 
     /// The TLS settings.

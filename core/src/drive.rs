@@ -4,14 +4,18 @@ mod dpop;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use crate::call::ServerResponse;
 use crate::config::Source;
 use crate::error::Result;
 use crate::host::{Host, Notice, Signal, within};
-use crate::http::{Failure, FailureKind};
+use crate::http::{Failure, FailureKind, Response};
 use crate::request_loop::{CallRun, Input, Step};
+use crate::rules::Rule;
 use crate::session::Session;
+use crate::session::flights::{Joined, Sender};
+use crate::session::semaphore::Slot;
 
 /// The session, protected by a mutex.
 #[derive(Debug)]
@@ -81,18 +85,42 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
     let mut input = Input::Start;
     // This request's slot in the per-secret queue.
     let mut slot = None;
+    let mut earlier_flights = None;
     loop {
         let now = host.now();
+        let (mut joined, mut sender) = (None, None);
         let step = shared.with(|session| {
+            let is_exact = session.rules.is_active(Rule::SharedReadIsNew);
+            let earlier = *earlier_flights.get_or_insert(if is_exact { session.flights.count() } else { 0 });
             let step = run.step(session, now, input);
-            // Don't queue on Workers, where a task may be cut off and never release its slot.
-            if let (Step::Send(request, _), None, true) = (&step, &slot, host.wakes_across_tasks()) {
-                slot = session.queues.queue(request);
+            // Don't queue or share on Workers, where a task may be cut off and never release its slot.
+            if let (Step::Send(request, limit), true) = (&step, host.wakes_across_tasks()) {
+                let key = run.flight_key();
+                joined = key.as_ref().and_then(|key| session.flights.join(key, earlier, now.monotonic, *limit));
+                if joined.is_none() && slot.is_none() {
+                    slot = session.queues.queue(request);
+                }
+                if joined.is_none() && slot.as_ref().is_none_or(Slot::is_taken) {
+                    sender = key.map(|key| session.flights.start(key, now.monotonic));
+                }
             }
             step
         });
-        if !matches!(step, Step::Send(..)) {
+        let mut flight = Flight { shared, sender };
+        if joined.is_some() || !matches!(step, Step::Send(..)) {
             slot = None;
+        }
+        if let Some(Joined { waiter, limit, is_usable }) = joined {
+            waiter.wait(host, limit).await;
+            input = match waiter.answer(Duration::MAX) {
+                Some(Ok(response)) if is_usable => Input::Response(response),
+                _ if is_usable && host.now().monotonic >= now.monotonic.saturating_add(limit) => timed_out(limit),
+                _ => {
+                    run.request.take_back();
+                    Input::Elapsed
+                }
+            };
+            continue;
         }
         input = match step {
             Step::Done(result) => return result,
@@ -129,13 +157,37 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 Input::Elapsed
             }
             Step::Send(request, limit) => match dpop::send(host, request, limit, run.request.deadline).await {
-                Some(Ok(response)) => Input::Response(response),
+                Some(Ok(response)) => {
+                    flight.end(Some(&response));
+                    Input::Response(response)
+                }
                 Some(Err(failure)) => Input::Failed(failure),
-                None => Input::Failed(Failure::new(
-                    FailureKind::Timeout,
-                    format!("no response within {} ms", limit.as_millis()),
-                )),
+                None => timed_out(limit),
             },
         };
+    }
+}
+
+fn timed_out(limit: Duration) -> Input {
+    Input::Failed(Failure::new(FailureKind::Timeout, format!("no response within {} ms", limit.as_millis())))
+}
+
+/// Ends the flight of a read that others may share, also if the read fails or is cancelled.
+struct Flight<'a> {
+    shared: &'a SharedSession,
+    sender: Option<Sender>,
+}
+
+impl Flight<'_> {
+    fn end(&mut self, response: Option<&Response>) {
+        if let Some(sender) = self.sender.take() {
+            drop(self.shared.with(|session| session.flights.end(&sender, response)));
+        }
+    }
+}
+
+impl Drop for Flight<'_> {
+    fn drop(&mut self) {
+        self.end(None);
     }
 }

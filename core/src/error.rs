@@ -303,8 +303,14 @@ pub(crate) enum Reason {
     /// The version that a write would have created holds a different value. Either another writer won the race, or the
     /// write succeeded and the secret was deleted since. Either way, the write is absent and can't be applied late.
     OtherValueStored,
+    /// The token may not send the probe that identifies the leader.
+    ProbeDenied,
+    /// The response to a wrapped read isn't wrapped.
+    NotWrapped,
     /// A URL has an IPv6 address without brackets.
     BareIpv6,
+    /// No node serves requests, although the code may not say so: a load balancer reports that as a server error.
+    Outage(Cow<'static, str>),
     Message(Cow<'static, str>),
 }
 
@@ -313,8 +319,12 @@ impl Reason {
         match self {
             Self::TooManyStrings => "OpenBao accepts at most 1000 strings in one request, including keys",
             Self::OtherValueStored => "another value is stored; the secret may have been recreated",
+            Self::ProbeDenied => {
+                "the leader can't be determined: sys/wrapping/wrap, which the default policy allows, was refused"
+            }
+            Self::NotWrapped => "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL",
             Self::BareIpv6 => "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200",
-            Self::Message(message) => message,
+            Self::Outage(message) | Self::Message(message) => message,
         }
     }
 }
@@ -351,6 +361,14 @@ impl Error {
     pub(crate) fn with_reason(mut self, reason: Reason) -> Self {
         self.0.reason = Some(reason);
         self
+    }
+
+    /// Returns `true` if the error means that the cluster is unreachable, sealed or without a leader.
+    pub(crate) fn is_outage(&self) -> bool {
+        let code = self.code();
+        code.family() == Family::Transport
+            || matches!(code, Code::ServerSealed | Code::NoLeader)
+            || (code == Code::ServerError && matches!(self.0.reason, Some(Reason::Outage(_))))
     }
 
     pub(crate) fn has_reason(&self, reason: &Reason) -> bool {

@@ -192,6 +192,14 @@ pub enum Notice<'a> {
         /// The error.
         error: &'a str,
     },
+    /// The leader doesn't respond, so standbys serve reads, which may miss recent changes by other clients. See
+    /// [`Consistency::Leader`](crate::config::Consistency::Leader).
+    LeaderUnavailable,
+    /// The leader serves reads again, after [`Notice::LeaderUnavailable`].
+    LeaderAvailable,
+    /// A change started from data that a standby may have served, because the client has no way to the leader. It is
+    /// reported once.
+    WrappingUnavailable,
 }
 
 impl fmt::Display for Notice<'_> {
@@ -222,6 +230,16 @@ impl fmt::Display for Notice<'_> {
             Self::LeaseNotRevoked { uri, error } => {
                 write!(f, "LEASE_NOT_REVOKED: {uri}: the database user remains until its lease expires: {error}")
             }
+            Self::LeaderUnavailable => f.write_str(
+                "LEADER_UNAVAILABLE: the leader doesn't respond, so standbys serve reads until it does; they may miss \
+                 recent changes by other clients",
+            ),
+            Self::LeaderAvailable => f.write_str("LEADER_AVAILABLE: the leader serves reads again"),
+            Self::WrappingUnavailable => f.write_str(
+                "WRAPPING_UNAVAILABLE: changes may start from a standby's outdated copy of a secret, because a policy \
+                 or proxy blocks the way to the leader; allow response wrapping, sys/wrapping/ and sys/health, or list \
+                 the cluster's nodes",
+            ),
         }
     }
 }

@@ -16,6 +16,7 @@ mod cached;
 mod change;
 mod confirm;
 mod engines;
+mod fresh;
 mod keep;
 mod kv2;
 mod leader;
@@ -40,12 +41,12 @@ use std::time::Duration;
 
 use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::kv2::Address;
-use crate::call::{self, Call, RequestSpec, ServerResponse};
-use crate::config::{DAY, Settings};
+use crate::call::{self, Call, Replay, RequestSpec, ServerResponse};
+use crate::config::{Consistency, DAY, Settings};
 use crate::drive::{SharedSession, drive};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::request_loop::{CallRun, CallSummary};
+use crate::request_loop::{CallRun, CallSummary, Route, Routing};
 use crate::session::Session;
 use crate::session::cache::ReadId;
 use crate::session::nodes::NodeId;
@@ -393,6 +394,9 @@ impl<H: Host + Clone> Client<H> {
     }
 }
 
+/// A response, and the details of the call that got it.
+type Answer = (ServerResponse, CallSummary);
+
 /// Held during a change. Invalidates the cache on drop, whether the change succeeded, failed or was cancelled.
 struct CacheInvalidation<'a> {
     shared: &'a SharedSession,
@@ -434,11 +438,21 @@ impl<H: Host> Operation<'_, H> {
 
     /// Sends a request without checking last seen versions. A write clears the cache, unless it is a token operation. A
     /// stale read is repeated at the leader.
-    async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<(ServerResponse, CallSummary)> {
+    async fn answer(&self, spec: &Arc<RequestSpec>) -> Result<Answer> {
         // Arbitrary writes, such as disabling a mount, can affect any secret. Token operations can't.
         let _changes = (!spec.method.is_read() && !spec.path().starts_with("auth/token/"))
             .then(|| CacheInvalidation { shared: &self.client.shared, key: None });
-        let answered = match self.send_spec(spec.clone()).await {
+        let may_divert = self.node.is_none() && !spec.is_about_node() && !spec.is_for_secrets_api();
+        let answered = if may_divert && spec.is_read() {
+            self.send_read(spec, None).await
+        } else {
+            // A standby would check the change against its own data first, and could reject or ignore it.
+            let is_change =
+                spec.replay != Replay::Harmless && self.client.settings.consistency() == Consistency::Leader;
+            let route = if may_divert && is_change { Route::Leader } else { Route::Any };
+            self.send_routed(spec.clone(), Routing::new(route, None)).await
+        };
+        let answered = match answered {
             // All the nodes tried are behind, so read from the leader.
             Err(error) if error.code() == Code::StaleRead && self.node.is_none() && spec.is_read() => {
                 // Boxed so that this rare path doesn't enlarge the future of every call.
@@ -453,15 +467,22 @@ impl<H: Host> Operation<'_, H> {
         answered
     }
 
-    /// Sends a call and parses its response.
+    /// Sends a call to any node that is new enough, and parses its response.
     async fn send<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
-        let (answer, run) = self.send_to(call.spec.clone(), self.node, self.deadline, false).await?;
+        let (answer, run) =
+            self.send_to(call.spec.clone(), self.node, self.deadline, false, Routing::default()).await?;
         self.name_node_on_error(call.parse(answer), run)
     }
 
+    /// Sends a change of a secret, and parses its response. A standby would check the change against its own data first,
+    /// and could reject or ignore it, so it is told to forward the change.
+    async fn send_change<T>(&self, call: &Call<T>) -> Result<(T, CallSummary)> {
+        self.send_guarded(call, &mut false).await
+    }
+
     /// Sends a request and returns the unparsed response.
-    async fn send_spec(&self, spec: Arc<RequestSpec>) -> Result<(ServerResponse, CallSummary)> {
-        self.send_to(spec, self.node, self.deadline, false).await
+    async fn send_routed(&self, spec: Arc<RequestSpec>, routing: Routing) -> Result<Answer> {
+        self.send_to(spec, self.node, self.deadline, false, routing).await
     }
 
     /// Sends a request to `node`, or to any node, retrying until `deadline`. Set `in_doubt` if an earlier attempt got
@@ -472,12 +493,13 @@ impl<H: Host> Operation<'_, H> {
         node: Option<NodeId>,
         deadline: Duration,
         in_doubt: bool,
-    ) -> Result<(ServerResponse, CallSummary)> {
+        routing: Routing,
+    ) -> Result<Answer> {
         self.enter().await?;
         let Client { host, shared, .. } = self.client;
         self.client.check_backend(&spec)?;
         let mut run = CallRun::new(spec, node, deadline, shared.next_seed(host));
-        run.request.in_doubt = in_doubt;
+        (run.request.in_doubt, run.request.routing) = (in_doubt, routing);
         let answer = drive(host, shared, &mut run).await?;
         Ok((answer, run.summary()))
     }

@@ -17,6 +17,7 @@ mod login_attempts;
 mod redirect;
 mod refusal;
 mod retry;
+mod route;
 mod verdict;
 
 use std::ops::ControlFlow;
@@ -33,12 +34,14 @@ use crate::host::Now;
 use crate::http::{Failure, Request, Response};
 use crate::rules::Rule;
 use crate::session::Session;
+use crate::session::flights::Key;
 use crate::session::nodes::NodeId;
 use crate::session::token::{Generation, Need, Purpose, Renewed};
 use crate::shared_request::{Requester, Waiter};
 use log_in::{Login, LoginProgress};
 use login_attempts::LoginAttempts;
 use retry::{Progress, RetriedRequest};
+pub(crate) use route::{Route, Routing, ServedBy};
 
 /// Returns the grace period after a shared request that timed out after `time`. Waiters whose deadline falls within it
 /// share the failure: otherwise each would start an attempt that can't finish.
@@ -103,6 +106,7 @@ pub(crate) struct CallSummary {
     pub tries: u32,
     /// Whether the responding node confirmed that it has reached the cluster index that the request required.
     pub is_current: bool,
+    pub served_by: ServedBy,
     /// Whether an attempt got no response and may have been applied.
     pub in_doubt: bool,
     /// The generation of the token that the request used.
@@ -135,8 +139,13 @@ impl CallRun {
     }
 
     pub fn summary(&self) -> CallSummary {
-        let RetriedRequest { node, tries, is_current, in_doubt, .. } = self.request;
-        CallSummary { node, tries, is_current, in_doubt, generation: self.generation }
+        let RetriedRequest { node, tries, is_current, in_doubt, routing, .. } = self.request;
+        CallSummary { node, tries, is_current, served_by: routing.served_by, in_doubt, generation: self.generation }
+    }
+
+    /// Identifies the request of the last [`Step::Send`], if other reads may share it.
+    pub fn flight_key(&self) -> Option<Key> {
+        self.request.flight_key(self.generation).filter(|_| matches!(self.phase, Phase::Calling))
     }
 
     /// Advances the state machine and returns the next step. Must not be called after [`Step::Done`].

@@ -37,6 +37,12 @@ rules! {
     FloorsFall = "floors-fall",
     /// Only the leader can serve a leader read.
     StrongReadsAreStrong = "strong-reads-are-strong",
+    /// With the consistency `leader`, the leader serves reads while it responds.
+    ReadsGoToLeader = "reads-go-to-leader",
+    /// A change that carries over stored data reads it from the leader.
+    ChangesStartAtLeader = "changes-start-at-leader",
+    /// A read shares only a request that was sent after it began.
+    SharedReadIsNew = "shared-read-is-new",
     /// A check-and-set mismatch is reported as a conflict only after a leader read confirms it.
     MismatchIsConfirmed = "mismatch-is-confirmed",
     /// After a check-and-set mismatch, a write that may have been applied is compared with the stored value.

@@ -5,9 +5,11 @@
 
 pub(crate) mod breaker;
 pub(crate) mod cache;
-pub(crate) mod consistency;
+pub(crate) mod flights;
+pub(crate) mod index;
 pub(crate) mod kept;
 pub(crate) mod last_seen;
+pub(crate) mod leader;
 pub(crate) mod leases;
 pub(crate) mod log_in_step;
 pub(crate) mod login_backoff;
@@ -28,9 +30,11 @@ use crate::rules::{Rule, Rules};
 use crate::shared_request::Requester;
 use breaker::CircuitBreaker;
 use cache::{Cache, ReadId};
-use consistency::Consistency;
+use flights::Flights;
+use index::IndexTracker;
 use kept::KeptEntries;
 use last_seen::{LastSeen, SeenVersions};
+use leader::Leader;
 use leases::Leases;
 use mounts::Mounts;
 use nodes::Nodes;
@@ -48,7 +52,9 @@ const RETRY_BUDGET: TokenBucket = TokenBucket::new(100, Duration::from_millis(50
 pub(crate) struct Session {
     pub nodes: Nodes,
     pub tokens: Tokens,
-    pub consistency: Consistency,
+    pub index: IndexTracker,
+    pub leader: Leader,
+    pub flights: Flights,
     pub seen: SeenVersions,
     pub mounts: Mounts,
     pub cache: Cache,
@@ -73,7 +79,9 @@ impl Session {
         Self {
             nodes: Nodes::new(settings.nodes().iter().cloned()),
             tokens: Tokens::new(credential, settings.renewal_threshold()),
-            consistency: Consistency::default(),
+            index: IndexTracker::new(settings.is_for_page()),
+            leader: Leader::new(settings),
+            flights: Flights::default(),
             seen: SeenVersions::default(),
             mounts: Mounts::default(),
             cache: Cache::default(),

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::object::Object;
 use super::{Bearer, RequestSpec};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
 use phrases::{BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
@@ -148,7 +148,10 @@ impl ErrorResponse {
                 (Code::AuthenticationFailed, reason.to_owned())
             }
             (Self::MissingCapability, _) => (Code::PermissionDenied, "the token's policies don't allow it".to_owned()),
-            (_, 502..=504) => (Code::ServerError, format!("the server, or a proxy in front of it, returned {status}")),
+            (_, 502..=504) => {
+                let message = format!("the server, or a proxy in front of it, returned {status}");
+                return error(Code::ServerError).with_reason(Reason::Outage(message.into()));
+            }
             (_, 413) => (Code::ValueTooLarge, "the server returned 413".to_owned()),
             (Self::Document | Self::Foreign, _) => {
                 (Code::MalformedAnswer, format!("the response ({status}) isn't OpenBao's"))
@@ -217,6 +220,12 @@ impl ServerResponse {
     pub fn is_deleted_version(&self) -> bool {
         self.response.status() == 404
             && matches!(self.error_response, Some(ErrorResponse::Document | ErrorResponse::Foreign))
+    }
+
+    /// Returns `true` if transit rejected the request, or an item of a batch, because the node doesn't know the key or
+    /// its version.
+    pub fn lacks_transit_key(&self) -> bool {
+        ["version is too new", "key not found"].iter().any(|phrase| self.response.says(phrase))
     }
 
     /// Returns `true` if a revocation was rejected because the token is a batch token.

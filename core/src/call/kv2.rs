@@ -141,6 +141,11 @@ impl ReadResponse {
         }
     }
 
+    /// Returns `true` if the secret, or the requested version, doesn't exist.
+    pub fn is_missing(&self) -> bool {
+        matches!(self, Self::Version(VersionState::Nothing) | Self::Metadata(None))
+    }
+
     /// The versions, if the metadata was read.
     pub fn versions(&self) -> Option<&Versions> {
         match self {

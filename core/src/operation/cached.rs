@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::read::no_such_key;
+use super::read::{Base, no_such_key};
 use super::{Client, ReadOptions};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
@@ -21,7 +21,7 @@ const FALLBACK_TIMEOUT: Duration = Duration::from_secs(2);
 /// The cache-related part of [`ReadOptions`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct CacheOptions {
-    partition: Option<Partition>,
+    pub partition: Option<Partition>,
     max_age: Duration,
 }
 
@@ -88,7 +88,7 @@ impl<H: Host> Client<H> {
             partition: options.cached.partition.unwrap_or_default(),
             // `min_version` doesn't apply to a pinned version.
             min_version: if pin == 0 { options.min_version } else { 0 },
-            strong: options.strong,
+            strong: options.strong || options.base != Base::No,
             max_age: options.cached.max_age,
         };
         let mut at = self.host.now();

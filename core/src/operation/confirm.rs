@@ -16,7 +16,7 @@ use crate::call::size::require_readable;
 use crate::call::{Call, Observation};
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::request_loop::CallSummary;
+use crate::request_loop::{CallSummary, Routing, ServedBy};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
@@ -44,9 +44,15 @@ impl<H: Host> Operation<'_, H> {
         make: impl Fn(VersionState) -> Result<SecretValue>,
     ) -> Result<Change> {
         let at = Address::of(uri);
+        let mut options = match purpose {
+            // Nothing is carried over, and a stale version only costs another round.
+            Purpose::Write if uri.fragment().is_none() => ReadOptions::new(),
+            Purpose::Write | Purpose::Rotate => ReadOptions::new().for_change(),
+            Purpose::RotateExisting => ReadOptions::EXISTING,
+        };
         let mut round = 1;
         loop {
-            let (mut held, run) = self.read_version(at, None, ReadOptions::new()).await.map_err(explain_denied_read)?;
+            let (mut held, run) = self.read_version(at, None, options).await.map_err(explain_denied_read)?;
             if purpose == Purpose::RotateExisting {
                 held = require_existing(uri, held).map_err(|error| self.with_node(&run, error))?;
             }
@@ -56,6 +62,15 @@ impl<H: Host> Operation<'_, H> {
                     return Ok(Change { old_version: base.version, new_version: written.version(), created });
                 }
                 Err(error) if purpose == Purpose::Write => retry_on_conflict(error, &mut round)?,
+                // The secret existed before the call, but the node that was read didn't have it yet.
+                Err(error)
+                    if error.code() == Code::CasConflict
+                        && base.version == 0
+                        && run.served_by != ServedBy::Leader
+                        && options != ReadOptions::EXISTING =>
+                {
+                    options = ReadOptions::EXISTING;
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -130,7 +145,7 @@ impl<H: Host> Operation<'_, H> {
         data: &SecretValue,
     ) -> Result<Written> {
         let (before, seen_revision) = self.session(|session| session.last_seen(key));
-        let written = match self.send(call).await {
+        let written = match self.send_change(call).await {
             Ok((WriteResponse::Version(written), _)) => written,
             Ok((WriteResponse::Mismatch(error), run)) => return Err(self.with_node(&run, error)),
             Err(error) if error.code() == Code::Indeterminate => match self.version_at_leader(at, None).await {
@@ -153,7 +168,8 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a check-and-set change. `in_doubt` tracks, across calls, whether an attempt may have been applied without
     /// a response.
     pub(super) async fn send_guarded<T>(&self, call: &Call<T>, in_doubt: &mut bool) -> Result<(T, CallSummary)> {
-        let (response, run) = self.send_to(call.spec.clone(), self.node, self.deadline, *in_doubt).await?;
+        let (response, run) =
+            self.send_to(call.spec.clone(), self.node, self.deadline, *in_doubt, Routing::to_leader()).await?;
         *in_doubt = run.in_doubt;
         self.name_node_on_error(call.parse(response), run)
     }
@@ -298,7 +314,7 @@ impl<H: Host> Operation<'_, H> {
             [] => kv2::delete_latest(at),
             _ => kv2::change_versions(at, change, versions)?,
         };
-        let ((), mut run) = self.send(&call).await?;
+        let ((), mut run) = self.send_change(&call).await?;
         self.session(|session| session.seen.changed(key, versions, change != VersionChange::Undelete));
         if run.is_current {
             return Ok(());
@@ -339,7 +355,7 @@ impl<H: Host> Operation<'_, H> {
             // Retry by version number, so that a newer version is never deleted.
             let newest = [version];
             let call = kv2::change_versions(at, change, if versions.is_empty() { &newest } else { versions })?;
-            run = self.send(&call).await.map_err(Error::into_indeterminate)?.1;
+            run = self.send_change(&call).await.map_err(Error::into_indeterminate)?.1;
         }
     }
 

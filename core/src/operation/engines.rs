@@ -9,9 +9,10 @@ use super::secrets_api::{ViaSecretsApi, not_offered};
 use super::{Client, Operation};
 use crate::call::engine::EngineAction;
 use crate::call::object::Object;
-use crate::call::{Call, ServerResponse};
+use crate::call::{Call, Replay, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::request_loop::{Routing, ServedBy};
 use crate::secret::SecretValue;
 use crate::uri::{Engine, EngineUri, Provider};
 
@@ -49,7 +50,18 @@ impl<H: Host> Operation<'_, H> {
 
     /// Like `run`, but a `POST` doesn't clear the cache: these engines change no KV secret.
     async fn run_on_engine<T>(&self, call: Call<T>) -> Result<T> {
-        if call.spec.is_read() { self.run(call).await } else { Ok(self.send(&call).await?.0) }
+        if call.spec.is_read() {
+            return self.run(call).await;
+        }
+        let mut answer = self.send_routed(call.spec.clone(), Routing::default()).await?;
+        // Standbys serve transit, and may not know a new key or version yet.
+        if call.spec.replay == Replay::Harmless
+            && answer.1.served_by != ServedBy::Leader
+            && answer.0.lacks_transit_key()
+        {
+            answer = Box::pin(self.confirm_rejection(&call.spec, answer)).await?;
+        }
+        Ok(self.name_node_on_error(call.parse(answer.0), answer.1)?.0)
     }
 }
 

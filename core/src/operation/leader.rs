@@ -11,9 +11,9 @@ use std::time::Duration;
 
 use super::{Client, Operation, PAUSE};
 use crate::call::{Needs, RequestSpec, ServerResponse, wrapping};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::request_loop::CallSummary;
+use crate::request_loop::{CallSummary, Routing};
 use crate::rules::Rule;
 use crate::session::nodes::NodeId;
 
@@ -106,14 +106,16 @@ impl<'a, H: Host> LeaderRead<'a, H> {
     pub async fn attempt(&mut self) -> Result<Option<(ServerResponse, CallSummary)>> {
         let (operation, spec) = (self.operation, self.spec);
         if !operation.session(|session| session.rules.is_active(Rule::StrongReadsAreStrong)) {
-            return operation.send_spec(spec.clone()).await.map(Some);
+            return operation.send_routed(spec.clone(), Routing::default()).await.map(Some);
         }
         let wrapped = Arc::new(spec.wrapped(WRAP_SECONDS));
-        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path.
-        let can_wrap = !spec.path().contains("..");
+        // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
+        // responses aren't wrapped, because that would store them.
+        let can_wrap = spec.method.is_read() && !spec.path().contains("..");
         let (mut last, mut repeats) = (no_leader_read(spec), 0);
         loop {
-            let read = if can_wrap { Some(operation.send_spec(wrapped.clone()).await) } else { None };
+            let read =
+                if can_wrap { Some(operation.send_routed(wrapped.clone(), Routing::to_leader()).await) } else { None };
             let (response, run) = match read {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
@@ -139,11 +141,10 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 return Ok(Some((response, run)));
             }
             let Some(Ok(token)) = response.is_success().then(|| wrapping::token_of(&wrapped, &response)) else {
-                let reason = "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL";
-                return Err(operation.with_node(&run, stale(spec.path(), reason)));
+                return Err(operation.with_node(&run, no_leader_read(spec).with_reason(Reason::NotWrapped)));
             };
             // If this fails, the token may be spent, so the next iteration requests a new one.
-            match operation.send_spec(wrapping::unwrap(&token)?.spec).await {
+            match operation.send_routed(wrapping::unwrap(&token)?.spec, Routing::default()).await {
                 Ok((response, run)) if response.is_unwrapped() => return Ok(Some((response, run))),
                 Ok((_, run)) => last = operation.with_node(&run, no_leader_read(spec)),
                 Err(error) if error.code() == Code::ClientClosed => return Err(error),
@@ -173,20 +174,17 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                         });
                         self.send_within(spec.clone(), node, LEADER_LIMIT).await
                     }
-                    Ok((response, run)) => {
-                        let code = response.into_error(spec).code();
-                        let reason = format!(
-                            "the leader can't be determined: sys/wrapping/wrap, which the default policy allows, was \
-                             refused ({code})"
-                        );
-                        *last = operation.with_node(&run, stale(spec.path(), reason));
+                    Ok((_, run)) => {
+                        *last = operation.with_node(&run, no_leader_read(spec).with_reason(Reason::ProbeDenied));
                         refusals += 1;
                         continue;
                     }
                     Err(error) => Err(error),
                 };
                 match read {
-                    Err(error) if error.code() == Code::ClientClosed => return Err(error),
+                    Err(error) if matches!(error.code(), Code::ClientClosed | Code::AuthenticationFailed) => {
+                        return Err(error);
+                    }
                     Err(error) => {
                         if error.code() != Code::ServerError {
                             // The node is down or still starting, so wait longer before the next round.
@@ -205,10 +203,12 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             match strategy.next_round {
                 _ if silent == 0 && self.rounds >= STANDBY_ROUNDS => return Ok(SearchOutcome::StandbysOnly),
                 NextRound::Reconnect => {
-                    let _ = operation.send_to(wrapping::closing().spec, None, operation.deadline, false).await;
+                    let _ = operation
+                        .send_to(wrapping::closing().spec, None, operation.deadline, false, Routing::default())
+                        .await;
                 }
                 NextRound::PlainRead if self.rounds >= PLAIN_READ_ROUNDS => {
-                    let read = operation.send_spec(spec.clone()).await?;
+                    let read = operation.send_routed(spec.clone(), Routing::to_leader()).await?;
                     // Accept only a 404 here. For other responses, the caller checks a standby's result for staleness.
                     return Ok(if read.0.is_not_found() {
                         SearchOutcome::Read(read)
@@ -234,7 +234,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         limit: Duration,
     ) -> Result<(ServerResponse, CallSummary)> {
         let end = self.operation.client.host.now().monotonic.saturating_add(limit);
-        self.operation.send_to(spec, Some(node), end.min(self.operation.deadline), false).await
+        self.operation.send_to(spec, Some(node), end.min(self.operation.deadline), false, Routing::to_leader()).await
     }
 }
 

@@ -27,7 +27,8 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
     ) -> Result<()> {
         change.check(how, at.metadata_path())?;
-        let mut options = ReadOptions::new();
+        let mut options =
+            if how == CustomMetadata::Merge { ReadOptions::EXISTING } else { ReadOptions::new().for_change() };
         let mut round = 1;
         loop {
             let (held, run) = match self.metadata(at, options).await {
@@ -139,7 +140,7 @@ impl<H: Host> Operation<'_, H> {
         loop {
             // Set before sending: a concurrent read can see the deletion before its response arrives.
             self.session(|session| session.seen.expect_deletion(key, true));
-            let ((), run) = self.send(&call).await.inspect_err(|error| {
+            let ((), run) = self.send_change(&call).await.inspect_err(|error| {
                 self.session(|session| session.seen.expect_deletion(key, error.code() == Code::Indeterminate));
             })?;
             if before.version > 0 {

@@ -49,7 +49,9 @@ impl<H: Host> Operation<'_, H> {
         if let Some(known) = self.session(|session| session.mounts.is_kv2(mount)) {
             return Ok(known);
         }
-        let is_kv2 = match self.send(&mount::find(mount)).await {
+        let find = mount::find(mount);
+        let found = self.send_read(&find.spec, None).await;
+        let is_kv2 = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
             Ok((found, run)) if !self.is_at(&found, mount) => {
                 let error = Error::new(Code::MountNotFound).about(at.key()).because(found.instead_of(mount));
                 return Err(self.with_node(&run, error));

@@ -1,6 +1,6 @@
-//! Monotonic reads: a read never returns older state than the client has already seen.
+//! Reads of a secret. Whichever node serves one, it never returns older state than the client has already seen.
 //!
-//! A plain read is one request. If its response is older than the last state seen of the secret
+//! A plain read is one request, by default to the leader ([`super::fresh`]). If its response is older than the last state seen of the secret
 //! ([`crate::session::last_seen`]), a leader read ([`super::leader`]) fetches the current state.
 
 use std::fmt::Display;
@@ -10,16 +10,17 @@ use super::leader::{LeaderRead, stale};
 use crate::call::kv2::{self, Address, ReadResponse, VersionState};
 use crate::call::metadata::{self, Metadata};
 use crate::call::{Call, Observation, RequestSpec};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::host::{Host, Notice};
-use crate::request_loop::CallSummary;
+use crate::request_loop::{CallSummary, Route, ServedBy};
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::last_seen::LastSeen;
+use crate::session::leader::Standbys;
 use crate::session::nodes::NodeId;
 use crate::uri::SecretUri;
 
-/// Requirements for a read. By default, the result must not be older than what this client has already seen.
+/// Requirements for a read, beyond those of the client's [`Consistency`](crate::config::Consistency).
 ///
 /// ```
 /// # use baokit_core as baokit;
@@ -37,14 +38,35 @@ pub struct ReadOptions {
     pub(super) strong: bool,
     /// If no leader is available, accept a standby that has everything this client has seen and written.
     pub(super) or_caught_up: bool,
+    pub(super) base: Base,
     pub(super) cached: super::cached::CacheOptions,
 }
 
+/// Whether a change builds on the result of a read, which must then be the leader's.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Base {
+    #[default]
+    No,
+    /// The change creates a missing secret with `cas=0`, so any node's "not found" is safe.
+    OrMissing,
+    /// The change fails if the secret is missing.
+    Existing,
+}
+
 impl ReadOptions {
+    /// For a change of a secret that must exist.
+    pub(super) const EXISTING: Self = Self { base: Base::Existing, ..Self::new() };
+
     /// Returns the default requirements.
     #[must_use]
     pub const fn new() -> Self {
-        Self { min_version: 0, strong: false, or_caught_up: false, cached: super::cached::CacheOptions::NONE }
+        Self {
+            min_version: 0,
+            strong: false,
+            or_caught_up: false,
+            base: Base::No,
+            cached: super::cached::CacheOptions::NONE,
+        }
     }
 
     /// Requires at least `version`, so that one process can read what another wrote. The default, 0, requires nothing.
@@ -55,8 +77,17 @@ impl ReadOptions {
         self
     }
 
-    /// Requires the leader's current state. This takes two requests and a write to the cluster's log, about 70 ms; a
-    /// plain read takes one request and about 1 ms.
+    /// Requires the leader's state, for data that you are going to write back with `cas`. A standby's copy could bring
+    /// back a deleted or destroyed value, because neither changes the version. The read bypasses the cache and never
+    /// falls back to a standby. A missing secret isn't confirmed: create it with a `cas` of 0.
+    #[must_use]
+    pub const fn for_change(mut self) -> Self {
+        self.base = Base::OrMissing;
+        self
+    }
+
+    /// Requires the current state, even if a deposed leader still responds. This takes two requests and a write to the
+    /// cluster's log, about 70 ms; a plain read takes one request and about 1 ms.
     ///
     /// Endpoints: that of the read, wrapped (`X-Vault-Wrap-TTL`), and `POST sys/wrapping/unwrap`. If there is nothing
     /// to wrap, `POST sys/wrapping/wrap` identifies the leader. The default policy allows both.
@@ -119,17 +150,20 @@ impl<H: Host> Operation<'_, H> {
             self.require_kv2(at).await.inspect_err(|error| self.update_cache(at, pin, &call.spec, Err(error)))?;
         }
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
-        let plain = if options.strong { None } else { Some(self.send(&call).await) };
+        let plain = if options.strong { None } else { Some(self.read_plain(&call, options).await) };
         let result = match plain {
-            Some(Ok((value, run))) if self.is_new_enough(&known, &value.observation(), pin, options) => {
-                let seen = value.observation();
+            Some(Ok(mut read)) if self.is_new_enough(&known, &read.0.observation(), pin, options) => {
+                let seen = read.0.observation();
                 self.session(|session| {
                     session.note(key, &seen, seen_revision, &self.shared_read);
                     if seen.version > 0 && !may_be_another_mounts {
                         session.mounts.saw_kv2(at.parts().0);
                     }
                 });
-                Ok((value, run))
+                if self.lacks_leader(&read, options) {
+                    read = Box::pin(self.confirm_base(at, pin, &call, options, read)).await?;
+                }
+                Ok(read)
             }
             Some(Err(error)) if error.code() != Code::StaleRead => Err(self.with_mount(at, error).await),
             outdated => {
@@ -139,8 +173,59 @@ impl<H: Host> Operation<'_, H> {
                 Box::pin(self.read_confirmed(at, pin, &call, options, doubted)).await
             }
         };
+        if result.as_ref().is_ok_and(|read| self.lacks_leader(read, options))
+            && !self.session(|session| std::mem::replace(&mut session.leader.has_warned, true))
+        {
+            self.client.host.notice(&Notice::WrappingUnavailable);
+        }
         self.update_cache(at, pin, &call.spec, result.as_ref().map(|(value, _)| value));
         result
+    }
+
+    /// Sends a read without wrapping it.
+    async fn read_plain(&self, call: &Call<ReadResponse>, options: ReadOptions) -> Result<(ReadResponse, CallSummary)> {
+        let (response, run) = if self.is_for_change(options) {
+            Box::pin(self.send_fresh(&call.spec, Route::Leader, None, options.base == Base::Existing)).await?
+        } else {
+            // The cache shares reads by its own rules.
+            let partition = self.shared_read.is_none().then(|| options.cached.partition.unwrap_or_default());
+            self.send_read(&call.spec, partition).await?
+        };
+        self.name_node_on_error(call.parse(response), run)
+    }
+
+    fn is_for_change(&self, options: ReadOptions) -> bool {
+        options.base != Base::No && self.session(|session| session.rules.is_active(Rule::ChangesStartAtLeader))
+    }
+
+    /// Returns `true` if a change can't safely build on the result, because a standby may have served it.
+    fn lacks_leader(&self, (value, run): &(ReadResponse, CallSummary), options: ReadOptions) -> bool {
+        self.is_for_change(options)
+            && run.served_by != ServedBy::Leader
+            && !(options.base == Base::OrMissing && value.is_missing())
+    }
+
+    /// Replaces `plain` with a leader read. Returns `plain` if a policy or a proxy prevents that.
+    async fn confirm_base(
+        &self,
+        at: Address<'_>,
+        pin: Option<u64>,
+        call: &Call<ReadResponse>,
+        options: ReadOptions,
+        plain: (ReadResponse, CallSummary),
+    ) -> Result<(ReadResponse, CallSummary)> {
+        if self.session(|session| session.leader.standbys == Standbys::Hidden) {
+            return Ok(plain);
+        }
+        let is_blocked = |error: &Error| {
+            error.code() == Code::PermissionDenied
+                || error.has_reason(&Reason::ProbeDenied)
+                || error.has_reason(&Reason::NotWrapped)
+        };
+        match self.read_confirmed(at, pin, call, options, None).await {
+            Err(error) if is_blocked(&error) => Ok(plain),
+            confirmed => confirmed,
+        }
     }
 
     /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
@@ -192,6 +277,7 @@ impl<H: Host> Operation<'_, H> {
                 return Ok(read);
             }
         };
+        let run = CallSummary { served_by: ServedBy::Leader, ..run };
         let (value, run) = match self.name_node_on_error(call.parse(response), run) {
             Ok(read) => read,
             Err(error) => return Err(self.with_mount(at, error).await),

@@ -5,6 +5,7 @@
 
 use super::change::under_fragment;
 use super::confirm::Purpose;
+use super::read::Base;
 use super::{Change, Copied, CopyOptions, Created, Operation, ReadOptions, Search};
 use crate::call::kv2::Address;
 use crate::call::metadata::Metadata;
@@ -48,7 +49,12 @@ impl<H: Host> ViaSecretsApi<'_, H> {
         let least = options.min_version.max(known.version);
         let plain = if options.strong { None } else { Some(read(least, false).await) };
         let secret = match plain {
-            Some(Ok(secret)) => secret,
+            Some(Ok(secret)) if options.base == Base::No => secret,
+            // The service's own token may not be allowed a strong read.
+            Some(Ok(secret)) => match read(options.min_version, true).await {
+                Err(error) if error.code() == Code::PermissionDenied => secret,
+                confirmed => confirmed?,
+            },
             Some(Err(error)) if error.code() != Code::StaleRead || least == options.min_version => return Err(error),
             // Read at the leader, whose version may be below the last one seen after a recreation or a restore.
             _ => read(options.min_version, true).await?,

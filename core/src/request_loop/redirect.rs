@@ -24,7 +24,7 @@ use crate::session::Session;
 use crate::session::nodes::NodeId;
 
 /// The reason given in `NoLeader` errors after a redirect.
-const LEADER_UNREACHABLE: &str = "a node redirected to the leader, which can't be reached";
+pub(super) const LEADER_UNREACHABLE: &str = "a node redirected to the leader, which can't be reached";
 
 impl RetriedRequest {
     pub(super) fn on_redirect(&mut self, session: &mut Session, now: Duration, response: &Response) -> Progress {

@@ -17,18 +17,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::backoff::Backoff;
+use super::redirect::LEADER_UNREACHABLE;
 use super::refusal::Refusal;
+use super::route::Routing;
 use super::verdict::{self, AttemptError, Executed, Scope, Verdict};
 use super::{Input, Step};
 use crate::call::answer::ErrorResponse;
 use crate::call::auth::{INLINE_NAMESPACE, Proof};
 use crate::call::{Needs, Replay, RequestSpec, ServerResponse};
-use crate::error::{Code, Error, Result};
+use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Header, Method, Request, Response};
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::breaker::Admission;
-use crate::session::consistency::{ClusterIndex, Freshness};
+use crate::session::index::{ClusterIndex, Freshness};
 use crate::session::nodes::NodeId;
 
 /// The timeout of one attempt, unless the deadline comes first.
@@ -57,6 +59,7 @@ pub(crate) struct RetriedRequest {
     pub(super) spec: Arc<RequestSpec>,
     /// The only node to use, if the caller chose one.
     pub(super) only: Option<NodeId>,
+    pub routing: Routing,
     /// The token or inline credential that authenticates the request.
     pub(super) proof: Option<Proof>,
     pub deadline: Duration,
@@ -92,7 +95,7 @@ pub(crate) struct RetriedRequest {
     /// Whether the request waited for an outage to end. Its next attempt then isn't charged to the retry budget.
     met_outage: bool,
     /// Whether the last attempt was a circuit breaker probe.
-    is_probe: bool,
+    pub(super) is_probe: bool,
     /// A redirect that wasn't followed, kept while its node is queried for the leader.
     pub(super) refused: Option<AttemptError>,
 }
@@ -102,6 +105,7 @@ impl RetriedRequest {
         Self {
             spec,
             only,
+            routing: Routing::default(),
             proof: None,
             deadline,
             backoff: Backoff::new(seed),
@@ -154,6 +158,7 @@ impl RetriedRequest {
             Input::Start => {
                 self.asked.clear();
                 self.refusal = None;
+                self.routing.restart();
                 self.next_node(session, now)
             }
             Input::Elapsed => {
@@ -191,6 +196,7 @@ impl RetriedRequest {
                 None => self.wait(session, now),
             };
         }
+        self.routing.advance(session, now, self.tries == 0);
         if self.refusal.is_some() {
             return match session.nodes.choose_trusted(&self.asked) {
                 Some(node) => self.send_within_budget(session, now, node),
@@ -198,12 +204,14 @@ impl RetriedRequest {
                 None => self.give_up(session),
             };
         }
-        match session.breaker.may_send(self.spec.needs(), now) {
-            Admission::Send => match session.nodes.choose(&self.asked) {
-                Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
-                Some(node) => self.send_within_budget(session, now, node),
-                None => self.wait(session, now),
-            },
+        match session.breaker.may_send(self.needs(session), now) {
+            Admission::Send => {
+                match self.routing.preferred(&self.asked).or_else(|| session.nodes.choose(&self.asked)) {
+                    Some(node) if std::mem::take(&mut self.met_outage) => self.send_attempt(session, now, node),
+                    Some(node) => self.send_within_budget(session, now, node),
+                    None => self.wait(session, now),
+                }
+            }
             Admission::SendAsProbe => {
                 self.asked.clear();
                 let Some(node) = session.nodes.next_round_robin() else { return self.give_up(session) };
@@ -273,9 +281,10 @@ impl RetriedRequest {
             let kind = if patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", kind));
         }
-        self.required_index = session.consistency.furthest().filter(|_| self.spec.depends_on_storage());
+        self.required_index = session.index.furthest().filter(|_| self.spec.depends_on_storage());
         if let Some(index) = &self.required_index {
-            headers.push(Header::shared("x-vault-index", index.text.clone()));
+            let text = self.routing.forwarding_index(session).unwrap_or(&index.text);
+            headers.push(Header::shared("x-vault-index", text.clone()));
             if index.is_openbao() {
                 // Without this header, a lagging standby rejects the request instead of forwarding it.
                 headers.push(Header::plain("x-vault-inconsistent", "forward-active-node"));
@@ -305,7 +314,7 @@ impl RetriedRequest {
         self.asked.push(node);
         self.tries = self.tries.saturating_add(1);
         self.sent = now;
-        let limit = self.limit(session);
+        let limit = self.limit(session, now);
         Progress::Next(Step::Send(request, limit.min(left)))
     }
 
@@ -325,11 +334,14 @@ impl RetriedRequest {
     }
 
     /// Returns the timeout for the current attempt, and records whether it is a shortened one.
-    fn limit(&mut self, session: &Session) -> Duration {
+    fn limit(&mut self, session: &Session, now: Duration) -> Duration {
         let nodes = session.nodes.len();
         self.had_short_timeout = nodes > 1 && self.reflects_health() && self.spec.may_time_out_early();
         if self.spec.is_expensive {
             return Duration::MAX;
+        }
+        if let Some(left) = self.routing.time_left(now) {
+            return left;
         }
         if !self.had_short_timeout {
             return ATTEMPT_TIMEOUT;
@@ -370,6 +382,11 @@ impl RetriedRequest {
             Verdict::Success => self.on_answer(session, now, response, None),
             Verdict::Refused(error_response) => self.on_answer(session, now, response, Some(error_response)),
             Verdict::TokenDead(error) => self.on_token_dead(session, now, error.answered(response)),
+            // A standby redirects if it can't reach the leader.
+            Verdict::Redirect if response.status() == 307 && self.routing.time_left(now).is_some() => {
+                let error = self.error(Code::NoLeader, LEADER_UNREACHABLE);
+                self.on_attempt_error(session, now, AttemptError::at_node(Executed::No, error))
+            }
             Verdict::Redirect => self.on_redirect(session, now, &response),
             Verdict::AttemptError(failed) => {
                 let error = failed.error.answered(response);
@@ -402,7 +419,11 @@ impl RetriedRequest {
         let is_leaders = self.spec.wrap_ttl.is_some() && error_response.is_none();
         let asked = self.required_index.as_deref();
         let freshness =
-            response.header_value("x-vault-index").map(|index| session.consistency.note(index, asked, is_leaders));
+            response.header_value("x-vault-index").map(|index| session.index.note(index, asked, is_leaders));
+        if freshness.is_none() && error_response.is_none() && !self.spec.is_about_node() {
+            session.index.note_absence();
+        }
+        self.note_server(session, now, freshness, error_response.is_none());
         self.is_current = matches!(freshness, Some(Freshness::Fresh));
         match freshness {
             // Only reads are retried for a stale index: a write has already been executed.
@@ -416,7 +437,7 @@ impl RetriedRequest {
             session.retry_budget.put_back();
         }
         // A standby can reject a request from its local state, so an error doesn't prove that there is a leader.
-        self.served(session, if error_response.is_none() { self.spec.needs() } else { Needs::AnyNode });
+        self.served(session, if error_response.is_none() { self.needs(session) } else { Needs::AnyNode });
         if error_response.is_some_and(ErrorResponse::may_be_late) && self.awaits_confirmation(session) {
             return self.confirm_refusal(session, now, Refusal::Final(response, error_response));
         }
@@ -454,6 +475,9 @@ impl RetriedRequest {
 
     /// Handles an attempt that the node couldn't serve or didn't respond to.
     pub(super) fn on_attempt_error(&mut self, session: &mut Session, now: Duration, failed: AttemptError) -> Progress {
+        if let Some(progress) = self.on_leader_missed(session, now, &failed) {
+            return progress;
+        }
         let AttemptError { executed, scope, error } = failed;
         let is_handshake_failure = match error.code() {
             Code::TlsFailed => scope == Scope::Node,
@@ -473,7 +497,7 @@ impl RetriedRequest {
             self.unanswered += 1;
             let nodes = session.nodes.len();
             // During an outage each probe may come from a different call, so the breaker counts their timeouts.
-            let all_timed_out = self.is_probe && session.breaker.count_unanswered(self.spec.needs(), nodes);
+            let all_timed_out = self.is_probe && session.breaker.count_unanswered(self.needs(session), nodes);
             if all_timed_out || self.unanswered >= nodes {
                 // The nodes may be slow rather than dead. Allow the full timeout until responses show their latency.
                 session.nodes.record_latency(ATTEMPT_TIMEOUT);
@@ -496,7 +520,7 @@ impl RetriedRequest {
             if scope == Scope::Node || (timed_out && now.saturating_sub(self.sent) >= MIN_CONCLUSIVE_WAIT) {
                 let why = (self.cause.as_ref().map_or(Code::NoLeader, Error::code), Some(node));
                 // Open the circuit: each other node (or the only one) is tried immediately, then one every 500 ms.
-                session.breaker.failed(self.spec.needs(), now, session.nodes.len(), why);
+                session.breaker.failed(self.needs(session), now, session.nodes.len(), why);
             }
         }
         let nodes = if self.only.is_some() { 1 } else { session.nodes.len() };
@@ -529,9 +553,10 @@ impl RetriedRequest {
 
     /// Returns the error for a request that was never sent. During an outage, it uses the last failure's code.
     fn never_sent(&self, session: &Session) -> Error {
-        let Some((code, node)) = session.breaker.reason(self.spec.needs()).filter(|_| self.met_outage) else {
+        let Some((code, node)) = session.breaker.reason(self.needs(session)).filter(|_| self.met_outage) else {
             return self.error(Code::DeadlineExceeded, "the deadline passed before it was sent");
         };
-        session.nodes.name_in(self.error(code, "no node could serve it before the deadline"), node, 0)
+        let reason = Reason::Outage("no node could serve it before the deadline".into());
+        session.nodes.name_in(Error::new(code).about(self.spec.path().to_owned()).with_reason(reason), node, 0)
     }
 }

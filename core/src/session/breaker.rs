@@ -111,6 +111,11 @@ impl CircuitBreaker {
         }
     }
 
+    /// Returns `true` if no node serves requests.
+    pub fn is_open(&self) -> bool {
+        self.any_node.is_some()
+    }
+
     /// Returns the failure that keeps the circuit open, and its node.
     pub fn reason(&self, needs: Needs) -> Option<(Code, Option<NodeId>)> {
         let outage = if needs == Needs::Leader { &self.leader } else { &self.any_node };

@@ -19,7 +19,7 @@ use super::last_seen::LastSeen;
 use crate::call::Observation;
 use crate::call::kv2::{Version, Versions};
 use crate::config::CacheConfig;
-use crate::error::{Code, Error, Family};
+use crate::error::Error;
 use crate::host::Now;
 use crate::shared_request::{LEASE, Requester, Waiter};
 pub(crate) use cached_secret::CachedSecret;
@@ -204,7 +204,7 @@ impl Cache {
         let record = self.store.get_mut(read.record).filter(|record| record.read.is_made_by(&read.requester))?;
         let mut served = None;
         // Serve stale entries only if the cluster is unavailable.
-        let longest = if is_unavailable(error) { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
+        let longest = if error.is_outage() { config.ttl.saturating_add(config.stale_if_error) } else { config.ttl };
         if let Some(entry) = record.entry.as_mut().filter(|_| error.is_retryable()) {
             // Keep serving the entry, and let one reader retry later.
             entry.refresh_from = now.saturating_add(RETRY_DELAY).min(entry.fetched.saturating_add(longest));
@@ -312,12 +312,6 @@ impl Cache {
     pub fn take_removed(&mut self) -> Removed {
         std::mem::take(&mut self.removed)
     }
-}
-
-/// Returns `true` if the error means that the cluster is unreachable, sealed or without a leader.
-fn is_unavailable(error: &Error) -> bool {
-    let code = error.code();
-    code.family() == Family::Transport || matches!(code, Code::ServerSealed | Code::NoLeader)
 }
 
 /// Returns `true` if `secret` is at least as new as `last_seen`. Returns `false` if there is no last seen state.

@@ -1,7 +1,7 @@
 //! Tracks the last seen state of each secret, to make reads monotonic.
 //!
 //! A standby lags behind the leader, and a leader that was paused during an election stays stale for minutes. The
-//! cluster index ([`super::consistency`]) detects most stale responses, if the server reports one. This module detects
+//! cluster index ([`super::index`]) detects most stale responses, if the server reports one. This module detects
 //! the rest on any server: an older version, a deleted version that reappears, or a secret that has vanished.
 //!
 //! An older response isn't necessarily stale: the secret may have been recreated, or a snapshot restored. So a leader

@@ -103,6 +103,11 @@ impl Nodes {
         (0..=MAX_RANK).flat_map(ranked).collect()
     }
 
+    /// Returns `true` if the node is neither suspect nor has failed its last attempt.
+    pub fn is_healthy(&self, id: NodeId) -> bool {
+        self.rank(id) == 0
+    }
+
     fn is_suspect(&self, id: NodeId) -> bool {
         self.list.get(id.0).is_some_and(|node| node.suspect)
     }

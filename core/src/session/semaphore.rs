@@ -84,8 +84,8 @@ impl Semaphore {
     }
 }
 
-/// The maximum number of concurrent reads of one secret.
-const MAX_READS: usize = 50;
+/// The maximum number of concurrent reads of one secret. Seven clients together stay below OpenBao's limit.
+const MAX_READS: usize = 8;
 
 /// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time.
 ///

@@ -52,7 +52,7 @@ fn client(mut server: impl FnMut(&Seen) -> Reply + 'static) -> Client<World> {
         .allowed_mounts(["secret"]);
     // Responses take no time, so that timestamps don't depend on the number of earlier requests.
     let world = CLOCK.with(|clock| World::on(clock, move |seen| (Duration::ZERO, server(seen))));
-    Client::new(world.with_mounts(), settings.build().unwrap())
+    Client::new(world.with_mounts().with_health(), settings.build().unwrap())
 }
 
 /// Runs an example.

@@ -152,6 +152,15 @@ pub fn gone(version: u64) -> Reply {
     Reply::Gone(response)
 }
 
+/// The response of `sys/health`. `mode` is `primary` if standbys serve reads, and otherwise `disabled`.
+pub fn health(standby: bool, mode: &str) -> Reply {
+    let status = value!({
+        "initialized": true, "sealed": false, "standby": standby, "replication_performance_mode": mode,
+        "version": "2.7.2", "server_time_utc": START.as_secs(),
+    });
+    json(200, status.to_string())
+}
+
 /// The response for a missing secret.
 pub fn nothing() -> Reply {
     json(404, r#"{"errors":[]}"#)
@@ -218,6 +227,7 @@ struct Inner {
     random: Cell<u64>,
     has_randomness: Cell<bool>,
     forwards_mount_lookups: Cell<bool>,
+    forwards_health_checks: Cell<bool>,
     wakes_across_tasks: Cell<bool>,
     closes_connections: Cell<bool>,
     is_page: Cell<bool>,
@@ -285,6 +295,7 @@ impl World {
             random: Cell::new(1),
             has_randomness: Cell::new(true),
             forwards_mount_lookups: Cell::new(false),
+            forwards_health_checks: Cell::new(false),
             wakes_across_tasks: Cell::new(true),
             closes_connections: Cell::new(false),
             is_page: Cell::new(false),
@@ -328,6 +339,13 @@ impl World {
     /// Passes mount lookups to the server. By default the host answers them instantly, reporting every mount as KVv2.
     pub fn with_mounts(self) -> Self {
         self.0.forwards_mount_lookups.set(true);
+        self
+    }
+
+    /// Passes the client's search for the leader to the server. By default the host responds instantly, as a cluster
+    /// whose standbys forward every request.
+    pub fn with_health(self) -> Self {
+        self.0.forwards_health_checks.set(true);
         self
     }
 
@@ -485,6 +503,12 @@ impl Host for World {
             let Reply::Answer(response) = json(200, value!({ "data": about }).to_string()) else {
                 panic!("json() returns a response")
             };
+            return Ok(response);
+        }
+        if !self.0.forwards_health_checks.get()
+            && request.target().starts_with("/v1/sys/health?standbyok=true&sealedcode")
+            && let Reply::Answer(response) = health(false, "disabled")
+        {
             return Ok(response);
         }
         let headers: Vec<_> =

@@ -176,7 +176,7 @@ fn concurrent_operations_share_one_file_read_and_login() {
     let world = World::new(accept_all());
     world.put_file(SERVICE_ACCOUNT_TOKEN, "pod");
     let client = client(&world, Credential::kubernetes("app"));
-    let results = world.run_all((0..1000).map(|_| client.read(URI)));
+    let results = world.run_all((0..1000).map(|i| client.read(format!("openbao+kv2://secret/{i}"))));
     assert!(results.iter().all(Result::is_ok));
     assert_eq!((world.loads(), world.seen().len()), (1, 1001));
 }

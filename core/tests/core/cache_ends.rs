@@ -179,9 +179,10 @@ fn denied_max_age_read_evicts_entries_in_other_partitions() {
 fn stale_entry_is_served_for_outages_but_not_other_errors() {
     let sealed: Responder = || errors(503, "Vault is sealed");
     let html: Responder = || scenario::raw(200, "text/html", b"<html>".to_vec());
-    let cases: [(Responder, Option<Code>); 5] = [
+    let cases: [(Responder, Option<Code>); 6] = [
         (unreachable, None),
         (sealed, None),
+        (|| crate::scenario::raw(503, "text/plain", b"no available server".to_vec()), None),
         (|| errors(429, "rate limit quota exceeded"), Some(Code::RateLimited)),
         (|| errors(500, "boom"), Some(Code::ServerError)),
         (html, Some(Code::MalformedAnswer)),

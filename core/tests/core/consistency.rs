@@ -379,7 +379,8 @@ fn new_cluster_id_resets_consistency_state() {
     let client = having_written(&world, 1, 5);
     world.run(client.read("openbao+kv2://secret/other")).unwrap();
     assert_eq!(version(&world.run(client.read(URI))), 2);
-    assert!(world.notices().is_empty() && trace(&world, 1) == "r1 r1", "{}", trace(&world, 1));
+    // The first read is repeated, because the new cluster ignored the request to forward it.
+    assert!(world.notices().is_empty() && trace(&world, 1) == "r1 r1 r1", "{}", trace(&world, 1));
 }
 
 #[test]

@@ -148,10 +148,11 @@ fn undelete_destroy_and_delete_key_skip_verification_with_index() {
         World::wrapping(|seen| at_index(if seen.method == Method::Get { secret(2) } else { json(204, "") }, "c", 7));
     let client = world.client(World::settings(3));
     world.run(client.kv2_read("secret", "app", None, ReadOptions::new())).unwrap();
+    world.forget();
     world.run(client.kv2_undelete("secret", "app", &[2])).unwrap();
     world.run(client.kv2_destroy("secret", "app", &[1])).unwrap();
     world.run(client.kv2_delete_key("secret", "app")).unwrap();
-    assert_eq!(world.seen().len(), 4);
+    assert_eq!(world.seen().len(), 3);
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod confirm;
 mod consistency;
 mod consistency_races;
 mod credentials;
+mod fresh_reads;
 mod growth;
 mod keep;
 mod kv2;

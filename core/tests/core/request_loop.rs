@@ -284,7 +284,8 @@ fn tls_failure_on_all_nodes_fails_immediately() {
 fn client_waits_for_server_to_start_and_warns_once() {
     for (kind, code) in [(FailureKind::Connect, "SERVER_UNREACHABLE: "), (FailureKind::AfterSend, "CONNECTION_LOST: ")]
     {
-        let world = World::new(move |seen| if seen.at < 25 * SECOND { Reply::Fail(kind) } else { secret(1) });
+        let world =
+            World::new(move |seen| if seen.at < 25 * SECOND { Reply::Fail(kind) } else { secret(1) }).with_health();
         let client = world.client(World::settings(3));
         let results = world.run_all((0..20).map(|_| client.read(URI)));
         assert!(results.iter().all(Result::is_ok), "{results:?}");
@@ -299,9 +300,9 @@ fn client_waits_for_server_to_start_and_warns_once() {
 
 #[test]
 fn cors_failure_is_final_unless_server_responded_before() {
-    let (world, client) = World::new(|_| Reply::Fail(FailureKind::Cors)).and_client(2);
+    let (world, client) = World::new(|_| Reply::Fail(FailureKind::Cors)).with_health().and_client(2);
     let error = world.run(client.read(URI)).unwrap_err();
-    assert_eq!((error.code(), world.seen().len()), (Code::CorsRefused, 2));
+    assert_eq!((error.code(), error.tries()), (Code::CorsRefused, 2));
     let world = World::new(|seen| match seen.at.as_secs() {
         1..10 => Reply::Fail(FailureKind::Cors),
         _ => secret(1),

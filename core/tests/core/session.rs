@@ -38,7 +38,7 @@ fn isolated_tasks_share_one_login_without_waking_each_other() {
     let run = |world: World| {
         // Fewer permits than operations, so that they wait for permits as well as for the login.
         let client = world.client(World::app_role(1).max_concurrent(100));
-        let results = world.run_all((0..1000).map(|_| client.read(URI)));
+        let results = world.run_all((0..1000).map(|i| client.read(format!("openbao+kv2://secret/{i}"))));
         assert!(results.iter().all(Result::is_ok));
         assert_eq!((logins(&world), world.seen().len()), (1, 1001));
         assert!(world.elapsed() < SECOND);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use baokit_core::http::Method;
-use baokit_core::{Client, Code, Error, SecretValue};
+use baokit_core::{Client, Code, Error, Partition, ReadOptions, SecretValue};
 use serde_json::json as value;
 
 use crate::scenario::{Reply, SECOND, Seen, World, errors, json, secret, written};
@@ -96,12 +96,56 @@ fn write_does_not_block_reads_or_writes_to_other_secrets() {
 }
 
 #[test]
-fn concurrent_reads_of_one_secret_are_limited_to_fifty() {
+fn requests_that_read_one_secret_are_limited_to_eight() {
     let world = World::slow(|seen| (WORK, served(seen)));
-    let client = world.client(World::settings(1).max_concurrent(200));
-    let results = world.run_all((0..200).map(|_| client.read(URI)));
+    let client = world.client(World::settings(1));
+    let results = world.run_all((0..200).map(|_| client.request("GET", "secret/data/app/api", None)));
     assert!(results.iter().all(Result::is_ok));
-    assert_eq!(world.most_in_flight(), 50);
+    assert_eq!(world.most_in_flight(), 8);
+}
+
+/// Returns a server whose secret gets a new version with each request.
+fn changing() -> World {
+    let mut version = 0;
+    World::slow(move |_| {
+        version += 1;
+        (WORK, secret(version))
+    })
+}
+
+#[test]
+fn concurrent_reads_share_only_a_request_that_was_sent_after_they_began() {
+    let (world, client) = changing().and_client(1);
+    let versions = world.run_all((0..50).map(|_| async { client.read(URI).await.unwrap().version() }));
+    assert_eq!((versions[0], &versions[1..]), (1, [2; 49].as_slice()));
+    assert_eq!((world.seen().len(), world.most_in_flight()), (2, 1));
+}
+
+#[test]
+fn reads_of_other_partitions_and_versions_and_on_workers_are_not_shared() {
+    let (world, client) = changing().and_client(1);
+    world.run_all((0..4).map(|i| {
+        let partition = Partition::new("tenant", &(i % 2).to_string(), "test", None);
+        client.read_with(format!("{URI}?version={}", 1 + i / 2), ReadOptions::new().partition(partition))
+    }));
+    assert_eq!(world.most_in_flight(), 4);
+
+    let (world, client) = changing().and_client(1);
+    world.isolate_tasks();
+    world.run_all((0..20).map(|_| client.read(URI)));
+    assert_eq!(world.most_in_flight(), 20);
+}
+
+#[test]
+fn cancelled_or_stalled_read_does_not_block_other_reads() {
+    for is_dropped in [true, false] {
+        let (world, client) = changing().and_client(1);
+        let mut first = Box::pin(client.read(URI));
+        world.poll_once(&mut first);
+        let _stalled = (!is_dropped).then_some(first);
+        let results = world.run_all((0..10).map(|_| client.read(URI)));
+        assert!(results.iter().all(Result::is_ok) && world.elapsed() < SECOND / 2, "{:?}", world.elapsed());
+    }
 }
 
 #[test]

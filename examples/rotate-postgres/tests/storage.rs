@@ -25,8 +25,10 @@ async fn postgresql_storage_uses_wal_position_as_index() {
     standby.unseal_standby(&unsealing).unwrap();
 
     let client = builder().urls([standby.url(), leader.url()]).build().unwrap();
+    let other = builder().url(standby.url()).build().unwrap();
     for version in 1..=20 {
         let written = client.write("openbao+kv2://secret/app#n", json!(version)).await.unwrap();
+        assert_eq!(other.read("openbao+kv2://secret/app").await.unwrap().version(), version, "the standby forwards");
         let read = client.read("openbao+kv2://secret/app").await.unwrap();
         assert_eq!((written.new_version, read.version(), &read.expose()["n"]), (version, version, &json!(version)));
     }

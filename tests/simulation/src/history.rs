@@ -1,7 +1,7 @@
 //! The client history: each operation with its start, end and outcome, the requests it sent, and the
 //! violations detected during the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -154,6 +154,10 @@ pub(crate) struct Sent {
     pub(crate) record: Option<Record>,
     /// Whether the request was denied for lack of permission.
     pub(crate) refused: bool,
+    /// Whether the request failed, or got no prompt response.
+    pub(crate) is_troubled: bool,
+    /// Whether a deposed leader handled the request.
+    pub(crate) met_deposed: bool,
     /// The HTTP method and request target, such as `GET /v1/secret/data/a`.
     pub(crate) request_line: String,
     /// The time at which the request was sent, and the log length at that time.
@@ -183,6 +187,8 @@ pub(crate) enum Invariant {
     StaleRead,
     StaleAfterDelete,
     BehindIndex,
+    MissedChange,
+    StaleBase,
     UncommittedRead,
     CrossPartitionRead,
     FalseConflict,
@@ -234,6 +240,8 @@ pub(crate) struct History {
     pub(crate) violations: Vec<Violation>,
     /// The cache partition of each read that may have been served from a cache, by operation ID.
     pub(crate) partitions: BTreeMap<usize, u64>,
+    /// The clients that read at the leader, and have a way to it.
+    pub(crate) leader_readers: BTreeSet<ClientId>,
     /// Watch notifications, in delivery order.
     pub(crate) notified: Vec<Notification>,
 }

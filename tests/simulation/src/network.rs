@@ -27,6 +27,9 @@ pub(crate) const BALANCER: &str = "https://balancer.test:8200";
 /// The tolerance for deadline checks. Computation takes no virtual time, but polling intervals are rounded.
 pub(crate) const SLACK: Duration = Duration::from_millis(50);
 
+/// A response within this time leaves even the shortest deadline no reason to fall back to a standby.
+const PROMPT: Duration = Duration::from_millis(150);
+
 /// A [`Host`] with virtual clocks, seeded randomness and the simulated network.
 pub(crate) struct SimulatedHost {
     world: Rc<World>,
@@ -169,6 +172,8 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
         node: node_id.filter(|_| request.node().as_str() != BALANCER),
         record: body.as_ref().and_then(Record::in_body),
         refused: false,
+        is_troubled: true,
+        met_deposed: false,
         request_line: format!("{} {target}", request.method().as_str()),
         at: world.now(),
         length: world.log_length(),
@@ -187,6 +192,13 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
     };
     let sent = world.now();
     let outcome = travel(world, node_id, Rc::new(Inbound::new(copy, Some(send)))).await;
+    if target.starts_with("/v1/secret/") && request.method() == Method::Get {
+        world.clock.sleep(world.state_of(client, |state| state.latency).unwrap_or_default()).await;
+    }
+    let is_served = outcome.as_ref().is_ok_and(|response| matches!(response.status, 200 | 204 | 400 | 404));
+    if is_served && world.now().saturating_sub(sent) < PROMPT {
+        world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.is_troubled = false);
+    }
     if closes || outcome.is_err() {
         world.state_of(client, |state| state.connection = None);
     }

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use baokit_core::config::Consistency;
+
 use crate::cluster::Era;
 use crate::random::Random;
 use crate::tally::Fault;
@@ -24,6 +26,9 @@ pub(crate) struct ClientProfile {
     pub(crate) deadline: Duration,
     pub(crate) max_concurrent: usize,
     pub(crate) wakes_across_tasks: bool,
+    pub(crate) consistency: Consistency,
+    /// See [`crate::world::ClientState::latency`].
+    pub(crate) latency: Duration,
     pub(crate) tasks: usize,
     /// The number of operations per task.
     pub(crate) operations: usize,
@@ -133,6 +138,8 @@ fn client(random: &mut Random) -> ClientProfile {
         wakes_across_tasks: random.chance(0.8),
         tasks: random.pick(&[1, 2, 3]).copied().unwrap_or(1),
         operations: usize::try_from(random.between(4, 12)).unwrap_or(8),
+        consistency: if random.chance(0.7) { Consistency::Leader } else { Consistency::Session },
+        latency: Duration::from_millis(random.pick(&[0, 0, 100]).copied().unwrap_or_default()),
     }
 }
 

@@ -8,12 +8,12 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use baokit_core::config::{CacheConfig, Credential};
+use baokit_core::config::{CacheConfig, Consistency, Credential};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, Settings};
 
 use crate::cluster::node::address;
-use crate::cluster::{FIXED, ROLE_ID, SECRET_ID};
+use crate::cluster::{Era, FIXED, ROLE_ID, SECRET_ID};
 use crate::history::{ClientId, Kind, OpId, Operation, Outcome, Transfer};
 use crate::network::{BALANCER, SimulatedHost};
 use crate::operations::{self, Task};
@@ -81,6 +81,7 @@ impl User {
             .credential(credential)
             .deadline(profile.deadline)
             .max_concurrent(profile.max_concurrent)
+            .consistency(profile.consistency)
             .allowed_mounts(["secret"]);
         let cache = world.profile.cache.filter(|_| id.0.is_multiple_of(2));
         if let Some((ttl, stale)) = cache {
@@ -88,7 +89,10 @@ impl User {
             settings = settings.cache(cache);
         }
         let settings = settings.build().ok()?;
-        world.client_states.borrow_mut().push(ClientState::default());
+        world.client_states.borrow_mut().push(ClientState { latency: profile.latency, ..ClientState::default() });
+        if profile.consistency == Consistency::Leader && (profile.knows_nodes || world.profile.era == Era::Indexed) {
+            world.history.borrow_mut().leader_readers.insert(id);
+        }
         let host = SimulatedHost::new(world.clone(), id, random.fork(), profile.wakes_across_tasks);
         world.trace(|| {
             format!(

@@ -26,6 +26,8 @@ pub(crate) struct ClientState {
     pub(crate) token: Option<(String, Duration)>,
     /// The node behind the client's load balancer connection, or `None` if there is no open connection.
     pub(crate) connection: Option<usize>,
+    /// The extra time that the response to a read of a secret takes to reach the client.
+    pub(crate) latency: Duration,
     /// The offset of the client's wall clock, in seconds.
     pub(crate) clock: i64,
     /// Whether the client's tasks were killed and another client has taken over its work.

@@ -45,8 +45,8 @@ impl Script {
 
     /// Returns the exchange that matches `request`. Otherwise records a problem and returns `None`.
     pub fn arrive(&mut self, node: usize, request: &Request) -> Option<Exchange> {
-        if let Some(mount) = self.mount(request) {
-            return Some(mount);
+        if let Some(exchange) = self.mount(request).or_else(|| self.health(request)) {
+            return Some(exchange);
         }
         self.seen += 1;
         let mut reason = None;
@@ -85,6 +85,18 @@ impl Script {
         let data = json!({"path": format!("{mount}/"), "type": "kv", "options": {"version": "2"}});
         let answer = json!({"method": "GET", "answer": {"status": 200, "json": {"data": data}}});
         serde_json::from_value(answer).ok()
+    }
+
+    /// Returns a default exchange for a cluster whose standbys forward every request, if `request` is the client's own
+    /// health check and the flow doesn't script those itself.
+    fn health(&self, request: &Request) -> Option<Exchange> {
+        const HEALTH: &str = "/v1/sys/health?standbyok=true&sealedcode";
+        let mut targets = self.expected.iter().filter_map(|expected| expected.exchange.target.as_ref());
+        if !request.target.starts_with(HEALTH) || targets.any(|target| target.starts_with(HEALTH)) {
+            return None;
+        }
+        let status = json!({"sealed": false, "standby": false, "replication_performance_mode": "disabled"});
+        serde_json::from_value(json!({"method": "GET", "answer": {"status": 200, "json": status}})).ok()
     }
 
     pub fn problem(&mut self, problem: String) {

@@ -143,6 +143,14 @@ fn versions(facts: &Facts) -> Vec<Finding> {
         let what = format!("the nodes run {}", versions.iter().cloned().collect::<Vec<_>>().join(" and "));
         found.push(VERSIONS_DIFFER.found(what, "upgrade the others too, standbys first and the leader last"));
     }
+    // The server doesn't report `disable_standby_reads`, so this can only be a note.
+    let lacks_index = |version: &&String| numbers(version).is_some_and(|it| matches!(it, [2, 5 | 6, _]));
+    if let Some(version) = versions.iter().find(lacks_index).filter(|_| facts.ha_nodes.len().max(facts.nodes.len()) > 1)
+    {
+        let fix = "upgrade to 2.7, set disable_standby_reads = true in each node's configuration, or list the nodes in \
+                   the clients' OPENBAO_URL";
+        found.push(STALE_READS.found(format!("the standbys of OpenBao {version} serve reads by default"), fix));
+    }
     let oldest = versions.iter().filter_map(|version| Some((numbers(version)?, version))).min();
     if let Some((numbers, version)) = oldest.filter(|(numbers, _)| *numbers < NEWEST) {
         let [major, minor, patch] = NEWEST;

@@ -104,6 +104,7 @@ fn faults() -> Vec<(&'static str, &'static str, Value)> {
         ("CERTIFICATE_ENDS", "/certificates/0/end", json!(NOW + 20 * DAY)),
         ("CLOCK_SKEW", "/nodes/1/clock_ahead", json!(-60)),
         ("VERSION_OLD", "/ha_nodes/1/version", json!("2.5.1")),
+        ("STALE_READS", "/ha_nodes/1/version", json!("2.6.2")),
         ("VERSIONS_DIFFER", "/nodes/1/health/version", json!("2.6.2")),
         ("DEAD_PEER", "/autopilot/servers/bao-2/healthy", json!(false)),
         (

@@ -64,7 +64,7 @@ impl Location {
         };
         let entry = move |path: String| async move {
             let uri = self.uri(&path)?;
-            let secret = read(client, &uri).await?;
+            let secret = read(client, &uri, ReadOptions::new()).await?;
             bar.inc(1);
             Ok(Entry { path, uri, secret })
         };
@@ -73,8 +73,8 @@ impl Location {
 }
 
 /// Reads a secret, bypassing the cache. The inner error means that it is missing or deleted.
-pub async fn read(client: &Client, uri: &SecretUri) -> Result<baokit::Result<Secret>> {
-    match client.read_uri(uri, ReadOptions::new().max_age(Duration::ZERO)).await {
+pub async fn read(client: &Client, uri: &SecretUri, options: ReadOptions) -> Result<baokit::Result<Secret>> {
+    match client.read_uri(uri, options.max_age(Duration::ZERO)).await {
         Err(error) if !is_missing(&error) => Err(error.into()),
         result => Ok(result),
     }

@@ -1,11 +1,13 @@
 //! Compares the input with the stored secrets, and writes those that differ.
 
-use baokit::{Client, Code, Secret, SecretUri, SecretValue};
+use baokit::{Client, Code, ReadOptions, Secret, SecretUri, SecretValue};
 use serde_json::Value;
 
 use super::encode::members;
 use super::location;
 use crate::error::{Error, FAILURE, Result};
+
+const FOR_CHANGE: ReadOptions = ReadOptions::new().for_change();
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Difference {
@@ -26,7 +28,7 @@ pub struct Step {
 impl Step {
     /// Returns `None` if the secret is up to date. Keys that `data` lacks are kept, unless `replace` is set.
     pub async fn plan(client: &Client, uri: SecretUri, mut data: SecretValue, replace: bool) -> Result<Option<Self>> {
-        let stored = location::read(client, &uri).await?;
+        let stored = location::read(client, &uri, FOR_CHANGE).await?;
         let old = stored.as_ref().map_or(&Value::Null, Secret::expose);
         let mut keys = Vec::new();
         for (key, value) in members(data.expose()) {
@@ -81,7 +83,7 @@ impl Step {
 async fn deleted_version(client: &Client, uri: &SecretUri) -> Result<u64> {
     let version = client.versions(uri.as_str()).await?.current_version();
     // Read again: that version could be a concurrent write.
-    match location::read(client, uri).await? {
+    match location::read(client, uri, FOR_CHANGE).await? {
         Ok(_) => Err(conflict(uri)),
         Err(_) => Ok(version),
     }

@@ -4,6 +4,7 @@
 //! It doesn't trust the responses that clients received: only the log says what was committed, when, and by
 //! which request. The tests have a history that violates each invariant.
 
+mod freshness;
 mod reads;
 mod rotations;
 pub(crate) mod timeline;
@@ -36,6 +37,8 @@ const TABLE: &[(Invariant, bool, &str, &str)] = &[
     (Invariant::StaleRead, true, "stale-read", "no read is older than a version its client has seen"),
     (Invariant::StaleAfterDelete, true, "stale-after-delete", "no read predates its client's own delete (2.7)"),
     (Invariant::BehindIndex, true, "behind-its-index", "no read is behind the index its client has seen (2.7)"),
+    (Invariant::MissedChange, true, "missed-change", "while the leader responds, a read sees every earlier change"),
+    (Invariant::StaleBase, true, "stale-base", "a key write keeps only what the secret held during the call"),
     (Invariant::UncommittedRead, true, "uncommitted-read", "reads return only committed values"),
     (Invariant::CrossPartitionRead, true, "cross-partition-read", "a cached value was fetched for the same partition"),
     (Invariant::FalseConflict, true, "false-conflict", "a conflict is always caused by another writer"),
@@ -201,6 +204,7 @@ pub(crate) fn check(world: &World, all: bool) -> Vec<Violation> {
 pub(crate) fn check_history(case: &Case<'_>) {
     for it in case.operations() {
         reads::check(&it);
+        freshness::check(&it);
         writes::check(&it);
         transfers::check(&it);
         watches::check(&it);
@@ -256,7 +260,8 @@ fn agreement(it: &CheckedOp<'_, '_>) {
     if !it.matches_at(it.case.log.len().saturating_sub(1)) {
         it.violate(Invariant::NoAgreement, "the result differs from the cluster's state");
     }
-    let count = it.requests().count();
+    // The periodic search for the leader isn't part of the read.
+    let count = it.requests().filter(|sent| !sent.request_line.starts_with("GET /v1/sys/health")).count();
     if it.op.fresh > Some(1) && count > 1 {
         it.violate(Invariant::NeverSettles, format!("it took {count} requests"));
     }

@@ -80,7 +80,7 @@ pub(super) fn old_epochs(case: &Case<'_>) -> usize {
     case.operations().filter(|it| newer(it).is_some_and(|newer| !can_detect(it, newer.entry))).count()
 }
 
-fn is_read(op: &Operation) -> bool {
+pub(super) fn is_read(op: &Operation) -> bool {
     let found = matches!(op.outcome, Outcome::Read { .. } | Outcome::Versions { .. });
     let absent = op.code().is_some_and(is_absent);
     found || (absent && matches!(op.kind, Kind::Read | Kind::ReadPinned(_) | Kind::Versions))

@@ -74,18 +74,19 @@ pub(crate) fn no_route(path: &str) -> Response {
     errors(404, &format!("no handler for route \"{path}\". route entry not found."))
 }
 
-/// Returns the `sys/health` response: 200 if the node is active, 429 if it is a standby, 503 if it is sealed.
-pub(crate) fn health(sealed: bool, standby: bool) -> Response {
-    let status = if sealed {
+/// Returns the `sys/health` response: 200 if the node is active, 429 if it is a standby, 503 if it is sealed. The query
+/// in `target` can turn the latter two into 200.
+pub(crate) fn health(sealed: bool, standby: bool, target: &str) -> Response {
+    let status = if sealed && !target.contains("sealedcode=200") {
         503
-    } else if standby {
+    } else if standby && !target.contains("standbyok=true") {
         429
     } else {
         200
     };
     let body = serde_json::json!({
         "initialized": true, "sealed": sealed, "standby": sealed || standby, "version": "2.7.2",
-        "replication_performance_mode": "disabled", "replication_dr_mode": "disabled",
+        "replication_performance_mode": "primary", "replication_dr_mode": "disabled",
     });
     json(status, body.to_string())
 }

@@ -107,8 +107,11 @@ fn decide(world: &World, node_id: usize, inbound: &Inbound) -> Decision {
     cluster.catch_up(node_id, now);
     let Some(node) = cluster.node(node_id) else { return Decision::Hang };
     let leads = node.view == LeaderView::Leads;
+    if let Some(send) = inbound.send.filter(|_| cluster.is_deposed(node_id)) {
+        world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.met_deposed = true);
+    }
     match inbound.path() {
-        "sys/health" => return Decision::Respond(answers::health(node.sealed, !leads)),
+        "sys/health" => return Decision::Respond(answers::health(node.sealed, !leads, &inbound.request.target)),
         "sys/seal-status" => return Decision::Respond(answers::seal_status(node.sealed)),
         _ if node.sealed => return Decision::Respond(answers::sealed()),
         "sys/leader" => {

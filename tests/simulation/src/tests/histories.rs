@@ -34,6 +34,16 @@ const HISTORIES: &str = "
     x commits 1 2, x commits k1 1, a read k1 -> 1, b read -> 2, o read -> 1, c read 2 -> 2, d versions -> 2
     x commits 1 2, x commits k1 1, a read k1 -> 1, b read -> 1 | behind-its-index
     before 2.7, x commits 1 2, x commits k1 1, a read k1 -> 1, b read -> 1
+    // A read at the leader sees every earlier change, unless a request has just failed or a deposed leader responds.
+    at the leader, x commits 1 2, a read -> 2, o read -> 1
+    at the leader, x commits 1 2, a read, a sends, a -> 1 | missed-change
+    at the leader, x commits 1, x removes, a read -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a sends lost, a -> 1, b read -> 1
+    at the leader, x commits 1 2, a read, a sends lost, a -> 1, 7000 ms, b read -> 1 | missed-change
+    at the leader, x commits 1 2, a read, a sends deposed, a -> 1
+    // A key write doesn't bring back a value that was deleted before it began.
+    x commits 1, a writes-key, x removes, a keeps 2 k0-1, a -> 2
+    x commits 1, x removes, a writes-key, a keeps 2 k0-1, a -> 2 | stale-base
     // Reads return only committed values.
     x commits 1, a read -> 1 invented | uncommitted-read
     x commits 1, a read -> 2 | uncommitted-read

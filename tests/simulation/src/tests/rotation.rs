@@ -52,6 +52,8 @@ struct CaseResult {
 
 pub(super) fn user(world: &Rc<World>, seed: u64) -> Rc<User> {
     let profile = ClientProfile {
+        consistency: baokit_core::config::Consistency::Leader,
+        latency: Duration::ZERO,
         knows_nodes: true,
         logs_in: false,
         deadline: Duration::from_secs(12),

@@ -19,6 +19,9 @@
 //! | `a sends cas=0 node=1`, `a sends token`, `a refused` | a request with no effect, a token request, a denial of the last request |
 //! | `a looks`, `a looks 1` | a request for the metadata, or for version 1 of `k1` |
 //! | `a hears 3`, `a mishears 3` | a watcher receives the version that entry 3 wrote, with the right or wrong timestamp |
+//! | `a writes-key`, `a keeps 2 k0-1` | a write of one key, and its request that creates version 2 with that old value |
+//! | `a sends lost`, `a sends deposed` | a request without a response, and one that a deposed leader handled |
+//! | `at the leader` | the first client reads at the leader |
 //! | `10 ms`, `before 2.7` | time passes; servers send no index |
 
 use std::collections::BTreeMap;
@@ -122,6 +125,10 @@ impl Story {
             self.era = Era::Unindexed;
             return;
         }
+        if event == "at the leader" {
+            self.history.leader_readers.insert(ClientId(0));
+            return;
+        }
         if let Some(time) = event.strip_suffix(" ms") {
             self.now += Duration::from_millis(time.parse().unwrap());
             return;
@@ -154,6 +161,7 @@ impl Story {
             "read" => number.map_or(Kind::Read, Kind::ReadPinned),
             "versions" => Kind::Versions,
             "write" => Kind::Write,
+            "writes-key" => Kind::WriteFragment,
             "put" => Kind::Put { cas: number },
             "delete" => Kind::Delete,
             "lookup" => Kind::LookupSelf,
@@ -251,6 +259,10 @@ impl Story {
                     self.log.last_mut().unwrap().by = last;
                 }
             }
+            "keeps" => {
+                let value = json!({"w": words.name, "f": self.history.operations[op.unwrap().0].mark});
+                self.enter(op, Sent::default(), Effect::Wrote { key, version: number.unwrap(), value });
+            }
             "removes" if number.is_none() => self.enter(op, Sent::default(), Effect::DeletedLatest { key }),
             "removes" => {
                 let request_line = format!("POST /v1/secret/delete/{key}");
@@ -276,7 +288,9 @@ impl Story {
                 };
                 let (at, length, of_token) = (self.tick(), self.log.len(), words.name == Some("token"));
                 let (cas, node) = (words.option("cas"), words.option("node").map(|node| node as usize));
-                self.history.send(Sent { op, cas, of_token, node, request_line, at, length, ..Sent::default() });
+                let (is_troubled, met_deposed) = (words.name == Some("lost"), words.name == Some("deposed"));
+                let sent = Sent { op, cas, of_token, node, request_line, at, length, ..Sent::default() };
+                self.history.send(Sent { is_troubled, met_deposed, ..sent });
             }
             "hears" | "mishears" => {
                 for entry in words.numbers.iter().map(|entry| *entry as usize) {

@@ -3,10 +3,14 @@
 //! A standby lags about 80 ms behind the leader. Since 2.7, OpenBao returns its index with every response and lets a
 //! read require one; a lagging standby then forwards the read. Vault Enterprise has an index too, but its standbys
 //! reject such a read with 412 until they have caught up.
+//!
+//! A request that requires an index which no node will ever reach is always forwarded. That is the only cheap way to
+//! the leader through a load balancer.
 
 use std::sync::Arc;
 
 use base64ct::{Base64, Encoding};
+use serde_json::json;
 
 use crate::call::object::Object;
 use crate::secret::from_json;
@@ -16,8 +20,14 @@ const MAX_INDEX_BYTES: usize = 256;
 
 /// The newest index seen in any response.
 #[derive(Debug, Default)]
-pub(crate) struct Consistency {
+pub(crate) struct IndexTracker {
     furthest: Option<Arc<ClusterIndex>>,
+    /// An index of the same cluster that no node reaches, if `furthest` is in OpenBao's format.
+    unreachable: Option<Arc<str>>,
+    /// Whether a response lacked the index that a server with indexes would have sent.
+    is_absent: bool,
+    /// Whether the host removes the index from requests.
+    is_removed: bool,
 }
 
 /// A cluster index as reported by a server.
@@ -46,6 +56,8 @@ pub(crate) enum Freshness {
 struct Index {
     cluster: String,
     value: u64,
+    /// Whether the value is a PostgreSQL log sequence number.
+    is_sequence_number: bool,
 }
 
 impl Index {
@@ -54,6 +66,7 @@ impl Index {
         let document = from_json(Base64::decode(text, &mut buffer).ok()?).ok();
         let index = document.and_then(Object::of)?;
         let value: &str = index.get("value")?;
+        let is_sequence_number = value.contains('/');
         let value = match value.split_once('/') {
             // Raft uses a decimal number.
             None => value.parse().ok()?,
@@ -63,7 +76,14 @@ impl Index {
                 half(high)? << 32 | half(low)?
             }
         };
-        Some(Self { cluster: index.get("cluster")?, value })
+        Some(Self { cluster: index.get("cluster")?, value, is_sequence_number })
+    }
+
+    /// Encodes the highest index of this cluster. OpenBao documents indexes as opaque, so this is the only place that
+    /// creates one, and only from an index that it could decode. A test on a real cluster pins the server's behaviour.
+    fn highest(&self) -> Arc<str> {
+        let value = if self.is_sequence_number { "7FFFFFFF/FFFFFFFF" } else { "9223372036854775807" };
+        Base64::encode_string(json!({"cluster": self.cluster, "value": value}).to_string().as_bytes()).into()
     }
 
     /// Compares two indexes. The result is `Unknown` if they belong to different clusters.
@@ -84,7 +104,11 @@ impl ClusterIndex {
     }
 }
 
-impl Consistency {
+impl IndexTracker {
+    pub fn new(is_removed: bool) -> Self {
+        Self { is_removed, ..Self::default() }
+    }
+
     /// Records a response's index, and compares it with `asked`, the index that the request required. The new index
     /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
     ///
@@ -113,6 +137,9 @@ impl Consistency {
         }
         let before = self.furthest.as_ref().and_then(|known| known.index.as_ref());
         let is_of_other = matches!((&index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
+        if is_of_other || index.is_none() || self.unreachable.is_none() {
+            self.unreachable = index.as_ref().filter(|_| !self.is_removed).map(Index::highest);
+        }
         self.furthest = Some(Arc::new(ClusterIndex { text: text.into(), index }));
         if is_of_other { Freshness::OtherCluster } else { freshness }
     }
@@ -120,6 +147,21 @@ impl Consistency {
     /// Returns the index that reads must require. `None` before the first response, or if the server reports none.
     pub fn furthest(&self) -> Option<Arc<ClusterIndex>> {
         self.furthest.clone()
+    }
+
+    /// Returns the index that makes a standby forward a request, if the server has one.
+    pub fn unreachable(&self) -> Option<&Arc<str>> {
+        self.unreachable.as_ref()
+    }
+
+    /// Records a successful response without an index.
+    pub fn note_absence(&mut self) {
+        self.is_absent = true;
+    }
+
+    /// Returns `true` if no response has shown yet whether the server reports an index.
+    pub fn is_unknown(&self) -> bool {
+        self.furthest.is_none() && !self.is_absent
     }
 }
 
@@ -132,7 +174,7 @@ mod tests {
     }
 
     fn after(texts: &[&str]) -> Option<Arc<str>> {
-        let mut seen = Consistency::default();
+        let mut seen = IndexTracker::default();
         for text in texts {
             seen.note(text, None, false);
         }
@@ -158,7 +200,7 @@ mod tests {
 
     #[test]
     fn response_is_compared_with_required_index_not_latest() {
-        let mut seen = Consistency::default();
+        let mut seen = IndexTracker::default();
         seen.note(&index("a", "5"), None, false);
         let asked = seen.furthest();
         seen.note(&index("a", "9"), None, false);
@@ -171,7 +213,7 @@ mod tests {
 
     #[test]
     fn lower_index_from_leader_is_accepted() {
-        let mut seen = Consistency::default();
+        let mut seen = IndexTracker::default();
         seen.note(&index("a", "9"), None, false);
         let asked = seen.furthest();
         for _ in 0..2 {
@@ -206,13 +248,13 @@ mod tests {
             (opaque, &five, Freshness::Unknown),
             (&five, "a b", Freshness::Unknown),
         ] {
-            let mut seen = Consistency::default();
+            let mut seen = IndexTracker::default();
             assert_eq!(seen.note(known, None, false), Freshness::Unknown, "no index was required");
             let asked = seen.furthest();
             assert_eq!(seen.note(response, asked.as_deref(), false), noted, "{known} {response}");
         }
         // The cluster has changed since the request was sent.
-        let mut seen = Consistency::default();
+        let mut seen = IndexTracker::default();
         seen.note(&five, None, false);
         let asked = seen.furthest();
         seen.note(&index("b", "1"), None, false);

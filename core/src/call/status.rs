@@ -1,0 +1,48 @@
+//! Requests without a token that tell the client how to reach the leader.
+
+use serde::Deserialize;
+
+use super::{Call, Replay, ServerResponse};
+use crate::http::Method;
+
+/// The fields of `sys/health` that describe a node's role.
+#[derive(Debug, Deserialize)]
+pub(crate) struct NodeStatus {
+    sealed: bool,
+    standby: bool,
+    #[serde(default)]
+    replication_performance_mode: String,
+}
+
+impl NodeStatus {
+    pub fn is_sealed(&self) -> bool {
+        self.sealed
+    }
+
+    pub fn leads(&self) -> bool {
+        !self.sealed && !self.standby
+    }
+
+    /// Returns `false` if the cluster has no standbys that serve reads. OpenBao 2.5 and later report the mode `primary`
+    /// if their storage supports high availability.
+    pub fn standbys_serve(&self) -> bool {
+        self.replication_performance_mode != "disabled"
+    }
+}
+
+/// `GET sys/health`, which is sent once, to a given node. Every OpenBao node returns 200 for it.
+pub(crate) fn of_node() -> Call<NodeStatus> {
+    let target = "/v1/sys/health?standbyok=true&sealedcode=200&uninitcode=200".to_owned();
+    Call::new(Method::Get, target, Replay::Harmless, ServerResponse::document).for_node_status()
+}
+
+/// Like [`of_node`], but with the failover and retries of a read.
+pub(crate) fn of_any_node() -> Call<NodeStatus> {
+    of_node().with(|spec| spec.is_node_status = false)
+}
+
+/// `GET sys/internal/ui/mounts`. Unlike the status endpoints, its response has the cluster index.
+pub(crate) fn with_index() -> Call<()> {
+    let target = "/v1/sys/internal/ui/mounts".to_owned();
+    Call::new(Method::Get, target, Replay::Harmless, ServerResponse::nothing).without_namespace().unauthenticated()
+}

@@ -1,0 +1,112 @@
+//! The reads in flight, which concurrent reads of the same secret share.
+//!
+//! A read may only use a request that was sent after it began: an earlier one could miss a completed change. So a read
+//! waits for the earlier request to finish, and then shares the next one with all reads that waited too. Only the
+//! response to a first attempt is shared. Each read handles it by itself, and retries by itself.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hashbrown::HashTable;
+
+use super::cache::Partition;
+use super::nodes::NodeId;
+use super::token::Generation;
+use crate::hash::{EMPTY, fnv1a};
+use crate::http::Response;
+use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
+
+/// The longest that an earlier request delays a read.
+const MAX_DELAY: Duration = Duration::from_millis(250);
+
+/// What must be equal for two reads to share a request.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Key {
+    pub target: Arc<str>,
+    pub partition: Partition,
+    pub token: Option<Generation>,
+    pub node: Option<NodeId>,
+    /// Whether a standby must forward the request to the leader.
+    pub is_forwarded: bool,
+}
+
+impl Key {
+    /// The hash needs no seed, because `max_concurrent` bounds the number of flights.
+    fn hash(&self) -> u64 {
+        fnv1a(EMPTY, self.target.as_bytes())
+    }
+}
+
+#[derive(Debug)]
+struct Flight {
+    key: Key,
+    hash: u64,
+    number: u64,
+    sent: Duration,
+    request: SharedRequest<Response>,
+}
+
+/// The handle of the read that sends a flight's request.
+#[derive(Debug)]
+pub(crate) struct Sender {
+    hash: u64,
+    number: u64,
+}
+
+/// A flight that a read waits for instead of sending its request.
+#[derive(Debug)]
+pub(crate) struct Joined {
+    pub waiter: Waiter<Response>,
+    pub limit: Duration,
+    /// Whether the request was sent after the read began, so that the read may use its response.
+    pub is_usable: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Flights {
+    table: HashTable<Flight>,
+    /// How many flights have started.
+    count: u64,
+}
+
+impl Flights {
+    /// Returns the number of flights so far. A read records it when it begins.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Returns the flight to wait for, if any. The read began after `earlier` flights, and its attempt may take `limit`.
+    pub fn join(&mut self, key: &Key, earlier: u64, now: Duration, limit: Duration) -> Option<Joined> {
+        if self.table.is_empty() {
+            return None;
+        }
+        let of_key = self.table.iter_hash_mut(key.hash()).filter(|flight| flight.key == *key);
+        let flight = of_key.max_by_key(|flight| flight.number)?;
+        let is_usable = flight.number > earlier;
+        // Don't wait long for a request that is of no use: it may be stuck.
+        let limit =
+            if is_usable { limit } else { flight.sent.saturating_add(MAX_DELAY.min(limit / 4)).saturating_sub(now) };
+        (!limit.is_zero()).then(|| Joined { waiter: flight.request.waiter(), limit, is_usable })
+    }
+
+    /// Records that a read sends its request now.
+    pub fn start(&mut self, key: Key, now: Duration) -> Sender {
+        self.count += 1;
+        let (hash, number) = (key.hash(), self.count);
+        let flight = Flight { key, hash, number, sent: now, request: SharedRequest::default() };
+        self.table.insert_unique(hash, flight, |flight| flight.hash);
+        Sender { hash, number }
+    }
+
+    /// Ends a flight, and passes its response to the waiting reads. Dropping the result wakes them.
+    pub fn end(&mut self, sender: &Sender, response: Option<&Response>) -> Option<Requester<Response>> {
+        let entry = self.table.find_entry(sender.hash, |flight| flight.number == sender.number).ok()?;
+        let (Flight { mut request, sent, .. }, _) = entry.remove();
+        if request.is_idle() {
+            return None;
+        }
+        let requester = request.begin(sent, LEASE);
+        request.finish(&requester, response.cloned().map(Ok));
+        Some(requester)
+    }
+}

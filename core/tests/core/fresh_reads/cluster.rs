@@ -1,0 +1,194 @@
+//! A cluster whose standbys lag until a test lets them catch up. Node 3 leads, so a single address is a standby's.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use baokit_core::config::{Consistency, Credential};
+use baokit_core::http::{FailureKind, Method};
+use baokit_core::{Client, Host};
+use baokit_devserver::model::{Model, Request};
+use base64ct::{Base64, Encoding};
+use serde_json::{Value, json as value};
+
+use crate::scenario::{
+    Reply, START, Seen, World, at_index, errors, health, json, modelled, permission_denied, raw, redirect,
+};
+
+pub const ROOT: &str = "root";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Server {
+    /// Standbys forward every request.
+    V2_4,
+    /// Standbys serve reads.
+    V2_6,
+    /// Standbys serve reads, and forward those whose index they haven't reached.
+    V2_7,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Leader {
+    At(usize),
+    /// Node 3 refuses connections.
+    Dead,
+    /// Node 3 never responds.
+    Frozen,
+}
+
+struct State {
+    server: Server,
+    leader: Leader,
+    current: Model,
+    replica: Model,
+    /// How many requests the load balancer will fail.
+    failures: usize,
+    denies_wrapping: bool,
+}
+
+pub struct Cluster {
+    pub world: World,
+    state: Rc<RefCell<State>>,
+}
+
+/// The index of every response. A lagging standby can have the newest index that the client knows.
+const INDEX: u64 = 7;
+
+pub fn is_forwarded(seen: &Seen) -> bool {
+    let Some(index) = seen.header("x-vault-index") else { return false };
+    let index: Value = serde_json::from_slice(&Base64::decode_vec(index).unwrap()).unwrap();
+    index["cluster"] == "c" && index["value"].as_str().unwrap().parse::<u64>().unwrap() > INDEX
+}
+
+fn status(reply: &Reply) -> Option<u16> {
+    if let Reply::Answer(response) = reply { Some(response.status()) } else { None }
+}
+
+impl State {
+    fn serve(&mut self, seen: &Seen) -> Reply {
+        if let Some(left) = self.failures.checked_sub(1) {
+            self.failures = left;
+            return raw(502, "text/plain", b"Bad Gateway".to_vec());
+        }
+        let leads = self.leader == Leader::At(seen.node_index());
+        match self.leader {
+            Leader::Dead if seen.node_index() == 3 => return Reply::Fail(FailureKind::Connect),
+            Leader::Frozen if seen.node_index() == 3 => return Reply::Never,
+            _ if seen.target.starts_with("/v1/sys/health") => {
+                return health(!leads, if self.server == Server::V2_4 { "disabled" } else { "primary" });
+            }
+            _ if seen.target == "/v1/sys/leader" => return json(200, r#"{"leader_cluster_address":"https://leader"}"#),
+            _ if self.denies_wrapping && seen.is_wrapped() => return permission_denied(),
+            _ => {}
+        }
+        let local =
+            if leads || self.server == Server::V2_4 || is_forwarded(seen) { None } else { self.at_standby(seen) };
+        let reply = match (local, self.leader) {
+            (Some(reply), _) => reply,
+            (None, Leader::At(_)) => execute(&mut self.current, 2, seen),
+            (None, Leader::Dead) => redirect(&format!("http://127.0.0.1:3{}", seen.target)),
+            (None, Leader::Frozen) => Reply::Never,
+        };
+        let is_deleted =
+            matches!(&reply, Reply::Answer(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
+        let has_index = self.server == Server::V2_7 && (matches!(status(&reply), Some(200 | 204)) || is_deleted);
+        if has_index { at_index(reply, "c", INDEX) } else { reply }
+    }
+
+    /// Runs the request against the standby's data. Returns `None` if it has to be forwarded, because it writes.
+    fn at_standby(&self, seen: &Seen) -> Option<Reply> {
+        if seen.target.ends_with("/unwrap") {
+            return None;
+        }
+        if seen.target.ends_with("/wrap") {
+            return Some(errors(500, "internal error"));
+        }
+        let reply = execute(&mut self.replica.clone(), 1, seen);
+        let is_read = (seen.method == Method::Get && !seen.is_wrapped()) || seen.target.starts_with("/v1/transit/");
+        // Destroying a version that the standby lacks changes nothing.
+        let is_ignored = seen.target.contains("/destroy/") && !seen.body.contains('1');
+        (is_read || is_ignored || matches!(status(&reply), Some(400 | 404))).then_some(reply)
+    }
+}
+
+/// Executes a request on a node whose transit key has `key_versions` versions.
+fn execute(model: &mut Model, key_versions: u64, seen: &Seen) -> Reply {
+    match seen.target.as_str() {
+        "/v1/sys/internal/ui/mounts" => json(200, r#"{"data":{}}"#),
+        "/v1/transit/decrypt/key" if (1..=key_versions).any(|it| seen.body.contains(&format!(":v{it}:"))) => {
+            json(200, r#"{"data":{"plaintext":"YQ=="}}"#)
+        }
+        "/v1/transit/decrypt/key" => errors(400, "invalid ciphertext: version is too new"),
+        _ => modelled(model, seen),
+    }
+}
+
+impl Cluster {
+    pub fn new(server: Server) -> Self {
+        let model = Model::new(1, ROOT);
+        let (current, replica, leader) = (model.clone(), model, Leader::At(3));
+        let state =
+            Rc::new(RefCell::new(State { server, leader, current, replica, failures: 0, denies_wrapping: false }));
+        let served = state.clone();
+        Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
+    }
+
+    /// Creates a cluster in which every node has version 1 of `secret/app`.
+    pub fn with_secret(server: Server) -> Self {
+        let cluster = Self::new(server);
+        cluster.write(value!({"a": "1"}));
+        cluster.replicate();
+        cluster
+    }
+
+    pub fn client(&self, nodes: usize, consistency: Consistency) -> Client<World> {
+        let settings = World::settings(nodes).credential(Credential::token(ROOT)).consistency(consistency);
+        self.world.client(settings.allowed_mounts(["secret", "openbao+transit:transit"]))
+    }
+
+    /// Sends another client's request to the leader, and returns the response's body.
+    pub fn change(&self, method: &str, path: &str, body: Value) -> Value {
+        let request = Request::new(method, format!("/v1/{path}")).token(ROOT).body(body.to_string());
+        let response = self.state.borrow_mut().current.handle(START + self.world.elapsed(), &request);
+        serde_json::from_slice(&response.body).unwrap_or_default()
+    }
+
+    pub fn write(&self, data: Value) {
+        assert!(self.change("POST", "secret/data/app", value!({"data": data}))["data"]["version"].is_u64());
+    }
+
+    /// Returns the leader's newest data.
+    pub fn stored(&self) -> Value {
+        self.change("GET", "secret/data/app", Value::Null)["data"]["data"].take()
+    }
+
+    /// Creates a token, and makes node 1 the leader, which counts its uses.
+    pub fn create_token(&self, parameters: Value) -> String {
+        let token = self.change("POST", "auth/token/create", parameters)["auth"]["client_token"].take();
+        self.set_leader(Leader::At(1));
+        token.as_str().unwrap().to_owned()
+    }
+
+    pub fn replicate(&self) {
+        let state = &mut *self.state.borrow_mut();
+        state.replica = state.current.clone();
+    }
+
+    pub async fn replicate_after(&self, delay: Duration) {
+        self.world.sleep(delay).await;
+        self.replicate();
+    }
+
+    pub fn set_leader(&self, leader: Leader) {
+        self.state.borrow_mut().leader = leader;
+    }
+
+    /// Makes the load balancer fail the next `count` requests.
+    pub fn fail_next(&self, count: usize) {
+        self.state.borrow_mut().failures = count;
+    }
+
+    pub fn deny_wrapping(&self) {
+        self.state.borrow_mut().denies_wrapping = true;
+    }
+}
