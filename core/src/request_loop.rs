@@ -92,6 +92,8 @@ pub(crate) struct CallRun {
     reserved_attempt: Option<u32>,
     /// Whether a retry is waiting to reserve another token use. It then resumes instead of starting over.
     is_suspended: bool,
+    /// Whether this call logged in, or renewed or looked up the token.
+    has_managed_token: bool,
     /// Set while this call tests an inline credential for all others.
     trial: Option<Requester>,
     inline_attempts: LoginAttempts,
@@ -104,6 +106,8 @@ pub(crate) struct CallSummary {
     /// The node that responded.
     pub node: Option<NodeId>,
     pub tries: u32,
+    /// Whether the call sent nothing but one attempt, neither a retry nor a request about the token.
+    pub is_single_request: bool,
     /// Whether the responding node confirmed that it has reached the cluster index that the request required.
     pub is_current: bool,
     pub served_by: ServedBy,
@@ -132,6 +136,7 @@ impl CallRun {
             generation: None,
             reserved_attempt: None,
             is_suspended: false,
+            has_managed_token: false,
             trial: None,
             inline_attempts: LoginAttempts::default(),
             phase: Phase::Fresh,
@@ -140,7 +145,16 @@ impl CallRun {
 
     pub fn summary(&self) -> CallSummary {
         let RetriedRequest { node, tries, is_current, in_doubt, routing, .. } = self.request;
-        CallSummary { node, tries, is_current, served_by: routing.served_by, in_doubt, generation: self.generation }
+        let is_single_request = tries == 1 && !self.has_managed_token;
+        CallSummary {
+            node,
+            tries,
+            is_single_request,
+            is_current,
+            served_by: routing.served_by,
+            in_doubt,
+            generation: self.generation,
+        }
     }
 
     /// Identifies the request of the last [`Step::Send`], if other reads may share it.
@@ -287,6 +301,7 @@ impl CallRun {
     /// still valid. The exception is a request whose result is tied to its token, such as a lease, which switches to
     /// the replacement token.
     fn get_token(&mut self, session: &mut Session, now: Duration, log_in: Box<Login>, progress: LoginProgress) -> Step {
+        self.has_managed_token = true;
         let result = match progress {
             ControlFlow::Continue(step) => {
                 if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(Source::Function(_) | Source::Host, time) =

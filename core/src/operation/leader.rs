@@ -193,7 +193,9 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                         }
                         *last = leader_read_failed(spec, error);
                     }
-                    Ok((_, run)) if run.tries > 1 && !strategy.retries_reach_same_node => *last = no_leader_read(spec),
+                    Ok((_, run)) if !run.is_single_request && !strategy.retries_reach_same_node => {
+                        *last = no_leader_read(spec)
+                    }
                     Ok(read) => return Ok(SearchOutcome::Read(read)),
                 }
             }
