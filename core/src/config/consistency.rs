@@ -22,7 +22,7 @@
 #[non_exhaustive]
 pub enum Consistency {
     /// Every change that any client had completed before the call began. The leader serves the call. While it doesn't
-    /// respond, standbys serve with the guarantee of [`Consistency::Session`].
+    /// respond, standbys serve, but never an older version of a secret than this client has seen.
     #[default]
     Leader,
     /// Every change that this client has made or seen. Standbys serve the call, which spreads the load.

@@ -30,7 +30,7 @@ use crate::http::{Header, Method, Request, Response};
 use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::breaker::Admission;
-use crate::session::index::{ClusterIndex, Freshness};
+use crate::session::index::{ClusterIndex, Evidence, Freshness};
 use crate::session::nodes::NodeId;
 
 /// The timeout of one attempt, unless the deadline comes first.
@@ -281,7 +281,7 @@ impl RetriedRequest {
             let kind = if patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", kind));
         }
-        self.required_index = session.index.furthest().filter(|_| self.spec.depends_on_storage());
+        self.required_index = self.routing.required_index(session).filter(|_| self.spec.depends_on_storage());
         if let Some(index) = &self.required_index {
             let text = self.routing.forwarding_index(session).unwrap_or(&index.text);
             headers.push(Header::shared("x-vault-index", text.clone()));
@@ -416,10 +416,13 @@ impl RetriedRequest {
         error_response: Option<ErrorResponse>,
     ) -> Progress {
         // A wrapped response comes from the leader. If its index is lower, the cluster was restored from a snapshot.
-        let is_leaders = self.spec.wrap_ttl.is_some() && error_response.is_none();
+        let evidence = match self.routing.time_left(now) {
+            _ if self.spec.wrap_ttl.is_some() && error_response.is_none() => Evidence::Authoritative,
+            Some(_) => Evidence::LeaderRead,
+            None => Evidence::Floor,
+        };
         let asked = self.required_index.as_deref();
-        let freshness =
-            response.header_value("x-vault-index").map(|index| session.index.note(index, asked, is_leaders));
+        let freshness = response.header_value("x-vault-index").map(|index| session.index.note(index, asked, evidence));
         if freshness.is_none() && error_response.is_none() && !self.spec.is_about_node() {
             session.index.note_absence();
         }

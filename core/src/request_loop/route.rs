@@ -13,7 +13,7 @@ use crate::error::Code;
 use crate::session::Session;
 use crate::session::cache::Partition;
 use crate::session::flights::Key;
-use crate::session::index::Freshness;
+use crate::session::index::{ClusterIndex, Freshness};
 use crate::session::leader::Standbys;
 use crate::session::nodes::NodeId;
 use crate::session::token::Generation;
@@ -98,6 +98,11 @@ impl Routing {
     /// Returns the leader, if it is known and isn't in `asked`.
     pub(super) fn preferred(&self, asked: &[NodeId]) -> Option<NodeId> {
         self.leader.filter(|leader| !asked.contains(leader))
+    }
+
+    /// Returns the index that the response must have reached.
+    pub(super) fn required_index(&self, session: &Session) -> Option<Arc<ClusterIndex>> {
+        if self.route == Route::Any { session.index.floor() } else { session.index.furthest() }
     }
 
     /// Returns the index that makes a standby forward the next attempt, if it should and can.

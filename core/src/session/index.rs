@@ -18,10 +18,14 @@ use crate::secret::from_json;
 /// The maximum length of an index header; longer values are ignored. OpenBao's indexes are about 90 bytes long.
 const MAX_INDEX_BYTES: usize = 256;
 
-/// The newest index seen in any response.
+/// The indexes seen in responses.
 #[derive(Debug, Default)]
 pub(crate) struct IndexTracker {
+    /// The newest index of any response. A node that responds as the leader with an older one is deposed.
     furthest: Option<Arc<ClusterIndex>>,
+    /// The index that a standby must have reached. Reads at the leader don't raise it: if the leader dies, no standby
+    /// applies its last entries until the election ends, so none could serve any secret.
+    floor: Option<Arc<ClusterIndex>>,
     /// An index of the same cluster that no node reaches, if `furthest` is in OpenBao's format.
     unreachable: Option<Arc<str>>,
     /// Whether a response lacked the index that a server with indexes would have sent.
@@ -37,6 +41,17 @@ pub(crate) struct ClusterIndex {
     pub text: Arc<str>,
     /// The decoded index, or `None` if the value can't be decoded. Such a value is sent back, but never compared.
     index: Option<Index>,
+}
+
+/// What a response's index means for later requests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Evidence {
+    /// Standbys must reach it.
+    Floor,
+    /// Only the leader must have reached it.
+    LeaderRead,
+    /// It certainly comes from the leader, so it is accepted even if it is lower, as after a restore.
+    Authoritative,
 }
 
 /// How a response's index compares with the one that the request required.
@@ -111,42 +126,57 @@ impl IndexTracker {
 
     /// Records a response's index, and compares it with `asked`, the index that the request required. The new index
     /// replaces the stored one if it is newer, belongs to another cluster, or can't be compared.
-    ///
-    /// Set `is_leaders` if the response is known to come from the leader. Even a lower index is then accepted.
-    pub fn note(&mut self, text: &str, asked: Option<&ClusterIndex>, is_leaders: bool) -> Freshness {
-        // Ignore a value that couldn't be sent back verbatim in a header.
-        if text.is_empty() || text.len() > MAX_INDEX_BYTES || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Freshness::Unknown;
+    pub fn note(&mut self, text: &str, asked: Option<&ClusterIndex>, evidence: Evidence) -> Freshness {
+        let known = [&self.furthest, &self.floor].into_iter().flatten().find(|known| *known.text == *text);
+        let new = match known {
+            Some(known) => known.clone(),
+            // Ignore a value that couldn't be sent back verbatim in a header.
+            None if text.is_empty()
+                || text.len() > MAX_INDEX_BYTES
+                || !text.bytes().all(|byte| byte.is_ascii_graphic()) =>
+            {
+                return Freshness::Unknown;
+            }
+            None => Arc::new(ClusterIndex { text: text.into(), index: Index::decode(text) }),
+        };
+        let compare = |old: Option<&ClusterIndex>| match (&new.index, old.and_then(|old| old.index.as_ref())) {
+            (Some(new), Some(old)) => new.compared_with(old),
+            _ => Freshness::Unknown,
+        };
+        let freshness = compare(asked);
+        let is_lowered = evidence == Evidence::Authoritative && freshness == Freshness::Behind;
+        let replaces = |old: &Option<Arc<ClusterIndex>>| {
+            !old.as_ref().is_some_and(|old| Arc::ptr_eq(old, &new))
+                && (is_lowered || compare(old.as_deref()) != Freshness::Behind)
+        };
+        let mut is_of_other = false;
+        if replaces(&self.furthest) {
+            let before = self.furthest.as_ref().and_then(|known| known.index.as_ref());
+            is_of_other = matches!((&new.index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
+            if is_of_other || new.index.is_none() || self.unreachable.is_none() {
+                self.unreachable = new.index.as_ref().filter(|_| !self.is_removed).map(Index::highest);
+            }
+            self.furthest = Some(new.clone());
         }
-        let compare =
-            |new: Option<&Index>, old: Option<&ClusterIndex>| match (new, old.and_then(|old| old.index.as_ref())) {
-                (Some(new), Some(old)) => new.compared_with(old),
-                _ => Freshness::Unknown,
-            };
-        // The leader is authoritative, so it can't be behind.
-        let is_lowered = |new: Option<&Index>| is_leaders && compare(new, asked) == Freshness::Behind;
-        let classify = |new: Option<&Index>| if is_lowered(new) { Freshness::Fresh } else { compare(new, asked) };
-        if let Some(known) = self.furthest.as_deref().filter(|known| *known.text == *text) {
-            // Fast path: this index is already decoded.
-            return classify(known.index.as_ref());
+        if (evidence != Evidence::LeaderRead || is_of_other) && replaces(&self.floor) {
+            self.floor = Some(new.clone());
         }
-        let index = Index::decode(text);
-        let freshness = classify(index.as_ref());
-        if compare(index.as_ref(), self.furthest.as_deref()) == Freshness::Behind && !is_lowered(index.as_ref()) {
-            return freshness;
+        match freshness {
+            _ if is_of_other => Freshness::OtherCluster,
+            _ if is_lowered => Freshness::Fresh,
+            freshness => freshness,
         }
-        let before = self.furthest.as_ref().and_then(|known| known.index.as_ref());
-        let is_of_other = matches!((&index, before), (Some(new), Some(old)) if new.cluster != old.cluster);
-        if is_of_other || index.is_none() || self.unreachable.is_none() {
-            self.unreachable = index.as_ref().filter(|_| !self.is_removed).map(Index::highest);
-        }
-        self.furthest = Some(Arc::new(ClusterIndex { text: text.into(), index }));
-        if is_of_other { Freshness::OtherCluster } else { freshness }
     }
 
-    /// Returns the index that reads must require. `None` before the first response, or if the server reports none.
+    /// Returns the index that the leader must have reached. `None` before the first response, or if the server reports
+    /// none.
     pub fn furthest(&self) -> Option<Arc<ClusterIndex>> {
         self.furthest.clone()
+    }
+
+    /// Returns the index that any node must have reached.
+    pub fn floor(&self) -> Option<Arc<ClusterIndex>> {
+        self.floor.clone()
     }
 
     /// Returns the index that makes a standby forward a request, if the server has one.
@@ -176,7 +206,7 @@ mod tests {
     fn after(texts: &[&str]) -> Option<Arc<str>> {
         let mut seen = IndexTracker::default();
         for text in texts {
-            seen.note(text, None, false);
+            seen.note(text, None, Evidence::Floor);
         }
         seen.furthest().map(|index| index.text.clone())
     }
@@ -201,26 +231,26 @@ mod tests {
     #[test]
     fn response_is_compared_with_required_index_not_latest() {
         let mut seen = IndexTracker::default();
-        seen.note(&index("a", "5"), None, false);
+        seen.note(&index("a", "5"), None, Evidence::Floor);
         let asked = seen.furthest();
-        seen.note(&index("a", "9"), None, false);
-        assert_eq!(seen.note(&index("a", "7"), asked.as_deref(), false), Freshness::Fresh);
-        assert_eq!(seen.note(&index("a", "4"), asked.as_deref(), false), Freshness::Behind);
-        assert_eq!(seen.note("opaque", asked.as_deref(), false), Freshness::Unknown);
-        seen.note(&index("a", "9"), None, false);
-        assert_eq!(seen.note(&index("b", "1"), asked.as_deref(), false), Freshness::OtherCluster);
+        seen.note(&index("a", "9"), None, Evidence::Floor);
+        assert_eq!(seen.note(&index("a", "7"), asked.as_deref(), Evidence::Floor), Freshness::Fresh);
+        assert_eq!(seen.note(&index("a", "4"), asked.as_deref(), Evidence::Floor), Freshness::Behind);
+        assert_eq!(seen.note("opaque", asked.as_deref(), Evidence::Floor), Freshness::Unknown);
+        seen.note(&index("a", "9"), None, Evidence::Floor);
+        assert_eq!(seen.note(&index("b", "1"), asked.as_deref(), Evidence::Floor), Freshness::OtherCluster);
     }
 
     #[test]
     fn lower_index_from_leader_is_accepted() {
         let mut seen = IndexTracker::default();
-        seen.note(&index("a", "9"), None, false);
+        seen.note(&index("a", "9"), None, Evidence::Floor);
         let asked = seen.furthest();
         for _ in 0..2 {
             // The second iteration is a concurrent request with the same result.
-            assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), true), Freshness::Fresh);
+            assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), Evidence::Authoritative), Freshness::Fresh);
         }
-        assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), false), Freshness::Behind);
+        assert_eq!(seen.note(&index("a", "3"), asked.as_deref(), Evidence::Floor), Freshness::Behind);
         assert_eq!(seen.furthest().map(|index| index.text.to_string()), Some(index("a", "3")));
     }
 
@@ -249,16 +279,16 @@ mod tests {
             (&five, "a b", Freshness::Unknown),
         ] {
             let mut seen = IndexTracker::default();
-            assert_eq!(seen.note(known, None, false), Freshness::Unknown, "no index was required");
+            assert_eq!(seen.note(known, None, Evidence::Floor), Freshness::Unknown, "no index was required");
             let asked = seen.furthest();
-            assert_eq!(seen.note(response, asked.as_deref(), false), noted, "{known} {response}");
+            assert_eq!(seen.note(response, asked.as_deref(), Evidence::Floor), noted, "{known} {response}");
         }
         // The cluster has changed since the request was sent.
         let mut seen = IndexTracker::default();
-        seen.note(&five, None, false);
+        seen.note(&five, None, Evidence::Floor);
         let asked = seen.furthest();
-        seen.note(&index("b", "1"), None, false);
-        assert_eq!(seen.note(&index("b", "2"), asked.as_deref(), false), Freshness::Unknown);
+        seen.note(&index("b", "1"), None, Evidence::Floor);
+        assert_eq!(seen.note(&index("b", "2"), asked.as_deref(), Evidence::Floor), Freshness::Unknown);
     }
 
     #[test]

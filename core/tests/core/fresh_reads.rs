@@ -164,6 +164,19 @@ fn standby_serves_while_the_leader_is_unavailable() {
 }
 
 #[test]
+fn fallback_does_not_require_the_last_entry_of_a_dead_leader() {
+    for nodes in [1, 3] {
+        let cluster = Cluster::with_secret(Server::V2_7);
+        let client = cluster.client(nodes, Consistency::Leader);
+        version(&cluster, &client);
+        cluster.advance_leader();
+        version(&cluster, &client);
+        cluster.set_leader(Leader::Dead);
+        assert_eq!(version(&cluster, &client.timeout(2 * SECOND)), 1);
+    }
+}
+
+#[test]
 fn concurrent_reads_wait_for_a_frozen_leader_only_once() {
     let (cluster, client) = lagging(Server::V2_7, 1);
     cluster.set_leader(Leader::Frozen);

@@ -44,6 +44,7 @@ struct State {
     /// How many requests the load balancer will fail.
     failures: usize,
     denies_wrapping: bool,
+    leader_index: u64,
 }
 
 pub struct Cluster {
@@ -51,7 +52,7 @@ pub struct Cluster {
     state: Rc<RefCell<State>>,
 }
 
-/// The index of every response. A lagging standby can have the newest index that the client knows.
+/// The index of the standbys, and by default of the leader: a lagging standby can have the newest that a client knows.
 const INDEX: u64 = 7;
 
 pub fn is_forwarded(seen: &Seen) -> bool {
@@ -83,6 +84,7 @@ impl State {
         }
         let local =
             if leads || self.server == Server::V2_4 || is_forwarded(seen) { None } else { self.at_standby(seen) };
+        let index = if local.is_some() { INDEX } else { self.leader_index };
         let reply = match (local, self.leader) {
             (Some(reply), _) => reply,
             (None, Leader::At(_)) => execute(&mut self.current, 2, seen),
@@ -92,7 +94,7 @@ impl State {
         let is_deleted =
             matches!(&reply, Reply::Answer(it) if it.value().is_ok_and(|it| it.expose()["data"].is_object()));
         let has_index = self.server == Server::V2_7 && (matches!(status(&reply), Some(200 | 204)) || is_deleted);
-        if has_index { at_index(reply, "c", INDEX) } else { reply }
+        if has_index { at_index(reply, "c", index) } else { reply }
     }
 
     /// Runs the request against the standby's data. Returns `None` if it has to be forwarded, because it writes.
@@ -127,8 +129,15 @@ impl Cluster {
     pub fn new(server: Server) -> Self {
         let model = Model::new(1, ROOT);
         let (current, replica, leader) = (model.clone(), model, Leader::At(3));
-        let state =
-            Rc::new(RefCell::new(State { server, leader, current, replica, failures: 0, denies_wrapping: false }));
+        let state = Rc::new(RefCell::new(State {
+            server,
+            leader,
+            current,
+            replica,
+            failures: 0,
+            denies_wrapping: false,
+            leader_index: INDEX,
+        }));
         let served = state.clone();
         Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
     }
@@ -186,6 +195,11 @@ impl Cluster {
     /// Makes the load balancer fail the next `count` requests.
     pub fn fail_next(&self, count: usize) {
         self.state.borrow_mut().failures = count;
+    }
+
+    /// Commits an entry about another secret, which the standbys don't apply.
+    pub fn advance_leader(&self) {
+        self.state.borrow_mut().leader_index += 1;
     }
 
     pub fn deny_wrapping(&self) {

@@ -24,7 +24,7 @@ fn sees_earlier_changes(it: &CheckedOp<'_, '_>) {
     if !applies || !reads::is_read(it.op) || it.matches_since(it.span().start) {
         return;
     }
-    if !recent_requests(it).any(|sent| sent.is_troubled || sent.met_deposed) {
+    if !may_fall_back(it) && !recent_requests(it).any(|sent| sent.met_deposed) {
         it.violate(Invariant::MissedChange, format!("entry {} was committed before it began", it.span().start));
     }
 }
@@ -42,6 +42,11 @@ fn starts_from_current_state(it: &CheckedOp<'_, '_>) {
             it.violate(Invariant::StaleBase, format!("entry {written} keeps {kept:?} of an earlier state"));
         }
     }
+}
+
+/// Returns `true` if the operation's client reads at the leader, but may have fallen back to standbys.
+pub(super) fn may_fall_back(it: &CheckedOp<'_, '_>) -> bool {
+    it.case.history.leader_readers.contains(&it.op.client) && recent_requests(it).any(|sent| sent.is_troubled)
 }
 
 /// Returns the requests that the operation's client sent during it, or up to [`FALLBACK`] earlier.

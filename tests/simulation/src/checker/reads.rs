@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{Case, CheckedOp, watches};
+use super::{Case, CheckedOp, freshness, watches};
 use crate::cluster::Era;
 use crate::cluster::effect::Effect;
 use crate::history::{ClientId, Invariant, Kind, Operation, Outcome, Transfer};
@@ -71,7 +71,14 @@ fn behind_index(it: &CheckedOp<'_, '_>) -> Option<usize> {
     if it.case.era == Era::Unindexed || !has_index || !is_read(it.op) {
         return None;
     }
-    let entry = seen_by(it, it.op.start).map(|seen| seen.entry).max()?;
+    // After a fallback, only the client's own changes constrain its reads of other secrets.
+    let is_fallback = freshness::may_fall_back(it);
+    let is_own = |entry: usize| {
+        let op = it.case.log.get(entry).and_then(|entry| it.case.history.operation_of(entry.by?));
+        op.and_then(|op| it.case.history.get(op))
+            .is_some_and(|op| op.client == it.op.client && op.code().is_none() && op.kind.writes())
+    };
+    let entry = seen_by(it, it.op.start).map(|seen| seen.entry).filter(|entry| !is_fallback || is_own(*entry)).max()?;
     (!it.matches_since(entry)).then_some(entry)
 }
 
