@@ -284,7 +284,10 @@ impl CallRun {
         };
         match (self.trial.take(), &progress) {
             (None, _) => {}
-            (Some(trial), Progress::Next(step)) => {
+            // A request that waits for a leader must not hold up reads, unless the credential is known to be at risk.
+            (Some(trial), Progress::Next(step))
+                if matches!(step, Step::Send(..)) || session.tokens.backoff.risks_lockout() =>
+            {
                 let pause = if let Step::Sleep(time) | Step::Wait(_, time) = step { *time } else { Duration::ZERO };
                 session.tokens.extend(&trial, now.saturating_add(pause));
                 self.trial = Some(trial);

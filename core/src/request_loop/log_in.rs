@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::login_attempts::LoginAttempts;
 use super::retry::{Progress, RetriedRequest};
-use super::{Input, Step};
+use super::{Input, Routing, Step};
 use crate::call::auth::{LeasedProof, LoginResponse};
 use crate::call::{Bearer, Call};
 use crate::config::Source;
@@ -82,6 +82,10 @@ impl Login {
                     session.tokens.unanswered_unwraps += 1;
                 }
                 let mut request = parent.sibling(call.spec.clone(), self.until);
+                if !call.spec.method.is_read() {
+                    // A standby would reject a credential that it doesn't know yet.
+                    request.routing = Routing::to_leader();
+                }
                 if let Bearer::Token(token) = &call.spec.bearer {
                     request.set_proof(token.clone());
                 }

@@ -130,8 +130,9 @@ impl LoginBackoff {
         rejection.attempts = rejection.attempts.saturating_add(more);
         let seconds = match rejection.attempts {
             attempts if !self.can_lock => MAX_SHORT_DELAY.min((1 << attempts.min(6)) / 2),
-            1 => 10,
-            2 => 110,
+            // A standby may have rejected a credential that it didn't know yet.
+            1 => 2,
+            2 => 118,
             // Long enough for OpenBao to reset its counter, and for a lockout to end.
             _ => 16 * 60,
         };

@@ -16,7 +16,9 @@ const URI: &str = "openbao+kv2://secret/app/api#token";
 const JWT_FILE: &str = "/run/jwt";
 
 /// The seconds at which a rejected credential is sent in the first 40 minutes, if its auth method has a lockout.
-const SCHEDULE: [u64; 5] = [0, 10, 120, 1080, 2040];
+const SCHEDULE: [u64; 5] = [0, 2, 120, 1080, 2040];
+/// The same for an application that calls every 10 s.
+const ON_CALLS: [u64; 5] = [0, 10, 130, 1090, 2050];
 
 type Behaviour = fn() -> Option<Reply>;
 
@@ -92,7 +94,7 @@ fn rejected_credential_is_sent_three_times_then_every_16_minutes() {
         let name = format!("{credential:?}");
         let setup = Setup::new(credential, REJECT);
         setup.keep_calling(2400, 10);
-        assert_eq!(setup.attempts(), SCHEDULE, "{name}");
+        assert_eq!(setup.attempts(), ON_CALLS, "{name}");
     }
 }
 
@@ -103,15 +105,15 @@ fn call_during_backoff_fails_immediately_and_names_next_attempt() {
         for credential in plain_and_inline(app_role()) {
             let setup = Setup::new(credential, behaviour);
             let first = setup.read().unwrap_err();
-            assert_eq!((first.retry_after(), first.tries()), (Some(10 * SECOND), 1));
-            setup.world.pass(3);
+            assert_eq!((first.retry_after(), first.tries()), (Some(2 * SECOND), 1));
+            setup.world.pass(1);
             let start = setup.world.elapsed();
             let error = setup.read().unwrap_err();
-            assert_eq!((error.code(), error.retry_after()), (Code::AuthenticationFailed, Some(7 * SECOND)));
+            assert_eq!((error.code(), error.retry_after()), (Code::AuthenticationFailed, Some(SECOND)));
             assert_eq!((setup.world.elapsed(), setup.world.seen().len()), (start, 1));
-            assert_eq!(error.reason().unwrap(), first.reason().unwrap().replace("in 10 s", "in 7 s"));
+            assert_eq!(error.reason().unwrap(), first.reason().unwrap().replace("in 2 s", "in 1 s"));
             let text = error.to_string();
-            assert!(text.contains("next login attempt is in 7 s") && text.contains(lockout), "{text}");
+            assert!(text.contains("next login attempt is in 1 s") && text.contains(lockout), "{text}");
             assert!(!text.contains("canary"), "{text}");
         }
     }
@@ -149,7 +151,7 @@ fn rejected_replacement_backs_off_while_the_old_token_is_used() {
     let client = setup.world.client(World::app_role(3).renewal_threshold(200 * SECOND));
     setup.world.run(client.read(URI)).unwrap();
     setup.behaviour.set(REJECT);
-    for _ in 0..560 {
+    for _ in 0..568 {
         setup.world.pass(1);
         setup.world.run(client.read(URI)).unwrap();
     }
@@ -160,14 +162,14 @@ fn rejected_replacement_backs_off_while_the_old_token_is_used() {
 fn success_resets_the_count() {
     for credential in plain_and_inline(app_role()) {
         let setup = Setup::new(credential, REJECT);
-        setup.keep_calling(1080, 10);
+        setup.keep_calling(1090, 10);
         setup.behaviour.set(ACCEPT);
         assert!(setup.world.run_all((0..8).map(|_| setup.client.read(URI))).iter().all(Result::is_ok));
         setup.behaviour.set(REJECT);
         setup.world.pass(600);
         setup.world.forget();
         setup.keep_calling(2400, 10);
-        assert_eq!(setup.attempts(), SCHEDULE);
+        assert_eq!(setup.attempts(), ON_CALLS);
     }
 }
 
@@ -182,7 +184,7 @@ fn outage_neither_starts_nor_lengthens_the_backoff() {
     for outage in outages {
         for credential in plain_and_inline(app_role()) {
             let setup = Setup::new(credential, outage);
-            for delay in [10, 110] {
+            for delay in [2, 118] {
                 setup.behaviour.set(outage);
                 assert!(setup.read().unwrap_err().is_retryable());
                 setup.behaviour.set(REJECT);
@@ -198,7 +200,7 @@ fn lost_responses_alone_start_no_backoff() {
     let setup = Setup::new(app_role(), LOSE);
     assert_eq!(setup.read().unwrap_err().code(), Code::ConnectionLost);
     setup.behaviour.set(REJECT);
-    assert_eq!(setup.read().unwrap_err().retry_after(), Some(10 * SECOND));
+    assert_eq!(setup.read().unwrap_err().retry_after(), Some(2 * SECOND));
 }
 
 #[test]
@@ -208,7 +210,7 @@ fn rejected_credential_does_not_fail_over_after_a_lost_response() {
         setup.keep_calling(10, 10);
         setup.behaviour.set(LOSE);
         setup.keep_calling(2400, 10);
-        assert_eq!(setup.attempts(), SCHEDULE);
+        assert_eq!(setup.attempts(), ON_CALLS);
     }
 }
 
@@ -225,7 +227,7 @@ fn cancelled_attempt_counts() {
     setup.read().unwrap_err();
     setup.world.pass(10);
     setup.world.poll_once(&mut Box::pin(setup.client.read(URI)));
-    assert_eq!(setup.read().unwrap_err().retry_after(), Some(110 * SECOND));
+    assert_eq!(setup.read().unwrap_err().retry_after(), Some(118 * SECOND));
 }
 
 #[test]
@@ -248,7 +250,7 @@ fn second_node_still_overrules_a_rejected_inline_jwt() {
 fn login_that_requires_mfa_backs_off() {
     let setup = Setup::new(app_role(), || Some(json(200, r#"{"auth":{"mfa_requirement":{}}}"#)));
     setup.keep_calling(2400, 10);
-    assert_eq!(setup.attempts(), SCHEDULE);
+    assert_eq!(setup.attempts(), ON_CALLS);
     assert!(setup.read().unwrap_err().to_string().contains("second factor"));
 }
 
@@ -294,5 +296,20 @@ fn late_inline_success_does_not_end_the_backoff() {
     let client = world.client(World::app_role(1).credential(app_role().inline()));
     world.run(client.read(URI)).unwrap();
     world.run_all([client.read(URI), client.read("openbao+kv2://secret/other")]);
-    assert_eq!(world.run(client.read(URI)).unwrap_err().retry_after(), Some(9 * SECOND));
+    assert_eq!(world.run(client.read(URI)).unwrap_err().retry_after(), Some(SECOND));
+}
+
+#[test]
+fn inline_write_that_waits_for_a_leader_does_not_block_reads() {
+    let world = World::new(|seen| match seen.method {
+        baokit_core::http::Method::Get => secret(1),
+        _ => errors(500, "local node not active but active cluster node not found"),
+    });
+    let client = world.client(World::app_role(1).credential(app_role().inline()));
+    let read = async {
+        world.sleep(SECOND).await;
+        client.timeout(2 * SECOND).read(URI).await
+    };
+    let (written, read) = world.run(join(client.request("POST", "secret/data/app", None), read));
+    assert_eq!((written.unwrap_err().code(), read.unwrap().version()), (Code::NoLeader, 1));
 }
