@@ -31,6 +31,7 @@ use crate::secret::{SecretValue, to_body};
 use crate::uri::path::ApiPath;
 pub(crate) use answer::ServerResponse;
 pub(crate) use observation::Observation;
+pub(crate) use paths::secret_of;
 
 /// OpenBao's limit for a request, 32 MiB (`max_request_size`).
 const MAX_BODY_BYTES: usize = 32 * 1024 * 1024;

@@ -65,6 +65,9 @@ impl SharedSession {
         // Poisoning is harmless: each update is a single assignment, so the data is still valid after a panic.
         let mut session = self.session.lock().unwrap_or_else(PoisonError::into_inner);
         let result = change(&mut session);
+        if session.finished.is_empty() && !session.cache.has_removed() {
+            return result;
+        }
         let (finished, removed) = (std::mem::take(&mut session.finished), session.cache.take_removed());
         // Unlock first: dropping `finished` wakes waiting tasks, and dropping `removed` wipes evicted secrets.
         drop(session);
@@ -97,7 +100,9 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
             if let (Step::Send(request, limit), true) = (&step, host.wakes_across_tasks()) {
                 let key = run.flight_key();
                 joined = key.as_ref().and_then(|key| session.flights.join(key, earlier, now.monotonic, *limit));
-                if joined.is_none() && slot.is_none() {
+                // The client's only read in flight can't contribute to a deadlock, so it skips the queue.
+                let is_alone = key.is_some() && session.flights.is_empty();
+                if joined.is_none() && slot.is_none() && !is_alone {
                     slot = session.queues.queue(request);
                 }
                 if joined.is_none() && slot.as_ref().is_none_or(Slot::is_taken) {

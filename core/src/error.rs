@@ -307,6 +307,8 @@ pub(crate) enum Reason {
     ProbeDenied,
     /// The response to a wrapped read isn't wrapped.
     NotWrapped,
+    /// The request that unwraps a wrapped read was refused.
+    UnwrapBlocked,
     /// A URL has an IPv6 address without brackets.
     BareIpv6,
     /// No node serves requests, although the code may not say so: a load balancer reports that as a server error.
@@ -323,6 +325,7 @@ impl Reason {
                 "the leader can't be determined: sys/wrapping/wrap, which the default policy allows, was refused"
             }
             Self::NotWrapped => "the response isn't wrapped: check whether a proxy drops X-Vault-Wrap-TTL",
+            Self::UnwrapBlocked => "sys/wrapping/unwrap was refused: check whether a proxy blocks it",
             Self::BareIpv6 => "an IPv6 address must be in brackets, as in https://[2001:db8::1]:8200",
             Self::Outage(message) | Self::Message(message) => message,
         }

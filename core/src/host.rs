@@ -237,7 +237,7 @@ impl fmt::Display for Notice<'_> {
             Self::LeaderAvailable => f.write_str("LEADER_AVAILABLE: the leader serves reads again"),
             Self::WrappingUnavailable => f.write_str(
                 "WRAPPING_UNAVAILABLE: changes may start from a standby's outdated copy of a secret, because a policy \
-                 or proxy blocks the way to the leader; allow response wrapping, sys/wrapping/ and sys/health, or list \
+                 or proxy blocks the way to the leader; allow response wrapping and sys/wrapping/, or list \
                  the cluster's nodes",
             ),
         }

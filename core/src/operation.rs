@@ -41,8 +41,8 @@ use std::time::Duration;
 
 use crate::call::auth::{Renewal, TokenInfo};
 use crate::call::kv2::Address;
-use crate::call::{self, Call, Replay, RequestSpec, ServerResponse};
-use crate::config::{Consistency, DAY, Settings};
+use crate::call::{self, Call, RequestSpec, ServerResponse};
+use crate::config::{DAY, Settings};
 use crate::drive::{SharedSession, drive};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
@@ -446,10 +446,9 @@ impl<H: Host> Operation<'_, H> {
         let answered = if may_divert && spec.is_read() {
             self.send_read(spec, None).await
         } else {
-            // A standby would check the change against its own data first, and could reject or ignore it.
-            let is_change =
-                spec.replay != Replay::Harmless && self.client.settings.consistency() == Consistency::Leader;
-            let route = if may_divert && is_change { Route::Leader } else { Route::Any };
+            // See `send_change`. Other requests may be for an engine that standbys serve, such as transit.
+            let is_secret_change = may_divert && !spec.method.is_read() && call::secret_of(&spec.target).is_some();
+            let route = if is_secret_change { Route::Leader } else { Route::Any };
             self.send_routed(spec.clone(), Routing::new(route, None)).await
         };
         let answered = match answered {

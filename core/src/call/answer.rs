@@ -228,6 +228,13 @@ impl ServerResponse {
         ["version is too new", "key not found"].iter().any(|phrase| self.response.says(phrase))
     }
 
+    /// Returns `true` if a proxy, or a policy, refused the endpoint.
+    pub fn is_blocked(&self) -> bool {
+        // An unwrapped deleted version isn't labelled as JSON, so it is foreign too.
+        let is_foreign = self.error_response == Some(ErrorResponse::Foreign) && !self.response.says(r#""data""#);
+        is_foreign || self.response.status() == 403
+    }
+
     /// Returns `true` if a revocation was rejected because the token is a batch token.
     pub fn is_about_batch_token(&self) -> bool {
         matches!(self.error_response, Some(ErrorResponse::Phrase { phrase, .. }) if *phrase == BATCH_TOKEN)

@@ -45,3 +45,17 @@ fn is_kv2(path: &str) -> bool {
     let folders = path.rsplit_once('/').map_or("", |(folders, _)| folders);
     folders.split('/').skip(1).any(|segment| KV2_ENDPOINTS.contains(&segment))
 }
+
+/// Returns the mount and path of the KVv2 secret that `target` appears to address.
+pub(crate) fn secret_of(target: &str) -> Option<String> {
+    let path = target.split_once('?').map_or(target, |(path, _)| path).strip_prefix("/v1/")?;
+    let mut end = 0;
+    for part in path.split('/') {
+        // The first segment is always part of the mount.
+        if end > 0 && ["data", "metadata", "subkeys", "delete", "undelete", "destroy"].contains(&part) {
+            return Some([path.get(..end)?, path.get(end + part.len()..)?].concat());
+        }
+        end += part.len() + 1;
+    }
+    None
+}

@@ -47,8 +47,8 @@ impl<H: Host> Operation<'_, H> {
         let mut options = match purpose {
             // Nothing is carried over, and a stale version only costs another round.
             Purpose::Write if uri.fragment().is_none() => ReadOptions::new(),
-            Purpose::Write | Purpose::Rotate => ReadOptions::new().for_change(),
-            Purpose::RotateExisting => ReadOptions::EXISTING,
+            Purpose::Write | Purpose::Rotate => ReadOptions::OR_MISSING,
+            Purpose::RotateExisting => ReadOptions::new().for_change(),
         };
         let mut round = 1;
         loop {
@@ -67,9 +67,9 @@ impl<H: Host> Operation<'_, H> {
                     if error.code() == Code::CasConflict
                         && base.version == 0
                         && run.served_by != ServedBy::Leader
-                        && options != ReadOptions::EXISTING =>
+                        && options != ReadOptions::new().for_change() =>
                 {
-                    options = ReadOptions::EXISTING;
+                    options = ReadOptions::new().for_change();
                 }
                 Err(error) => return Err(error),
             }

@@ -109,6 +109,10 @@ impl<H: Host> Operation<'_, H> {
             return match self.send_routed(spec.clone(), Routing::new(route, None)).await {
                 // The first request may have been the token's last use, and then the leader has served it.
                 Err(error) if error.code() == Code::AuthenticationFailed => Ok(first),
+                Err(error) if error.is_retryable() && route != Route::Leader => {
+                    first.1.served_by = ServedBy::Fallback(self.client.host.now().monotonic);
+                    Ok(first)
+                }
                 repeated => repeated,
             };
         }
@@ -131,7 +135,7 @@ impl<H: Host> Operation<'_, H> {
             if is_forwarded || repeated.1.served_by == ServedBy::Leader {
                 return Ok(repeated);
             }
-        } else if matches!(standbys, Standbys::Forward | Standbys::Hidden) {
+        } else if standbys == Standbys::Forward {
             return Ok(rejected);
         }
         match LeaderRead::new(self, spec).attempt().await {
@@ -210,12 +214,15 @@ impl<H: Host> Operation<'_, H> {
     /// Queries each node's health until one reports being the leader. Also returns when the last query was sent.
     async fn search_listed(&self, until: Duration) -> (Duration, Option<NodeId>) {
         let mut sent = self.client.host.now().monotonic;
-        for node in self.session(|session| session.nodes.in_order()) {
+        let (nodes, latency) = self.session(|session| (session.nodes.in_order(), session.nodes.latency()));
+        for node in nodes {
             sent = self.client.host.now().monotonic;
             if sent >= until {
                 break;
             }
-            let status = self.query(status::of_node(), Some(node), until).await;
+            // A node that hangs must leave time for the others.
+            let limit = ((until - sent) / 2).max(latency * 4);
+            let status = self.query(status::of_node(), Some(node), until.min(sent.saturating_add(limit))).await;
             let is_last = self.session(|session| record_status(session, node, status.as_ref()));
             if is_last {
                 return (
@@ -246,18 +253,15 @@ fn may_improve(session: &Session, route: Route, is_missing: bool) -> bool {
 /// Decides whether a read that started at `began` can use the last search's result.
 fn next_search(session: &mut Session, began: Duration, now: Duration, until: Duration) -> Search {
     let is_forwarded = session.index.unreachable().is_some();
-    let is_needless = match session.leader.standbys {
-        Standbys::Forward => !is_forwarded,
-        Standbys::Hidden => true,
-        Standbys::Unknown | Standbys::Serve => false,
-    };
-    if is_needless || session.tokens.has_limited_uses() {
+    let standbys = session.leader.standbys;
+    if (standbys == Standbys::Forward && !is_forwarded) || session.tokens.has_limited_uses() {
         return Search::Done(None);
     }
     if let Some((sent, leader)) = session.leader.last_search {
         let validity = match leader {
             _ if is_forwarded && !session.leader.is_unavailable() => SEARCH_INTERVAL,
             Some(_) => LEADER_LEASE,
+            None if standbys == Standbys::Hidden => SEARCH_INTERVAL,
             None => RETRY_INTERVAL,
         };
         if began < sent.saturating_add(validity) && leader.is_none_or(|leader| session.nodes.is_healthy(leader)) {
@@ -287,10 +291,7 @@ fn record_status(session: &mut Session, node: NodeId, status: Option<&Result<Nod
             }
             return status.leads() || !status.standbys_serve();
         }
-        Some(Err(_)) if session.leader.standbys == Standbys::Unknown => {
-            session.leader.standbys = Standbys::Hidden;
-            return true;
-        }
+        Some(Err(_)) if session.leader.standbys == Standbys::Unknown => session.leader.standbys = Standbys::Hidden,
         Some(Err(_)) => {}
     }
     false

@@ -94,11 +94,13 @@ pub(super) struct LeaderRead<'a, H> {
     strategy: Strategy,
     /// How many rounds of probes have started.
     rounds: u32,
+    /// When to stop searching among nodes that can't write, even before [`STANDBY_ROUNDS`].
+    pub standby_deadline: Duration,
 }
 
 impl<'a, H: Host> LeaderRead<'a, H> {
     pub fn new(operation: &'a Operation<'a, H>, spec: &'a Arc<RequestSpec>) -> Self {
-        Self { operation, spec, strategy: Strategy::of(operation.client), rounds: 0 }
+        Self { operation, spec, strategy: Strategy::of(operation.client), rounds: 0, standby_deadline: Duration::MAX }
     }
 
     /// Reads from the leader. Returns `None` if the only responses come from standbys that can't forward the request,
@@ -112,7 +114,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
         // responses aren't wrapped, because that would store them.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        let (mut last, mut repeats) = (no_leader_read(spec), 0);
+        let (mut last, mut repeats, mut was_blocked) = (no_leader_read(spec), 0, false);
         loop {
             let read =
                 if can_wrap { Some(operation.send_routed(wrapped.clone(), Routing::to_leader()).await) } else { None };
@@ -145,7 +147,13 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             };
             // If this fails, the token may be spent, so the next iteration requests a new one.
             match operation.send_routed(wrapping::unwrap(&token)?.spec, Routing::default()).await {
-                Ok((response, run)) if response.is_unwrapped() => return Ok(Some((response, run))),
+                Ok((response, run)) if response.is_unwrapped() && !response.is_blocked() => {
+                    return Ok(Some((response, run)));
+                }
+                // Each attempt leaves a copy of the secret behind, so don't insist on an endpoint that is blocked.
+                Ok((response, run)) if response.is_blocked() && std::mem::replace(&mut was_blocked, true) => {
+                    return Err(operation.with_node(&run, no_leader_read(spec).with_reason(Reason::UnwrapBlocked)));
+                }
                 Ok((_, run)) => last = operation.with_node(&run, no_leader_read(spec)),
                 Err(error) if error.code() == Code::ClientClosed => return Err(error),
                 Err(error) => last = leader_read_failed(spec, error),
@@ -202,8 +210,11 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             if refusals == count || !operation.pause_for(wait).await {
                 return Err(last.clone());
             }
+            let now = operation.client.host.now().monotonic;
             match strategy.next_round {
-                _ if silent == 0 && self.rounds >= STANDBY_ROUNDS => return Ok(SearchOutcome::StandbysOnly),
+                _ if silent == 0 && (self.rounds >= STANDBY_ROUNDS || now >= self.standby_deadline) => {
+                    return Ok(SearchOutcome::StandbysOnly);
+                }
                 NextRound::Reconnect => {
                     let _ = operation
                         .send_to(wrapping::closing().spec, None, operation.deadline, false, Routing::default())
@@ -219,7 +230,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                     });
                 }
                 _ if silent == count => {
-                    let (now, why) = (operation.client.host.now().monotonic, (last.code(), None));
+                    let why = (last.code(), None);
                     operation.session(|session| session.breaker.failed(Needs::Leader, now, count, why));
                     return Ok(SearchOutcome::NoLeader);
                 }

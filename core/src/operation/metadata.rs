@@ -28,7 +28,7 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<()> {
         change.check(how, at.metadata_path())?;
         let mut options =
-            if how == CustomMetadata::Merge { ReadOptions::EXISTING } else { ReadOptions::new().for_change() };
+            if how == CustomMetadata::Merge { ReadOptions::new().for_change() } else { ReadOptions::OR_MISSING };
         let mut round = 1;
         loop {
             let (held, run) = match self.metadata(at, options).await {

@@ -34,7 +34,7 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
-        let mut options = ReadOptions::EXISTING;
+        let mut options = ReadOptions::new().for_change();
         let mut round = 1;
         loop {
             let (held, run) = match self.read_version(at, None, options).await {

@@ -4,6 +4,7 @@
 //! ([`crate::session::last_seen`]), a leader read ([`super::leader`]) fetches the current state.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use super::Operation;
 use super::leader::{LeaderRead, stale};
@@ -16,9 +17,11 @@ use crate::request_loop::{CallSummary, Route, ServedBy};
 use crate::rules::Rule;
 use crate::secret::Secret;
 use crate::session::last_seen::LastSeen;
-use crate::session::leader::Standbys;
 use crate::session::nodes::NodeId;
 use crate::uri::SecretUri;
+
+/// How long changes don't attempt a wrapped read after a proxy or an old standby has prevented one.
+const WRAPPING_RETRY: Duration = Duration::from_secs(30);
 
 /// Requirements for a read, beyond those of the client's [`Consistency`](crate::config::Consistency).
 ///
@@ -49,13 +52,13 @@ pub(super) enum Base {
     No,
     /// The change creates a missing secret with `cas=0`, so any node's "not found" is safe.
     OrMissing,
-    /// The change fails if the secret is missing.
-    Existing,
+    /// "Not found" must be the leader's too.
+    Exact,
 }
 
 impl ReadOptions {
-    /// For a change of a secret that must exist.
-    pub(super) const EXISTING: Self = Self { base: Base::Existing, ..Self::new() };
+    /// For a change that creates the secret if it is missing.
+    pub(super) const OR_MISSING: Self = Self { base: Base::OrMissing, ..Self::new() };
 
     /// Returns the default requirements.
     #[must_use]
@@ -79,10 +82,10 @@ impl ReadOptions {
 
     /// Requires the leader's state, for data that you are going to write back with `cas`. A standby's copy could bring
     /// back a deleted or destroyed value, because neither changes the version. The read bypasses the cache and never
-    /// falls back to a standby. A missing secret isn't confirmed: create it with a `cas` of 0.
+    /// falls back to a standby.
     #[must_use]
     pub const fn for_change(mut self) -> Self {
-        self.base = Base::OrMissing;
+        self.base = Base::Exact;
         self
     }
 
@@ -185,7 +188,7 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a read without wrapping it.
     async fn read_plain(&self, call: &Call<ReadResponse>, options: ReadOptions) -> Result<(ReadResponse, CallSummary)> {
         let (response, run) = if self.is_for_change(options) {
-            Box::pin(self.send_fresh(&call.spec, Route::Leader, None, options.base == Base::Existing)).await?
+            Box::pin(self.send_fresh(&call.spec, Route::Leader, None, options.base == Base::Exact)).await?
         } else {
             // The cache shares reads by its own rules.
             let partition = self.shared_read.is_none().then(|| options.cached.partition.unwrap_or_default());
@@ -214,18 +217,24 @@ impl<H: Host> Operation<'_, H> {
         options: ReadOptions,
         plain: (ReadResponse, CallSummary),
     ) -> Result<(ReadResponse, CallSummary)> {
-        if self.session(|session| session.leader.standbys == Standbys::Hidden) {
+        let now = self.client.host.now().monotonic;
+        if self.session(|session| now < session.leader.wrapping_blocked_until) {
             return Ok(plain);
         }
-        let is_blocked = |error: &Error| {
-            error.code() == Code::PermissionDenied
-                || error.has_reason(&Reason::ProbeDenied)
-                || error.has_reason(&Reason::NotWrapped)
+        let is_blocked =
+            |error: &Error| error.has_reason(&Reason::NotWrapped) || error.has_reason(&Reason::UnwrapBlocked);
+        let read = match self.read_confirmed(at, pin, call, options, None).await {
+            // A denial may concern only this secret, and is quick, so it isn't remembered.
+            Err(error) if error.code() == Code::PermissionDenied || error.has_reason(&Reason::ProbeDenied) => {
+                return Ok(plain);
+            }
+            Err(error) if is_blocked(&error) => plain,
+            confirmed => confirmed?,
         };
-        match self.read_confirmed(at, pin, call, options, None).await {
-            Err(error) if is_blocked(&error) => Ok(plain),
-            confirmed => confirmed,
+        if read.1.served_by != ServedBy::Leader && !read.0.is_missing() {
+            self.session(|session| session.leader.wrapping_blocked_until = now.saturating_add(WRAPPING_RETRY));
         }
+        Ok(read)
     }
 
     /// Evicts the cache entries that a read has shown to be deleted, outdated or forbidden.
@@ -266,6 +275,11 @@ impl<H: Host> Operation<'_, H> {
     ) -> Result<(ReadResponse, CallSummary)> {
         let key = &at.key();
         let mut leader_read = LeaderRead::new(self, &call.spec);
+        if options.base != Base::No {
+            // Leave time for the change.
+            let now = self.client.host.now().monotonic;
+            leader_read.standby_deadline = now.saturating_add(self.deadline.saturating_sub(now) / 2);
+        }
         let (seen_revision, response, run) = loop {
             let seen_revision = self.session(|session| session.seen.revision());
             if let Some((response, run)) = leader_read.attempt().await? {

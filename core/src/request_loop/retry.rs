@@ -196,7 +196,7 @@ impl RetriedRequest {
                 None => self.wait(session, now),
             };
         }
-        self.routing.advance(session, now, self.tries == 0);
+        self.routing.advance(session, now, self.deadline, self.tries == 0);
         if self.refusal.is_some() {
             return match session.nodes.choose_trusted(&self.asked) {
                 Some(node) => self.send_within_budget(session, now, node),

@@ -72,11 +72,13 @@ impl Routing {
 
     /// Starts or checks a read's time limit, before each attempt. Until the first one is sent, the limit restarts
     /// whenever the leader responds: waiting behind other reads doesn't mean that it is silent.
-    pub(super) fn advance(&mut self, session: &Session, now: Duration, is_first: bool) {
+    pub(super) fn advance(&mut self, session: &Session, now: Duration, deadline: Duration, is_first: bool) {
         let Route::PreferLeader(limit) = self.route else { return };
         if self.leader.is_none() && session.index.unreachable().is_none() {
             return;
         }
+        // Keep time for the fallback, even if a login or a queue has used most of the timeout.
+        let limit = limit.min(deadline.saturating_sub(now) / 2);
         let until = self.until.get_or_insert(now.saturating_add(limit));
         if is_first {
             *until = (*until).max(session.leader.last_response.saturating_add(limit));

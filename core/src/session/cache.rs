@@ -308,6 +308,12 @@ impl Cache {
         self.removed.store = Some(store);
     }
 
+    /// Returns `true` if [`Self::take_removed`] would return any item.
+    pub fn has_removed(&self) -> bool {
+        let Removed { entries, reads, store } = &self.removed;
+        !entries.is_empty() || !reads.is_empty() || store.is_some()
+    }
+
     /// Returns the items removed since the last call.
     pub fn take_removed(&mut self) -> Removed {
         std::mem::take(&mut self.removed)

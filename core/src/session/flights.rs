@@ -75,9 +75,13 @@ impl Flights {
         self.count
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.table.is_empty()
+    }
+
     /// Returns the flight to wait for, if any. The read began after `earlier` flights, and its attempt may take `limit`.
     pub fn join(&mut self, key: &Key, earlier: u64, now: Duration, limit: Duration) -> Option<Joined> {
-        if self.table.is_empty() {
+        if self.is_empty() {
             return None;
         }
         let of_key = self.table.iter_hash_mut(key.hash()).filter(|flight| flight.key == *key);

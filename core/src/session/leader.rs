@@ -26,7 +26,7 @@ pub(crate) enum Standbys {
     Forward,
     /// They serve it from their own copy of the data.
     Serve,
-    /// `sys/health` is unavailable, probably because a proxy blocks `sys/`.
+    /// `sys/health` is unusable, probably because a proxy blocks it. They may serve it.
     Hidden,
 }
 
@@ -60,6 +60,8 @@ pub(crate) struct Leader {
     /// When the leader last responded to a request.
     pub last_response: Duration,
     fallback: Option<Fallback>,
+    /// Until when changes don't attempt a wrapped read.
+    pub wrapping_blocked_until: Duration,
     /// Whether the host was told that changes can't start from the leader's state.
     pub has_warned: bool,
 }
@@ -73,6 +75,7 @@ impl Leader {
             search: SharedRequest::default(),
             last_response: Duration::ZERO,
             fallback: None,
+            wrapping_blocked_until: Duration::ZERO,
             has_warned: false,
         }
     }

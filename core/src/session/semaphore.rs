@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
+use crate::call::secret_of;
 use crate::host::{Host, Signal};
 use crate::http::Request;
 
@@ -84,7 +85,8 @@ impl Semaphore {
     }
 }
 
-/// The maximum number of concurrent reads of one secret. Seven clients together stay below OpenBao's limit.
+/// The maximum number of queued reads of one secret in flight. One more may have bypassed the queue, so seven clients
+/// together stay below OpenBao's limit.
 const MAX_READS: usize = 8;
 
 /// Per-secret queues for KVv2 requests: one write and [`MAX_READS`] reads at a time.
@@ -112,7 +114,7 @@ impl Queues {
         if self.max_concurrent <= count {
             return None;
         }
-        let secret = secret(&request.target)?;
+        let secret = secret_of(&request.target)?;
         // Waiting until the map has doubled keeps the cost per request constant.
         if self.map.len() > 2 * self.in_use {
             self.map.retain(|_, slots| Arc::strong_count(slots) > 1);
@@ -125,20 +127,6 @@ impl Queues {
     pub fn open(self) {
         self.map.values().for_each(|slots| slots.open());
     }
-}
-
-/// Returns the mount and path of the KVv2 secret that `target` appears to address.
-fn secret(target: &str) -> Option<String> {
-    let path = target.split_once('?').map_or(target, |(path, _)| path).strip_prefix("/v1/")?;
-    let mut end = 0;
-    for part in path.split('/') {
-        // The first segment is always part of the mount.
-        if end > 0 && ["data", "metadata", "subkeys", "delete", "undelete", "destroy"].contains(&part) {
-            return Some([path.get(..end)?, path.get(end + part.len()..)?].concat());
-        }
-        end += part.len() + 1;
-    }
-    None
 }
 
 /// A slot, or a position in the queue for one. Released on drop.

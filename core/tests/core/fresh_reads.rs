@@ -304,6 +304,67 @@ fn change_proceeds_with_one_warning_if_wrapping_is_denied() {
 }
 
 #[test]
+fn change_proceeds_if_a_proxy_blocks_unwrapping() {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    cluster.block("sys/wrapping/");
+    let client = cluster.client(1, Consistency::Leader);
+    for _ in 0..5 {
+        cluster.world.run(client.write(format!("{URI}#b"), "1")).unwrap();
+        cluster.replicate();
+    }
+    let wrapped = cluster.world.seen().iter().filter(|seen| seen.is_wrapped()).count();
+    assert_eq!((wrapped, codes(&cluster)), (2, vec!["WRAPPING_UNAVAILABLE".to_owned()]));
+}
+
+#[test]
+fn change_starts_at_the_leader_if_a_proxy_blocks_health_checks() {
+    for nodes in [1, 3] {
+        let cluster = Cluster::with_secret(Server::V2_6);
+        cluster.block("sys/health");
+        cluster.change("POST", "secret/destroy/app", json!({"versions": [1]}));
+        cluster.world.run(cluster.client(nodes, Consistency::Leader).write(format!("{URI}#new"), "1")).unwrap();
+        assert_eq!((cluster.stored(), codes(&cluster)), (json!({"new": "1"}), vec![]));
+    }
+}
+
+#[test]
+fn hung_standby_does_not_hide_the_leader() {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    cluster.write(json!({"a": "2"}));
+    cluster.hang(1);
+    assert_eq!(version(&cluster, &cluster.client(3, Consistency::Leader)), 2);
+}
+
+#[test]
+fn first_read_with_a_short_timeout_survives_a_frozen_leader() {
+    for (server, nodes) in CLUSTERS {
+        let cluster = Cluster::with_secret(server);
+        cluster.set_leader(Leader::Frozen);
+        assert_eq!(version(&cluster, &cluster.client(nodes, Consistency::Leader).timeout(2 * SECOND)), 1);
+    }
+}
+
+#[test]
+fn standby_serves_raw_transit_requests_during_an_election() {
+    let (cluster, client) = lagging(Server::V2_7, 1);
+    cluster.set_leader(Leader::Dead);
+    let body = json!({"ciphertext": "vault:v1:x"}).into();
+    cluster.world.run(client.request("POST", "transit/decrypt/key", Some(&body))).unwrap();
+}
+
+#[test]
+fn read_for_a_change_confirms_a_missing_secret() {
+    for (server, nodes) in CLUSTERS {
+        let cluster = Cluster::new(server);
+        cluster.write(json!({"a": "1"}));
+        let client = cluster.client(nodes, Consistency::Session);
+        let read = client.read_with(URI, ReadOptions::new().for_change());
+        let ((), secret) = cluster.world.run(futures_util::future::join(cluster.replicate_after(SECOND / 2), read));
+        assert_eq!(secret.unwrap().version(), 1, "{server:?} {nodes}");
+    }
+}
+
+#[test]
 fn unknown_transit_key_version_is_confirmed_at_the_leader() {
     for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
         let cluster = Cluster::new(server);

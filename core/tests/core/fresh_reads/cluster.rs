@@ -45,6 +45,9 @@ struct State {
     failures: usize,
     denies_wrapping: bool,
     leader_index: u64,
+    /// The path that a proxy refuses.
+    blocked: Option<&'static str>,
+    hung_node: Option<usize>,
 }
 
 pub struct Cluster {
@@ -73,6 +76,10 @@ impl State {
         }
         let leads = self.leader == Leader::At(seen.node_index());
         match self.leader {
+            _ if self.blocked.is_some_and(|path| seen.target.contains(path)) => {
+                return raw(404, "text/html", b"<html>Not Found</html>".to_vec());
+            }
+            _ if self.hung_node == Some(seen.node_index()) => return Reply::Never,
             Leader::Dead if seen.node_index() == 3 => return Reply::Fail(FailureKind::Connect),
             Leader::Frozen if seen.node_index() == 3 => return Reply::Never,
             _ if seen.target.starts_with("/v1/sys/health") => {
@@ -137,6 +144,8 @@ impl Cluster {
             failures: 0,
             denies_wrapping: false,
             leader_index: INDEX,
+            blocked: None,
+            hung_node: None,
         }));
         let served = state.clone();
         Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
@@ -200,6 +209,14 @@ impl Cluster {
     /// Commits an entry about another secret, which the standbys don't apply.
     pub fn advance_leader(&self) {
         self.state.borrow_mut().leader_index += 1;
+    }
+
+    pub fn block(&self, path: &'static str) {
+        self.state.borrow_mut().blocked = Some(path);
+    }
+
+    pub fn hang(&self, node: usize) {
+        self.state.borrow_mut().hung_node = Some(node);
     }
 
     pub fn deny_wrapping(&self) {
