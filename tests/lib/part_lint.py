@@ -38,7 +38,7 @@ def python(part: Part) -> None:
 
 
 def others(part: Part) -> None:
-    """biome, tsc and ktlint for JavaScript, TypeScript and Kotlin"""
+    """biome, tsc, ktlint, gofmt and go vet for JavaScript, TypeScript, Kotlin and Go"""
     files = new_files(".js", ".mjs", ".ts")
     programs = tools.node_tools()
     part.check("biome", [programs / ".bin" / "biome", "lint", "--config-path", LINT, *files])
@@ -56,3 +56,6 @@ def others(part: Part) -> None:
     kotlin = " ".join(str(ROOT / name) for name in new_files(".kt"))
     arguments = f"--relative --editorconfig={LINT / 'editorconfig'} {kotlin}"
     part.check("ktlint", [*MAVEN, "exec:exec", f"-Dktlint.args={arguments}"])
+    tools.go_module(tools.PORCUPINE)
+    part.check("gofmt", ["gofmt", "-l", *new_files(".go")], expect=str.strip)
+    part.check("go vet", ["go", "vet", "./..."], cwd=tools.PORCUPINE)

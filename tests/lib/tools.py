@@ -18,6 +18,7 @@ from children import ROOT, CannotRun, run
 FOLDER = ROOT / "tests" / ".tools"
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "baokit"
 LINT = ROOT / "tests" / "lint"
+PORCUPINE = ROOT / "tests" / "openbao" / "chaos" / "porcupine"
 CRATES = {
     "cargo-cyclonedx": "0.5.10",
     "cargo-semver-checks": "0.51.0",
@@ -113,6 +114,12 @@ def hydra():
         _install([*build, "github.com/ory/hydra/v2"])
 
     return _cached("hydra", [pinned], install) / "hydra"
+
+
+def go_module(folder: Path) -> None:
+    """Installs Go, and downloads the dependencies that the module's go.sum pins."""
+    system_package("go", "golang-go")
+    _install(["go", "mod", "download"], cwd=folder)
 
 
 def keycloak():
@@ -225,7 +232,7 @@ def _rustup(kind, name):
         _install(["rustup", kind, "add", name])
 
 
-def _install(command, env=None):
+def _install(command, env=None, cwd=ROOT):
     # What is downloaded breaks off now and then.
-    if not any(run(command, timeout=INSTALL_LIMIT, env=env)[0] == 0 for _ in range(3)):
+    if not any(run(command, timeout=INSTALL_LIMIT, env=env, cwd=cwd)[0] == 0 for _ in range(3)):
         raise CannotRun(f"the installation failed; try it by hand: {' '.join(map(str, command))}")
