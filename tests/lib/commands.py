@@ -8,6 +8,7 @@ PARTS = {
     "cargo run -p baokit-devserver": "flow",
     "cargo run -p baokit-vectors --bin flow-server": "wasm",
     "cargo run -p baokit-wasm-build": "wasm",
+    "cargo build -p secrets-api": "chaos",
     "cargo run -p chaos": "chaos",
     "cargo run -p ha-cluster": "ha-cluster",
     "cargo run -q -p ha-cluster -- env": "ha-cluster",

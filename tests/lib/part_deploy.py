@@ -146,7 +146,8 @@ def _request(url: str, ca: Path, body: object = None, token: str = "", has: str 
 def proxies(part: Part) -> None:
     """Traefik, HAProxy and Envoy with the files in examples/deploy, in front of a cluster that loses two nodes"""
     tools.haproxy()
+    tools.go_module(tools.PORCUPINE)
     folder = tools.python_packages(PINNED / "requirements.txt")
     programs = {"TRAEFIK": str(folder / "bin" / "traefik"), "ENVOY": str(folder / "envoy" / "_bin" / "envoy")}
     if part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
-        part.check("proxies", [built.programs("chaos") / "chaos", "proxies", "--writes=60"], env=programs)
+        part.check("proxies", [built.programs("chaos", "secrets-api") / "chaos", "proxies", "--writes=60"], env=programs)

@@ -73,7 +73,8 @@ var cases = []struct {
 		[]string{"2 b=2"}, []string{"2 a=1 b=2"}},
 	{"rotate after delete", created + "2 3 A delete\n4 5 B rotate b=2 -> 2\n6 7 A read -> ?",
 		[]string{"2 b=2"}, []string{"2 a=1 b=2"}},
-	{"write during destroy", created + "2 9 B write b=2 -> 2\n3 4 A destroy 1\n5 6 A read -> SECRET_DESTROYED\n10 11 A read -> ?",
+	{"write during destroy", created + "2 9 B write b=2 -> 2\n3 4 A destroy 1\n5 6 A read -> SECRET_DESTROYED\n" +
+		"10 11 A read -> ?",
 		[]string{"2 b=2", "2 a=1 b=2"}, []string{"2 a=1"}},
 	{"patch during destroy", created + "2 9 B patch b=2 -> ?\n3 4 A destroy 1\n5 6 A read -> SECRET_DESTROYED",
 		[]string{"SECRET_DESTROYED", "NOT_FOUND"}, []string{"2", "SECRET_NOT_FOUND"}},

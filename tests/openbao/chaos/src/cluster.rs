@@ -87,6 +87,17 @@ fn folder() -> PathBuf {
     parent.canonicalize().unwrap_or(parent).join(name)
 }
 
+/// Returns `prefix` with a number that is unique in this process, so that scenarios on one cluster share no secret.
+pub(crate) fn new_folder(prefix: &str) -> String {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    format!("{prefix}-{}", COUNT.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Returns `true` if the nodes know the consistency headers, without which a standby can't forward a plain read.
+pub(crate) fn has_index(cluster: &Cluster) -> bool {
+    !cluster.version().starts_with("2.6.")
+}
+
 /// Completes on Ctrl-C or SIGTERM.
 async fn interrupted() -> Error {
     let stopped = Error::new("interrupted", "run it again");

@@ -9,14 +9,22 @@
 //! | `outage` | takes down all nodes for a minute and counts the requests that clients still send |
 //! | `mixed` | injects faults of every kind |
 //! | `driver` | kills the leader under load from a client in another language |
+//! | `shared` | several processes share secrets, and Porcupine checks their history |
+//! | `sequences` | two clients take turns, each depending on the other's last change |
+//! | `deadlock` | 200 concurrent reads of a secret that is being written |
+//! | `elections` | reads with a short deadline while there is no leader |
+//! | `process`, `attempts` | `secrets-api` replicas and their calls; repeats a check that overload disturbed |
 //! | `load` | the clients that write, rotate and read in the background |
 //! | `history`, `checker` | record operations and check them against the rules |
 //! | `cluster`, `forward` | a temporary cluster; a TCP proxy that counts, delays and drops traffic |
 //! | `plain_client`, `log` | a baseline client without retries; a log of baokit's requests |
 
+mod attempts;
 pub mod checker;
 mod cluster;
+mod deadlock;
 mod driver;
+mod elections;
 mod forward;
 pub mod history;
 mod kills;
@@ -26,14 +34,19 @@ mod mixed;
 mod outage;
 mod pauses;
 mod plain_client;
+mod process;
 mod proxies;
 mod reads;
+mod sequences;
+mod shared;
 
 use std::fmt;
 use std::time::Duration;
 
 pub use cluster::with_cluster;
+pub use deadlock::deadlock;
 pub use driver::driver;
+pub use elections::elections;
 pub use kills::kills;
 pub use log::log_to;
 pub use mixed::mixed;
@@ -41,6 +54,8 @@ pub use outage::{OutageWay, outage};
 pub use pauses::pauses;
 pub use proxies::proxies;
 pub use reads::reads;
+pub use sequences::sequences;
+pub use shared::{LeaderFault, shared, shared_during};
 
 /// The result of a scenario.
 #[derive(Clone, Debug, Default)]

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use baokit_openbao::Version;
-use chaos::{OutageWay, Report};
+use chaos::{LeaderFault, OutageWay, Report};
 use clap::{Parser, Subcommand};
 use ha_cluster::{Error, Result};
 
@@ -46,6 +46,26 @@ enum Command {
         #[arg(long, default_value_t = 5)]
         nodes: u8,
     },
+    /// Check with Porcupine that several processes see one linearizable store; needs OpenBao 2.7
+    Shared {
+        /// Number of calls per route
+        #[arg(long, default_value_t = 5000)]
+        calls: u64,
+    },
+    /// Check that one client's call sees the change that another has just made
+    Sequences {
+        /// Number of times that each sequence runs per route
+        #[arg(long, default_value_t = 40)]
+        times: usize,
+    },
+    /// Deadlock the leader with plain HTTP, and check that the same load through baokit doesn't
+    Deadlock {
+        /// Number of writes during baokit's reads
+        #[arg(long, default_value_t = 500)]
+        writes: u64,
+    },
+    /// Check that reads with a deadline of 2 s succeed while there is no leader
+    Elections,
     /// Repeatedly kill the leader (SIGKILL) under load
     Kills {
         /// Number of kills
@@ -115,9 +135,17 @@ async fn run(cli: Cli) -> Result<Report> {
     chaos::with_cluster(cli.version, nodes, async |cluster| match cli.command {
         Command::Reads { writes } => chaos::reads(cluster, writes).await,
         Command::Proxies { writes, .. } => chaos::proxies(cluster, writes).await,
-        Command::Kills { kills } => chaos::kills(cluster, kills).await,
+        Command::Shared { calls } => chaos::shared(cluster, calls).await,
+        Command::Sequences { times } => chaos::sequences(cluster, times).await,
+        Command::Deadlock { writes } => chaos::deadlock(cluster, writes).await,
+        Command::Elections => chaos::elections(cluster).await,
+        Command::Kills { kills } => {
+            chaos::shared_during(cluster, LeaderFault::Killed, chaos::kills(cluster, kills)).await
+        }
         Command::Driver { kills, command } => chaos::driver(cluster, &command, kills).await,
-        Command::Pauses { pauses } => chaos::pauses(cluster, pauses).await,
+        Command::Pauses { pauses } => {
+            chaos::shared_during(cluster, LeaderFault::Deposed, chaos::pauses(cluster, pauses)).await
+        }
         Command::Mixed { minutes } => {
             let length = Duration::try_from_secs_f64(minutes * 60.0);
             let length =

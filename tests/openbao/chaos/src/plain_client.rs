@@ -30,11 +30,7 @@ pub(crate) struct PlainClient {
 
 impl PlainClient {
     pub(crate) fn new(cluster: &Cluster) -> Result<Self> {
-        // reqwest needs a default crypto provider. This fails harmlessly if one is already installed.
-        let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
-        let certificate = reqwest::Certificate::from_pem(cluster.ca_pem()?.as_bytes()).map_err(setup_error)?;
-        let builder = reqwest::Client::builder().tls_certs_only([certificate]).no_proxy();
-        let http = builder.redirect(reqwest::redirect::Policy::none()).build().map_err(setup_error)?;
+        let http = http_client(cluster)?;
         Ok(Self { http, token: cluster.root_token()?.expose_str()?.to_owned(), nodes: cluster.nodes().collect() })
     }
 
@@ -51,6 +47,49 @@ impl PlainClient {
         let status = response.status().as_u16();
         let body = response.bytes().await.ok()?;
         Some((status, serde_json::from_slice(&body).unwrap_or(Value::Null)))
+    }
+
+    /// Reads `/v1/{path}` at the address `url`. Returns the status and the body, or `None` if there was no response.
+    pub(crate) async fn get(&self, url: &str, path: &str) -> Option<(u16, Value)> {
+        self.send(Method::GET, format!("{url}/v1/{path}"), None, LIMIT).await
+    }
+
+    /// Reads a secret at the address `url`, and returns its version.
+    pub(crate) async fn version(&self, url: &str, path: &str) -> Option<u64> {
+        self.get(url, &format!("{MOUNT}/data/{path}")).await?.1.pointer("/data/metadata/version")?.as_u64()
+    }
+
+    /// Writes a secret at the address `url`, and returns the new version.
+    pub(crate) async fn write_at(&self, url: &str, path: &str, data: Value) -> Option<u64> {
+        let (url, body) = (format!("{url}/v1/{MOUNT}/data/{path}"), json!({ "data": data }));
+        self.send(Method::POST, url, Some(body), LIMIT).await?.1.pointer("/data/version")?.as_u64()
+    }
+
+    /// Writes a secret at the first node that accepts it, and returns the new version.
+    pub(crate) async fn write(&self, path: &str, data: Value) -> Result<u64> {
+        for (_, url) in &self.nodes {
+            if let Some(version) = self.write_at(url, path, data.clone()).await {
+                return Ok(version);
+            }
+        }
+        Err(Error::new(format!("no node accepted a write of {path}"), "see the node logs"))
+    }
+
+    /// Destroys a version at the first node that accepts the request.
+    pub(crate) async fn destroy(&self, path: &str, version: u64) -> Result<()> {
+        for (_, url) in &self.nodes {
+            let (url, body) = (format!("{url}/v1/{MOUNT}/destroy/{path}"), json!({ "versions": [version] }));
+            if matches!(self.send(Method::POST, url, Some(body), LIMIT).await, Some((204, _))) {
+                return Ok(());
+            }
+        }
+        Err(Error::new(format!("no node destroyed version {version} of {path}"), "see the node logs"))
+    }
+
+    /// Returns the time at which `node` became the leader, or `None` if it isn't.
+    pub(crate) async fn leads_since(&self, node: NodeId) -> Option<Value> {
+        let (_, status) = self.get(self.url(node), "sys/leader").await?;
+        status.get("active_time").filter(|_| status.get("is_self") == Some(&Value::Bool(true))).cloned()
     }
 
     /// Tries a write on every node every 50 ms. Returns the time from `since` until the first one succeeds, or `None`
@@ -142,6 +181,15 @@ impl PlainClient {
         }
         Ok(versions)
     }
+}
+
+/// Returns an HTTP client that trusts the cluster's CA, and uses neither proxies nor redirects.
+pub(crate) fn http_client(cluster: &Cluster) -> Result<reqwest::Client> {
+    // reqwest needs a default crypto provider. This fails harmlessly if one is already installed.
+    let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
+    let certificate = reqwest::Certificate::from_pem(cluster.ca_pem()?.as_bytes()).map_err(setup_error)?;
+    let builder = reqwest::Client::builder().tls_certs_only([certificate]).no_proxy();
+    builder.redirect(reqwest::redirect::Policy::none()).build().map_err(setup_error)
 }
 
 fn setup_error(error: reqwest::Error) -> Error {

@@ -1,5 +1,5 @@
 //! Checks read-after-write consistency through Traefik, HAProxy and Envoy, configured from examples/deploy, while one
-//! node is sealed, another is dead, or both.
+//! node is sealed, another is dead, or both. Before that, several processes share secrets through each of them.
 //!
 //! Only addresses, ports and paths are replaced in those files, and only on lines that end in `# change`.
 
@@ -15,9 +15,10 @@ use serde_json::json;
 use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
 
-use crate::cluster::{MOUNT, until, until_healthy};
+use crate::cluster::{MOUNT, has_index, until, until_healthy};
 use crate::plain_client::PlainClient;
 use crate::reads::{WRITERS, write_and_read};
+use crate::shared::through;
 use crate::{Report, say};
 
 const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/deploy");
@@ -27,6 +28,9 @@ const DETECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How many consecutive connections must reach a healthy node. Round-robin balancing spreads them over all backends.
 const CONNECTIONS: usize = 20;
+
+/// The length of the history that Porcupine checks, relative to the number of writes.
+const CALLS_PER_WRITE: u64 = 20;
 
 /// A name with the characters that load balancers tend to reject or rewrite.
 const SPECIAL_NAME: &str = "a#b%c?d;e+f=g&h@ü";
@@ -45,7 +49,7 @@ struct Proxy {
 /// Fails if a load balancer doesn't start or route correctly, or if the cluster doesn't start or recover.
 pub async fn proxies(cluster: &Cluster, writes: u64) -> Result<Report> {
     let plain = PlainClient::new(cluster)?;
-    let first = until_healthy(cluster).await?;
+    until_healthy(cluster).await?;
     let proxies = start(cluster)?;
     wait_for_healthy_routing(&plain, &proxies).await?;
     for proxy in &proxies {
@@ -53,6 +57,13 @@ pub async fn proxies(cluster: &Cluster, writes: u64) -> Result<Report> {
     }
 
     let (mut report, mut parts) = (Report::default(), Vec::new());
+    if has_index(cluster) {
+        for Proxy { name, url, .. } in &proxies {
+            parts
+                .push(format!("shared, {}", through(cluster, name, url, CALLS_PER_WRITE * writes, &mut report).await?));
+        }
+    }
+    let first = until_healthy(cluster).await?;
     let mut round = async |state: &str| {
         for (name, tally) in read_through(&proxies, state, writes).await? {
             tally.violations.iter().for_each(|text| report.violation(text));

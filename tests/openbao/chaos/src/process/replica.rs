@@ -1,0 +1,127 @@
+//! A `secrets-api` process. It is called with plain HTTP: baokit's own client would send `minVersion` and retry, which
+//! hides stale responses.
+
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::process::Stdio;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::{env, fs};
+
+use ha_cluster::{Cluster, Error, Result};
+use reqwest::{Method, Url};
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::{Child, Command};
+use tokio::sync::Mutex;
+
+use super::{Call, Op, Reply, Status, Variables};
+use crate::cluster::within;
+use crate::load::DEADLINE;
+use crate::log::FALLBACK_NOTICE;
+use crate::plain_client::http_client;
+
+pub(crate) struct Replica {
+    url: String,
+    http: reqwest::Client,
+    log: PathBuf,
+    child: Mutex<Child>,
+}
+
+/// The fields of all responses.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Response {
+    code: String,
+    value: Value,
+    version: u64,
+    new_version: u64,
+    versions: Vec<Value>,
+    items: Vec<String>,
+}
+
+impl Replica {
+    pub(super) async fn start(cluster: &Cluster, variables: &Variables) -> Result<Self> {
+        static COUNT: AtomicU64 = AtomicU64::new(0);
+        let log = cluster.path().join(format!("secrets-api-{}.log", COUNT.fetch_add(1, Ordering::Relaxed)));
+        let mut command = Command::new(program()?);
+        command
+            .env_clear()
+            .envs(&variables.0)
+            .env("BIND", "127.0.0.1:0")
+            .env("AUDIT_FILE", log.with_extension("audit"));
+        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(fs::File::create(&log).map_err(failed)?);
+        let mut child = command.kill_on_drop(true).spawn().map_err(failed)?;
+        let mut lines = BufReader::new(child.stdout.take().ok_or_else(|| failed("it has no pipe"))?).lines();
+        let banner = within(DEADLINE, "starting secrets-api", lines.next_line()).await?.map_err(failed)?;
+        let Some((_, url)) = banner.as_deref().and_then(|line| line.split_once("listening on ")) else {
+            return Err(failed(fs::read_to_string(&log).map_err(failed)?));
+        };
+        Ok(Self { url: url.to_owned(), http: http_client(cluster)?, log, child: Mutex::new(child) })
+    }
+
+    pub(super) async fn call(&self, call: &Call) -> Result<Reply> {
+        let uri = call.uri();
+        let mut query = vec![("uri", uri.as_str())];
+        let value = json!({ "uri": uri, "value": call.value() });
+        let versions = json!({ "uri": uri, "versions": [call.version] });
+        let (method, endpoint, body) = match call.op {
+            Op::Read => {
+                query.extend(call.strong.then_some(("strong", "true")));
+                (Method::GET, "/value", None)
+            }
+            Op::Metadata => (Method::GET, "/versions", None),
+            Op::List => {
+                query = vec![("prefix", &uri)];
+                (Method::GET, "/metadata", None)
+            }
+            Op::Cas => return Err(failed("it has no write with cas")),
+            Op::Put | Op::Write => (Method::POST, "", Some(value)),
+            Op::Rotate => (Method::POST, "/rotate", Some(value)),
+            Op::Patch => (Method::POST, "/patch", Some(value)),
+            Op::Delete => (Method::DELETE, "", None),
+            Op::Undelete => (Method::POST, "/undelete", Some(versions)),
+            Op::Destroy => (Method::POST, "/destroy-versions", Some(versions)),
+        };
+        let url = format!("{}/api/secrets{endpoint}", self.url);
+        let request = match body {
+            Some(body) => {
+                self.http.request(method, url).header("content-type", "application/json").body(body.to_string())
+            }
+            None => self.http.request(method, Url::parse_with_params(&url, query).map_err(failed)?),
+        };
+        let body = request.timeout(3 * DEADLINE).send().await.map_err(failed)?.bytes().await.map_err(failed)?;
+        let response: Response = serde_json::from_slice(&body).map_err(failed)?;
+        Ok(match call.op {
+            _ if !response.code.is_empty() => Reply::failed(&response.code),
+            Op::Read => Reply::read(response.version, &response.value),
+            Op::Metadata => Reply::metadata(response.versions.iter().map(Status::from_json)),
+            Op::List => Reply::list(response.items),
+            _ => Reply::wrote(response.new_version),
+        })
+    }
+
+    /// Stops the process gracefully, which flushes its log. Returns `true` if its reads fell back to a standby.
+    pub(super) async fn stop(&self) -> Result<bool> {
+        let mut child = self.child.lock().await;
+        let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
+        kill_process(pid.ok_or_else(|| failed("it has exited"))?, Signal::TERM).map_err(failed)?;
+        within(DEADLINE, "stopping secrets-api", child.wait()).await?.map_err(failed)?;
+        Ok(fs::read_to_string(&self.log).map_err(failed)?.contains(FALLBACK_NOTICE))
+    }
+}
+
+/// Returns the binary in `SECRETS_API`, or else the one that cargo built beside this binary or test.
+fn program() -> Result<PathBuf> {
+    let own = env::current_exe().map_err(failed)?;
+    let built = || own.ancestors().skip(1).take(2).map(|folder| folder.join("secrets-api")).find(|path| path.is_file());
+    env::var_os("SECRETS_API").map(PathBuf::from).or_else(built).ok_or_else(|| failed("it isn't built"))
+}
+
+fn failed(reason: impl Display) -> Error {
+    Error::new(
+        format!("secrets-api failed: {reason}"),
+        "run `cargo build -p secrets-api`, or set SECRETS_API to its path",
+    )
+}
