@@ -138,9 +138,13 @@ pub async fn sequences(cluster: &Cluster, times: usize) -> Result<Report> {
         }
     }
     let mount = new_transit_mount(cluster).await?;
+    // Without an index, a standby forwards only wrapped requests, and baokit never has a plaintext wrapped.
+    let route = if has_index { Route::Standbys } else { Route::NodeList };
     for consistency in [Consistency::Leader, Consistency::Session] {
         let attempt = async |leader| {
-            transit(cluster, Route::Standbys.variables(cluster, leader, consistency)?, &mount, times).await
+            // A lagging standby would encrypt with the old key version, which every node can decrypt.
+            let [one, other] = route.variables(cluster, leader, consistency)?;
+            transit(cluster, [one.with("OPENBAO_URL", &cluster.url(leader)?), other], &mount, times).await
         };
         parts.push(until_conclusive(cluster, &format!("transit, {consistency:?}"), &mut report, attempt).await?);
     }
