@@ -42,6 +42,11 @@ pub(crate) fn unwrap(token: &SecretValue) -> Result<Call<SecretValue>> {
     unwrap_as(Arc::new(SecretString::from(token.expose_str()?)), ServerResponse::whole)
 }
 
+/// Like [`unwrap`], but the client's token authenticates the request.
+pub(crate) fn unwrap_in_body(token: &SecretValue) -> Result<Call<SecretValue>> {
+    post("unwrap", Replay::Unsafe, &Fields(&[("token", token.expose_str()?)]), ServerResponse::whole)
+}
+
 fn unwrap_as<T>(token: Arc<SecretString>, parser: Parser<T>) -> Result<Call<T>> {
     check_token("the wrapping token", &token)?;
     Ok(post("unwrap", Replay::Unsafe, &Fields(&[]), parser)?.with_token(token))

@@ -12,7 +12,7 @@ use crate::call::object::Object;
 use crate::call::{Call, Replay, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::request_loop::{Routing, ServedBy};
+use crate::request_loop::{Route, Routing, ServedBy};
 use crate::secret::SecretValue;
 use crate::uri::{Engine, EngineUri, Provider};
 
@@ -53,7 +53,12 @@ impl<H: Host> Operation<'_, H> {
         if call.spec.is_read() {
             return self.run(call).await;
         }
-        let mut answer = self.send_routed(call.spec.clone(), Routing::default()).await?;
+        // A standby would rewrap with its own newest key version, which the caller may be about to retire.
+        let mut answer = if call.spec.path().rsplit('/').nth(1) == Some(EngineAction::Rewrap.name()) {
+            Box::pin(self.send_fresh(&call.spec, Route::Leader, None, false)).await?
+        } else {
+            self.send_routed(call.spec.clone(), Routing::default()).await?
+        };
         // Standbys serve transit, and may not know a new key or version yet.
         if call.spec.replay == Replay::Harmless
             && answer.1.served_by != ServedBy::Leader

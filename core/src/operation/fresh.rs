@@ -33,7 +33,7 @@ const LEADER_LEASE: Duration = Duration::from_millis(250);
 const SEARCH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The ways to the leader that the client knows.
-struct Survey {
+pub(super) struct Survey {
     /// Whether standbys forward a read on request.
     is_forwarded: bool,
     standbys: Standbys,
@@ -56,7 +56,7 @@ enum Search {
 
 impl<H: Host> Operation<'_, H> {
     /// Returns how long a read waits for the leader.
-    fn leader_wait(&self) -> Duration {
+    pub(super) fn leader_wait(&self) -> Duration {
         LEADER_WAIT.min(self.client.timeout / 2)
     }
 
@@ -138,9 +138,14 @@ impl<H: Host> Operation<'_, H> {
         } else if standbys == Standbys::Forward {
             return Ok(rejected);
         }
-        match LeaderRead::new(self, spec).attempt().await {
+        let mut leader_read = LeaderRead::new(self, spec);
+        leader_read.standby_deadline = self.client.host.now().monotonic.saturating_add(self.leader_wait() / 2);
+        match leader_read.attempt().await {
             Err(error) if error.has_reason(&Reason::ProbeDenied) => Ok(rejected),
-            confirmed => Ok(confirmed?.unwrap_or(rejected)),
+            // Only standbys respond, and they have had time to catch up.
+            Ok(None) => self.send_routed(spec.clone(), Routing::default()).await,
+            Ok(Some(confirmed)) => Ok(confirmed),
+            Err(error) => Err(error),
         }
     }
 
@@ -158,7 +163,7 @@ impl<H: Host> Operation<'_, H> {
 
     /// Finds out how standbys handle reads, and gets an index if the server has one, unless the client already knows.
     /// The requests have no token, so they don't spend a use of it.
-    async fn survey(&self) -> Survey {
+    pub(super) async fn survey(&self) -> Survey {
         let known = || self.session(|session| Survey::of(session));
         let until = self.deadline.min(self.client.host.now().monotonic.saturating_add(self.leader_wait()));
         if matches!(known(), Survey { is_forwarded: false, standbys: Standbys::Unknown, .. })

@@ -114,7 +114,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
         // responses aren't wrapped, because that would store them.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        let (mut last, mut repeats, mut was_blocked) = (no_leader_read(spec), 0, false);
+        let (mut last, mut repeats, mut refusals) = (no_leader_read(spec), 0, 0);
         loop {
             let read =
                 if can_wrap { Some(operation.send_routed(wrapped.clone(), Routing::to_leader()).await) } else { None };
@@ -145,16 +145,24 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             let Some(Ok(token)) = response.is_success().then(|| wrapping::token_of(&wrapped, &response)) else {
                 return Err(operation.with_node(&run, no_leader_read(spec).with_reason(Reason::NotWrapped)));
             };
+            // A proxy that forces its own token replaces the wrapping token, which must then be in the body.
+            let in_body =
+                refusals == 2 || (refusals == 0 && operation.session(|session| session.leader.unwraps_in_body));
+            let unwrap = if in_body { wrapping::unwrap_in_body(&token) } else { wrapping::unwrap(&token) };
             // If this fails, the token may be spent, so the next iteration requests a new one.
-            match operation.send_routed(wrapping::unwrap(&token)?.spec, Routing::default()).await {
+            match operation.send_routed(unwrap?.spec, Routing::default()).await {
                 Ok((response, run)) if response.is_unwrapped() && !response.is_blocked() => {
+                    operation.session(|session| session.leader.unwraps_in_body = in_body);
                     return Ok(Some((response, run)));
                 }
                 // Each attempt leaves a copy of the secret behind, so don't insist on an endpoint that is blocked.
-                Ok((response, run)) if response.is_blocked() && std::mem::replace(&mut was_blocked, true) => {
+                Ok((response, run)) if response.is_blocked() && refusals > 0 && !in_body => {
                     return Err(operation.with_node(&run, no_leader_read(spec).with_reason(Reason::UnwrapBlocked)));
                 }
-                Ok((_, run)) => last = operation.with_node(&run, no_leader_read(spec)),
+                Ok((_, run)) => {
+                    refusals += 1;
+                    last = operation.with_node(&run, no_leader_read(spec));
+                }
                 Err(error) if error.code() == Code::ClientClosed => return Err(error),
                 Err(error) => last = leader_read_failed(spec, error),
             }
@@ -165,7 +173,8 @@ impl<'a, H: Host> LeaderRead<'a, H> {
     }
 
     /// Probes each node with a write, and reads from the one that accepts it. That node is the leader at that moment,
-    /// so its next response is current. Stores each failure in `last`.
+    /// or forwards to it, so its next response is current.
+    /// Stores each failure in `last`.
     async fn search(&mut self, last: &mut Error) -> Result<SearchOutcome> {
         let (operation, spec, strategy) = (self.operation, self.spec, self.strategy);
         loop {
@@ -209,6 +218,10 @@ impl<'a, H: Host> LeaderRead<'a, H> {
             }
             if refusals == count || !operation.pause_for(wait).await {
                 return Err(last.clone());
+            }
+            if self.rounds == 1 {
+                // With an index, a standby forwards the probe.
+                operation.survey().await;
             }
             let now = operation.client.host.now().monotonic;
             match strategy.next_round {

@@ -176,7 +176,7 @@ impl<H: Host> Operation<'_, H> {
                 Box::pin(self.read_confirmed(at, pin, &call, options, doubted)).await
             }
         };
-        if result.as_ref().is_ok_and(|read| self.lacks_leader(read, options))
+        if result.as_ref().is_ok_and(|read| self.lacks_leader(read, options) && !read.0.is_missing())
             && !self.session(|session| std::mem::replace(&mut session.leader.has_warned, true))
         {
             self.client.host.notice(&Notice::WrappingUnavailable);
@@ -278,7 +278,7 @@ impl<H: Host> Operation<'_, H> {
         if options.base != Base::No {
             // Leave time for the change.
             let now = self.client.host.now().monotonic;
-            leader_read.standby_deadline = now.saturating_add(self.deadline.saturating_sub(now) / 2);
+            leader_read.standby_deadline = now.saturating_add(self.leader_wait());
         }
         let (seen_revision, response, run) = loop {
             let seen_revision = self.session(|session| session.seen.revision());

@@ -281,7 +281,7 @@ impl RetriedRequest {
             let kind = if patch { "application/merge-patch+json" } else { "application/json" };
             headers.push(Header::plain("content-type", kind));
         }
-        self.required_index = self.routing.required_index(session).filter(|_| self.spec.depends_on_storage());
+        self.required_index = self.routing.required_index(session, &self.spec);
         if let Some(index) = &self.required_index {
             let text = self.routing.forwarding_index(session).unwrap_or(&index.text);
             headers.push(Header::shared("x-vault-index", text.clone()));

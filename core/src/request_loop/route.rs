@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::retry::{Progress, RetriedRequest};
 use super::verdict::{AttemptError, Scope};
-use crate::call::Needs;
+use crate::call::{Needs, RequestSpec};
 use crate::error::Code;
 use crate::session::Session;
 use crate::session::cache::Partition;
@@ -103,8 +103,11 @@ impl Routing {
     }
 
     /// Returns the index that the response must have reached.
-    pub(super) fn required_index(&self, session: &Session) -> Option<Arc<ClusterIndex>> {
-        if self.route == Route::Any { session.index.floor() } else { session.index.furthest() }
+    pub(super) fn required_index(&self, session: &Session, spec: &RequestSpec) -> Option<Arc<ClusterIndex>> {
+        match self.route {
+            Route::Any => session.index.floor().filter(|_| spec.depends_on_storage()),
+            Route::PreferLeader(_) | Route::Leader => session.index.furthest(),
+        }
     }
 
     /// Returns the index that makes a standby forward the next attempt, if it should and can.
@@ -150,6 +153,7 @@ impl RetriedRequest {
         let is_leaders = match freshness {
             // A standby forwards every request of a limited-use token, because counting the use is a write.
             _ if session.tokens.has_limited_uses() => true,
+            _ if is_success && self.spec.wrap_ttl.is_some() => true,
             // A standby of another cluster or of an older version ignores the index.
             Some(freshness) if is_forwarded => freshness == Freshness::Fresh,
             None if is_forwarded => !is_success,

@@ -60,6 +60,8 @@ pub(crate) struct Leader {
     /// When the leader last responded to a request.
     pub last_response: Duration,
     fallback: Option<Fallback>,
+    /// Whether the last wrapping token had to be sent in the body.
+    pub unwraps_in_body: bool,
     /// Until when changes don't attempt a wrapped read.
     pub wrapping_blocked_until: Duration,
     /// Whether the host was told that changes can't start from the leader's state.
@@ -75,6 +77,7 @@ impl Leader {
             search: SharedRequest::default(),
             last_response: Duration::ZERO,
             fallback: None,
+            unwraps_in_body: false,
             wrapping_blocked_until: Duration::ZERO,
             has_warned: false,
         }

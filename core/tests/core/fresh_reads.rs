@@ -365,6 +365,40 @@ fn read_for_a_change_confirms_a_missing_secret() {
 }
 
 #[test]
+fn change_starts_at_the_leader_behind_a_proxy_that_forces_its_token() {
+    let cluster = Cluster::with_secret(Server::V2_6);
+    cluster.force_token();
+    cluster.change("POST", "secret/destroy/app", json!({"versions": [1]}));
+    cluster.world.run(cluster.client(1, Consistency::Leader).write(format!("{URI}#new"), "1")).unwrap();
+    assert_eq!((cluster.stored(), codes(&cluster)), (json!({"new": "1"}), vec![]));
+}
+
+#[test]
+fn strong_read_through_a_standby_finds_that_a_secret_is_missing() {
+    let cluster = Cluster::new(Server::V2_7);
+    let read = cluster.world.run(cluster.client(1, Consistency::Leader).read_with(URI, ReadOptions::new().strong()));
+    assert_eq!(read.unwrap_err().code(), Code::SecretNotFound);
+    assert!(cluster.world.elapsed() < SECOND);
+}
+
+#[test]
+fn transit_through_a_standby_without_an_index_does_not_wait_for_the_deadline() {
+    let cluster = Cluster::new(Server::V2_6);
+    let client = cluster.client(1, Consistency::Leader);
+    let error = cluster.world.run(client.transit("openbao+transit://transit/key").unwrap().decrypt("vault:v3:x"));
+    assert_eq!(error.unwrap_err().code(), Code::RequestRejected);
+    assert!(cluster.world.elapsed() < SECOND);
+}
+
+#[test]
+fn rewrap_uses_the_newest_key_version() {
+    let cluster = Cluster::new(Server::V2_7);
+    let client = cluster.client(1, Consistency::Session);
+    let rewrapped = cluster.world.run(client.transit("openbao+transit://transit/key").unwrap().rewrap("vault:v1:x"));
+    assert_eq!(rewrapped.unwrap(), "vault:v2:x");
+}
+
+#[test]
 fn unknown_transit_key_version_is_confirmed_at_the_leader() {
     for (server, nodes) in [(Server::V2_7, 1), (Server::V2_7, 3), (Server::V2_6, 3)] {
         let cluster = Cluster::new(server);

@@ -20,7 +20,7 @@ pub struct Arguments {
     /// Shows values on a terminal
     #[arg(long)]
     reveal: bool,
-    /// Reads from the leader, because a standby may lag behind
+    /// Confirms the read with a quorum, in case the leader was deposed
     #[arg(long)]
     strong: bool,
     #[command(flatten)]

@@ -48,6 +48,8 @@ struct State {
     /// The path that a proxy refuses.
     blocked: Option<&'static str>,
     hung_node: Option<usize>,
+    /// Whether a proxy replaces each request's token with its own.
+    forces_token: bool,
 }
 
 pub struct Cluster {
@@ -74,6 +76,12 @@ impl State {
             self.failures = left;
             return raw(502, "text/plain", b"Bad Gateway".to_vec());
         }
+        let mut seen = seen.clone();
+        if self.forces_token {
+            seen.headers.retain(|(name, _)| *name != "x-vault-token");
+            seen.headers.push(("x-vault-token", ROOT.to_owned()));
+        }
+        let seen = &seen;
         let leads = self.leader == Leader::At(seen.node_index());
         match self.leader {
             _ if self.blocked.is_some_and(|path| seen.target.contains(path)) => {
@@ -127,6 +135,7 @@ fn execute(model: &mut Model, key_versions: u64, seen: &Seen) -> Reply {
         "/v1/transit/decrypt/key" if (1..=key_versions).any(|it| seen.body.contains(&format!(":v{it}:"))) => {
             json(200, r#"{"data":{"plaintext":"YQ=="}}"#)
         }
+        "/v1/transit/rewrap/key" => json(200, format!(r#"{{"data":{{"ciphertext":"vault:v{key_versions}:x"}}}}"#)),
         "/v1/transit/decrypt/key" => errors(400, "invalid ciphertext: version is too new"),
         _ => modelled(model, seen),
     }
@@ -146,6 +155,7 @@ impl Cluster {
             leader_index: INDEX,
             blocked: None,
             hung_node: None,
+            forces_token: false,
         }));
         let served = state.clone();
         Self { world: World::new(move |seen| served.borrow_mut().serve(seen)).with_health(), state }
@@ -213,6 +223,10 @@ impl Cluster {
 
     pub fn block(&self, path: &'static str) {
         self.state.borrow_mut().blocked = Some(path);
+    }
+
+    pub fn force_token(&self) {
+        self.state.borrow_mut().forces_token = true;
     }
 
     pub fn hang(&self, node: usize) {
