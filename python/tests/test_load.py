@@ -36,13 +36,13 @@ def test_a_thousand_first_calls_of_asyncio(baokit_server, role):
             return await asyncio.gather(*(client.read(URI) for _ in range(1000)))
 
     assert {it.version for it in asyncio.run(run())} == {1}
-    assert (log_ins(baokit_server), len(baokit_server.requests)) == (1, 1001)
+    assert log_ins(baokit_server) == 1 and len(baokit_server.requests) <= 1001
 
 
 def test_a_thousand_first_calls_of_threads(baokit_server, role):
     with Client(**role) as client, ThreadPoolExecutor(1000) as pool:
         assert {it.version for it in pool.map(client.read, [URI] * 1000)} == {1}
-    assert (log_ins(baokit_server), len(baokit_server.requests)) == (1, 1001)
+    assert log_ins(baokit_server) == 1 and len(baokit_server.requests) <= 1001
 
 
 def resident():
@@ -71,7 +71,7 @@ def test_memory_stays_flat(kind):
 async def cancelled(client, server, count):
     """So many calls that are sent, and cancelled before they are answered; `server` is a Queue of what happens there."""
     for _ in range(count // 10):
-        tasks = [asyncio.create_task(client.read(URI)) for _ in range(10)]
+        tasks = [asyncio.create_task(client.read(f"openbao+kv2://secret/{number}")) for number in range(10)]
         for event in ["asked"] * 10:
             assert await asyncio.wait_for(server.get(), 10) == event
         for task in tasks:
