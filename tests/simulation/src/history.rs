@@ -154,7 +154,7 @@ pub(crate) struct Sent {
     pub(crate) record: Option<Record>,
     /// Whether the request was denied for lack of permission.
     pub(crate) refused: bool,
-    /// Whether the request failed, or got no prompt response.
+    /// Whether the request failed, got no prompt response, or was sent while the cluster had no leader.
     pub(crate) is_troubled: bool,
     /// Whether a deposed leader handled the request.
     pub(crate) met_deposed: bool,

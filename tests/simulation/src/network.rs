@@ -16,7 +16,7 @@ use crate::cluster::answers;
 use crate::cluster::effect::Record;
 use crate::cluster::node::{ProcessState, address};
 use crate::cluster::serve::{Inbound, Reply, serve};
-use crate::history::{ClientId, Invariant, Sent};
+use crate::history::{ClientId, Invariant, Kind, Sent};
 use crate::random::Random;
 use crate::tally::{Event, Fault};
 use crate::world::World;
@@ -190,13 +190,15 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
         world.pause(0, 1).await;
         return Ok(convert(answers::unavailable(None)));
     };
-    let sent = world.now();
+    let (sent, had_leader) = (world.now(), world.cluster.borrow().leader.is_some());
     let outcome = travel(world, node_id, Rc::new(Inbound::new(copy, Some(send)))).await;
-    if target.starts_with("/v1/secret/") && request.method() == Method::Get {
+    let kind = op.and_then(|op| world.history.borrow().get(op).map(|op| op.kind.clone()));
+    if target.starts_with("/v1/secret/") && matches!(kind, Some(Kind::Read | Kind::ReadPinned(_) | Kind::Versions)) {
         world.clock.sleep(world.state_of(client, |state| state.latency).unwrap_or_default()).await;
     }
     let is_served = outcome.as_ref().is_ok_and(|response| matches!(response.status, 200 | 204 | 400 | 404));
-    if is_served && world.now().saturating_sub(sent) < PROMPT {
+    // A search for the leader gets only prompt responses, even if there is none to find.
+    if is_served && had_leader && world.cluster.borrow().leader.is_some() && world.now().saturating_sub(sent) < PROMPT {
         world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.is_troubled = false);
     }
     if closes || outcome.is_err() {

@@ -26,7 +26,7 @@ pub(crate) struct ClientState {
     pub(crate) token: Option<(String, Duration)>,
     /// The node behind the client's load balancer connection, or `None` if there is no open connection.
     pub(crate) connection: Option<usize>,
-    /// The extra time that the response to a read of a secret takes to reach the client.
+    /// The extra time that responses take to reach the client's reads, so that other clients' changes overlap them.
     pub(crate) latency: Duration,
     /// The offset of the client's wall clock, in seconds.
     pub(crate) clock: i64,
