@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use baokit::{Client, Code};
+use baokit::{Client, Code, Consistency};
 use ha_cluster::{Cluster, ProcessState};
 use serde_json::{Value, json};
 use support::{RunOutput, TestDir, cluster_pids, code, files, own_files, ps, until};
@@ -636,10 +636,10 @@ async fn check_removed_node(dir: &TestDir, cluster: &Cluster) {
     let leader = cluster.leader().await.unwrap();
     let (ghost, url) = cluster.nodes().find(|(id, _)| *id != leader).unwrap();
     let root = cluster.root_token().unwrap();
-    // Use a new client for each request, so that it has no record of earlier writes.
+    // Use a new client for each request, so that it has no record of earlier writes and reads the node's own data.
     let at = |url: String| {
         let builder = Client::builder().url(url).ca_pem(cluster.ca_pem().unwrap()).allowed_mounts(["secret"]);
-        builder.token(root.expose_str().unwrap()).build().unwrap()
+        builder.token(root.expose_str().unwrap()).consistency(Consistency::Session).build().unwrap()
     };
     let uri = "openbao+kv2://secret/removed#it";
     let read = async |url: &str| at(url.to_owned()).read(uri).await.ok()?.expose_str().ok().map(str::to_owned);
