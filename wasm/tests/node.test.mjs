@@ -363,14 +363,16 @@ test("requests use the fetch option, a mocked global fetch and the global dispat
   await once(server, "listening");
   t.after(() => (server.closeAllConnections(), server.close()));
   const url = `http://127.0.0.1:${server.address().port}`;
-  const { client } = fresh({ fetch: undefined, url });
+  // With `leader`, a client's first "not found" is followed by a status request.
+  const consistency = "session";
+  const { client } = fresh({ fetch: undefined, url, consistency });
   const read = async (reader) => assert.equal(await code(() => reader.read(URI)), "SECRET_NOT_FOUND");
   await read(client);
   assert.deepEqual(seen, ["baokit"]);
 
   const missing = async () => Response.json({ errors: [] }, { status: 404 });
   const own = t.mock.fn(missing);
-  await read(fresh({ fetch: own, url }).client);
+  await read(fresh({ fetch: own, url, consistency }).client);
   const mocked = t.mock.method(globalThis, "fetch", missing);
   await read(client);
   assert.deepEqual([own.mock.callCount(), mocked.mock.callCount(), seen.length], [1, 1, 1]);
