@@ -28,6 +28,7 @@ mod patch;
 mod read;
 mod read_many;
 mod rotation;
+mod rounds;
 mod search;
 mod secrets;
 mod secrets_api;

@@ -10,6 +10,7 @@ use std::cmp::Ordering;
 use serde_json::Value;
 
 use super::change::{Created, require_existing};
+use super::rounds::Rounds;
 use super::{Change, Operation, ReadOptions};
 use crate::call::kv2::{self, Address, VersionChange, VersionState, WriteResponse, Written};
 use crate::call::size::require_readable;
@@ -20,9 +21,6 @@ use crate::request_loop::{CallSummary, Routing, ServedBy};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
 use crate::uri::SecretUri;
-
-/// The maximum number of attempts of a write that conflicts with other writers.
-pub(super) const WRITE_ROUNDS: u32 = 8;
 
 /// Why the newest version is replaced, which determines how conflicts are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +41,17 @@ impl<H: Host> Operation<'_, H> {
         purpose: Purpose,
         make: impl Fn(VersionState) -> Result<SecretValue>,
     ) -> Result<Change> {
+        let mut rounds = Rounds::default();
+        self.replace_in_rounds(uri, purpose, make, &mut rounds).await.map_err(|error| rounds.fail(error))
+    }
+
+    async fn replace_in_rounds(
+        &self,
+        uri: &SecretUri,
+        purpose: Purpose,
+        make: impl Fn(VersionState) -> Result<SecretValue>,
+        rounds: &mut Rounds,
+    ) -> Result<Change> {
         let at = Address::of(uri);
         let mut options = match purpose {
             // Nothing is carried over, and a stale version only costs another round.
@@ -50,7 +59,6 @@ impl<H: Host> Operation<'_, H> {
             Purpose::Write | Purpose::Rotate => ReadOptions::OR_MISSING,
             Purpose::RotateExisting => ReadOptions::new().for_change(),
         };
-        let mut round = 1;
         loop {
             let (mut held, run) = self.read_version(at, None, options).await.map_err(explain_denied_read)?;
             if purpose == Purpose::RotateExisting {
@@ -61,7 +69,7 @@ impl<H: Host> Operation<'_, H> {
                 Ok(written) => {
                     return Ok(Change { old_version: base.version, new_version: written.version(), created });
                 }
-                Err(error) if purpose == Purpose::Write => retry_on_conflict(error, &mut round)?,
+                Err(error) if purpose == Purpose::Write => rounds.retry_on_conflict(error)?,
                 // The secret existed before the call, but the node that was read didn't have it yet.
                 Err(error)
                     if error.code() == Code::CasConflict
@@ -394,24 +402,6 @@ pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Opt
         Err(error) if error.code() == Code::PermissionDenied => Ok(None),
         unapplied => unapplied.map_err(Error::into_indeterminate),
     }
-}
-
-/// Advances `round` after a conflict with another writer. Returns the error if it isn't a conflict, or if this was the
-/// last round.
-pub(super) fn retry_on_conflict(error: Error, round: &mut u32) -> Result<()> {
-    if error.code() != Code::CasConflict && !error.has_reason(&Reason::OtherValueStored) {
-        return Err(error);
-    }
-    if *round == WRITE_ROUNDS {
-        let node = error.node().map(str::to_owned);
-        let error = error.because(format!("the write conflicted with other writers {WRITE_ROUNDS} times in a row"));
-        return Err(match node {
-            Some(node) => error.at(node, WRITE_ROUNDS),
-            None => error,
-        });
-    }
-    *round += 1;
-    Ok(())
 }
 
 /// Adds the missing capability to the error if the read before a write was denied.

@@ -2,8 +2,9 @@
 //!
 //! As with data writes, a version mismatch is trusted only after a leader read: see [`super::confirm`].
 
-use super::confirm::{retry_on_conflict, trust_if_unreadable};
+use super::confirm::trust_if_unreadable;
 use super::patch::is_patch_rejected;
+use super::rounds::Rounds;
 use super::{Operation, ReadOptions};
 use crate::call::Call;
 use crate::call::kv2::config::{self, Kv2Config};
@@ -29,7 +30,7 @@ impl<H: Host> Operation<'_, H> {
         change.check(how, at.metadata_path())?;
         let mut options =
             if how == CustomMetadata::Merge { ReadOptions::new().for_change() } else { ReadOptions::OR_MISSING };
-        let mut round = 1;
+        let mut rounds = Rounds::default();
         loop {
             let (held, run) = match self.metadata(at, options).await {
                 // The token may be allowed to change metadata but not to read it.
@@ -69,7 +70,7 @@ impl<H: Host> Operation<'_, H> {
             };
             match done {
                 Err(error) if cas.is_none() => {
-                    retry_on_conflict(error, &mut round)?;
+                    rounds.retry_on_conflict(error)?;
                     // Retry at the leader: the staleness check of a plain read covers only data versions.
                     options = AT_LEADER;
                 }

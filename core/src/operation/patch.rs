@@ -8,8 +8,9 @@ use std::fmt::Display;
 
 use serde_json::{Map, Value};
 
-use super::confirm::{WRITE_ROUNDS, is_stored_as, retry_on_conflict};
+use super::confirm::is_stored_as;
 use super::read::require_data;
+use super::rounds::Rounds;
 use super::{Change, Operation, ReadOptions};
 use crate::call::Observation;
 use crate::call::kv2::{self, Address, VersionState, Written};
@@ -34,8 +35,19 @@ impl<H: Host> Operation<'_, H> {
         cas: Option<u64>,
         name: &(dyn Display + Sync),
     ) -> Result<Change> {
+        let mut rounds = Rounds::default();
+        self.patch_in_rounds(at, changes, cas, name, &mut rounds).await.map_err(|error| rounds.fail(error))
+    }
+
+    async fn patch_in_rounds(
+        &self,
+        at: Address<'_>,
+        changes: &SecretValue,
+        cas: Option<u64>,
+        name: &(dyn Display + Sync),
+        rounds: &mut Rounds,
+    ) -> Result<Change> {
         let mut options = ReadOptions::new().for_change();
-        let mut round = 1;
         loop {
             let (held, run) = match self.read_version(at, None, options).await {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
@@ -60,15 +72,14 @@ impl<H: Host> Operation<'_, H> {
             match self.patch_onto(at, changes, base, secret.expose()).await {
                 Ok(written) => return Ok(change(written)),
                 // Either the node is lagging or the secret was just deleted. A leader read will show which.
-                Err(error) if error.code() == Code::NotFound && round < WRITE_ROUNDS => {
+                Err(error) if error.code() == Code::NotFound && rounds.advance() => {
                     options = ReadOptions::new().strong();
                     self.suspect_node_of(&error);
                     if !self.pause().await {
                         return Err(error);
                     }
-                    round += 1;
                 }
-                Err(error) if cas.is_none() => retry_on_conflict(error, &mut round)?,
+                Err(error) if cas.is_none() => rounds.retry_on_conflict(error)?,
                 Err(error) => return Err(error),
             }
         }

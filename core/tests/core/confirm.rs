@@ -307,6 +307,25 @@ fn write_restarts_after_lost_response_if_other_writer_won() {
 }
 
 #[test]
+fn restarted_write_stays_indeterminate_if_a_later_round_fails() {
+    let mut writes = 0;
+    let world = World::wrapping(move |seen| {
+        writes += u32::from(is_write(seen));
+        match (is_write(seen), writes) {
+            (true, 1) => Reply::Fail(FailureKind::AfterSend),
+            (true, 2) => errors(400, MISMATCH),
+            (true, _) => errors(503, "Vault is sealed"),
+            _ if !seen.target.starts_with(DATA) => json(200, "{}"),
+            (_, 0) => nothing(),
+            _ => holding(1, "theirs", LATER),
+        }
+    });
+    let error = world.run(world.client(World::settings(1)).write(URI, "new")).unwrap_err();
+    assert_eq!(error.code(), Code::Indeterminate, "{error}");
+    assert!(world.writes() > 2, "the write didn't restart");
+}
+
+#[test]
 fn write_does_not_restart_after_lost_response_if_secret_was_recreated() {
     let mut is_first = true;
     let world = after_lost_response(move |seen| match std::mem::take(&mut is_first) {

@@ -1,0 +1,45 @@
+//! Limits how often a change starts over after a conflict with another writer.
+
+use crate::error::{Code, Error, Reason, Result};
+
+/// The maximum number of rounds of a change.
+const MAX_ROUNDS: u32 = 8;
+
+/// The rounds of one change. Each reads the newest version and writes the next.
+#[derive(Debug, Default)]
+pub(super) struct Rounds {
+    failed: u32,
+    /// Whether the write of an earlier round may have been applied, or still may be.
+    in_doubt: bool,
+}
+
+impl Rounds {
+    /// Starts another round. Returns `false` if there is none left.
+    pub fn advance(&mut self) -> bool {
+        self.failed += 1;
+        self.failed < MAX_ROUNDS
+    }
+
+    /// Starts another round after a conflict. Returns the error if it isn't a conflict, or if this was the last round.
+    pub fn retry_on_conflict(&mut self, error: Error) -> Result<()> {
+        let in_doubt = error.has_reason(&Reason::OtherValueStored);
+        if error.code() != Code::CasConflict && !in_doubt {
+            return Err(error);
+        }
+        self.in_doubt |= in_doubt;
+        if self.advance() {
+            return Ok(());
+        }
+        let node = error.node().map(str::to_owned);
+        let error = error.because(format!("the write conflicted with other writers {MAX_ROUNDS} times in a row"));
+        Err(match node {
+            Some(node) => error.at(node, MAX_ROUNDS),
+            None => error,
+        })
+    }
+
+    /// Returns the error of the whole change, given that of its last round.
+    pub fn fail(&self, error: Error) -> Error {
+        if self.in_doubt && error.code() != Code::Indeterminate { error.into_indeterminate() } else { error }
+    }
+}
