@@ -110,6 +110,8 @@ pub(crate) struct CallSummary {
     pub is_single_request: bool,
     /// Whether the responding node confirmed that it has reached the cluster index that the request required.
     pub is_current: bool,
+    /// The responding node's position in the cluster's log, if it reported one.
+    pub position: Option<u64>,
     pub served_by: ServedBy,
     /// Whether an attempt got no response and may have been applied.
     pub in_doubt: bool,
@@ -144,13 +146,14 @@ impl CallRun {
     }
 
     pub fn summary(&self) -> CallSummary {
-        let RetriedRequest { node, tries, is_current, in_doubt, routing, .. } = self.request;
+        let RetriedRequest { node, tries, is_current, position, in_doubt, routing, .. } = self.request;
         let is_single_request = tries == 1 && !self.has_managed_token;
         CallSummary {
             node,
             tries,
             is_single_request,
             is_current,
+            position,
             served_by: routing.served_by,
             in_doubt,
             generation: self.generation,

@@ -155,10 +155,13 @@ impl<H: Host> Operation<'_, H> {
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
         let plain = if options.strong { None } else { Some(self.read_plain(&call, options).await) };
         let result = match plain {
-            Some(Ok(mut read)) if self.is_new_enough(&known, &read.0.observation(), pin, options) => {
+            Some(Ok(mut read)) if self.is_new_enough(&known, &read, pin, options) => {
                 let seen = read.0.observation();
                 self.session(|session| {
                     session.note(key, &seen, seen_revision, &self.shared_read);
+                    if let Some(position) = read.1.position.filter(|_| seen.version > known.version) {
+                        session.seen.shown_at(key, seen.version, position);
+                    }
                     if seen.version > 0 && !may_be_another_mounts {
                         session.mounts.saw_kv2(at.parts().0);
                     }
@@ -321,22 +324,29 @@ impl<H: Host> Operation<'_, H> {
         options: ReadOptions,
     ) -> Result<Option<(ReadResponse, CallSummary)>> {
         let (known, seen_revision) = self.session(|session| session.last_seen(key));
-        let (value, run) = match self.send(call).await {
+        let read = match self.send(call).await {
             Err(error) if error.code() == Code::StaleRead => return Ok(None),
             result => result?,
         };
-        let seen = value.observation();
-        if !self.is_new_enough(&known, &seen, pin, options) {
+        if !self.is_new_enough(&known, &read, pin, options) {
             return Ok(None);
         }
-        self.session(|session| session.note(key, &seen, seen_revision, &self.shared_read));
-        Ok(Some((value, run)))
+        self.session(|session| session.note(key, &read.0.observation(), seen_revision, &self.shared_read));
+        Ok(Some(read))
     }
 
     /// Returns `true` if the response satisfies `options` and isn't older than what the client has seen.
-    fn is_new_enough(&self, known: &LastSeen, seen: &Observation, pin: Option<u64>, options: ReadOptions) -> bool {
+    fn is_new_enough(
+        &self,
+        known: &LastSeen,
+        (value, run): &(ReadResponse, CallSummary),
+        pin: Option<u64>,
+        options: ReadOptions,
+    ) -> bool {
+        let seen = value.observation();
         let is_checked = self.session(|session| session.rules.is_active(Rule::FloorIsJudged));
-        (pin.is_some() || seen.version >= options.min_version) && (!is_checked || known.admits(seen, pin))
+        let is_monotonic = known.admits(&seen, pin) && !known.supersedes(&seen, run.position);
+        (pin.is_some() || seen.version >= options.min_version) && (!is_checked || is_monotonic)
     }
 
     /// Warns if `found` is lower than `fell`, the version of the secret that was seen earlier.

@@ -78,6 +78,8 @@ pub(crate) struct RetriedRequest {
     required_index: Option<Arc<ClusterIndex>>,
     /// Whether the responding node confirmed that it has reached `required_index`.
     pub is_current: bool,
+    /// The responding node's position in the cluster's log, if it reported one.
+    pub position: Option<u64>,
     /// Whether an attempt may have been executed although its response was lost.
     pub in_doubt: bool,
     /// Why the last attempt failed.
@@ -117,6 +119,7 @@ impl RetriedRequest {
             unanswered: 0,
             required_index: None,
             is_current: false,
+            position: None,
             in_doubt: false,
             cause: None,
             throttled: None,
@@ -422,7 +425,9 @@ impl RetriedRequest {
             None => Evidence::Floor,
         };
         let asked = self.required_index.as_deref();
-        let freshness = response.header_value("x-vault-index").map(|index| session.index.note(index, asked, evidence));
+        let index = response.header_value("x-vault-index");
+        let freshness = index.map(|index| session.index.note(index, asked, evidence));
+        self.position = index.and_then(|index| session.index.position(index));
         if freshness.is_none() && error_response.is_none() && !self.spec.is_about_node() {
             session.index.note_absence();
         }

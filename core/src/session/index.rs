@@ -168,6 +168,14 @@ impl IndexTracker {
         }
     }
 
+    /// Returns the position in the cluster's log that an index stands for, if it can be decoded.
+    pub fn position(&self, text: &str) -> Option<u64> {
+        match self.furthest.as_deref().filter(|known| *known.text == *text) {
+            Some(known) => known.index.as_ref().map(|index| index.value),
+            None => Index::decode(text).map(|index| index.value),
+        }
+    }
+
     /// Returns the index that the leader must have reached. `None` before the first response, or if the server reports
     /// none.
     pub fn furthest(&self) -> Option<Arc<ClusterIndex>> {

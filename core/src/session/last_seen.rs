@@ -24,6 +24,8 @@ pub(crate) struct LastSeen {
     pub version: u64,
     /// A hash of the newest version's creation time. If it changes for the same version, the secret was recreated.
     pub created: Option<u64>,
+    /// The position in the cluster's log at which a plain read first showed `version`; 0 if unknown.
+    position: u64,
     /// The newest version before the secret was recreated, and the revision at which that was noticed.
     former: u64,
     former_until: u64,
@@ -53,6 +55,12 @@ impl LastSeen {
         let same_secret = version != self.version || self.created.is_none_or(|known| Some(known) == created);
         let of_former = version > self.version && version <= self.former;
         (pin.is_some() || version >= self.version) && same_state && same_secret && !of_former
+    }
+
+    /// Returns `true` if a node at `position` shows a higher version, although it lags behind the node that showed this
+    /// one. That version may be from before the secret was recreated or a snapshot was restored.
+    pub fn supersedes(&self, observed: &Observation, position: Option<u64>) -> bool {
+        observed.version > self.version && position.is_some_and(|position| position < self.position)
     }
 
     fn add(&mut self, observed: &Observation) {
@@ -141,6 +149,13 @@ impl SeenVersions {
         }
     }
 
+    /// Records that a node at `position` in the cluster's log showed `version`, if that is still the newest.
+    pub fn shown_at(&mut self, key: &str, version: u64, position: u64) {
+        if let Some(last) = self.used(key).filter(|last| last.version == version) {
+            last.position = position;
+        }
+    }
+
     /// Records that `versions` were deleted or destroyed (`gone`), or undeleted.
     pub fn changed(&mut self, key: &str, versions: &[u64], gone: bool) {
         if let Some(last) = self.change(key) {
@@ -185,6 +200,8 @@ impl SeenVersions {
         let mut new =
             if is_recreated { LastSeen { former: before.max(last.former), ..LastSeen::default() } } else { last };
         new.add(observed);
+        // Standbys must reach the index of a leader read or a write anyway.
+        new.position = 0;
         new.is_uncertain &= pin.is_some();
         if let Some(gone) = gone.filter(|_| is_recreated) {
             // Record the state, so that the old secret's deleted version with the same number isn't taken for this one.

@@ -177,6 +177,22 @@ fn fallback_does_not_require_the_last_entry_of_a_dead_leader() {
 }
 
 #[test]
+fn fallback_does_not_return_a_secret_from_before_it_was_recreated() {
+    let cluster = Cluster::with_secret(Server::V2_7);
+    cluster.write(json!({"a": "2"}));
+    cluster.replicate();
+    cluster.change("DELETE", "secret/metadata/app", json!({}));
+    cluster.write(json!({"a": "new"}));
+    cluster.advance_leader();
+    let client = cluster.client(1, Consistency::Leader);
+    assert_eq!(version(&cluster, &client), 1);
+
+    cluster.set_leader(Leader::Dead);
+    let error = cluster.world.run(client.read(URI)).unwrap_err();
+    assert_eq!(error.code(), Code::StaleRead, "{error}");
+}
+
+#[test]
 fn concurrent_reads_wait_for_a_frozen_leader_only_once() {
     let (cluster, client) = lagging(Server::V2_7, 1);
     cluster.set_leader(Leader::Frozen);
