@@ -125,7 +125,8 @@ impl Database {
         let is_slow = !world.healed.get() && world.draw(|random| random.chance(0.25));
         let most = if is_slow { 700 } else { 5 };
         world.pause(0, most).await;
-        let share = if world.healed.get() { 0.0 } else { world.profile.share(Fault::ExternalFailure) };
+        // A run has far fewer steps than requests, so each step must fail more often.
+        let share = if world.healed.get() { 0.0 } else { 6.0 * world.profile.share(Fault::ExternalFailure) };
         let (fails, is_done) = world.draw(|random| (random.chance(share), random.chance(0.5)));
         if let Some(value) = set.filter(|_| !fails || is_done) {
             world.trace(|| format!("  EXTERNAL {name} of {}: {value}", self.key));

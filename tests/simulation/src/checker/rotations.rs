@@ -132,8 +132,11 @@ fn finished(case: &Case<'_>, written: &RotationVersions) {
         let Effect::Metadata { key, record: Some(record), .. } = &entry.effect else { continue };
         let by = entry.by.and_then(|send| case.operation(case.history.operation_of(send)?.0));
         let Some(it) = by.filter(|_| record.phase == Phase::Finished) else { continue };
-        let versions = written.of(&record.id, case.timeline.writes(key, pos).iter().copied());
-        let has_version = versions.iter().any(|pos| case.is_version(*pos, key, record.base + 1));
+        // Compare values: after a restore, a copy can bring back the version that the rotation had written.
+        let value = |pos: usize| case.wrote(pos).map(|(.., value)| value);
+        let is_own = |at: usize| written.of(&record.id, 0..pos).into_iter().any(|own| value(own) == value(at));
+        let mut versions = case.timeline.writes(key, pos).iter().copied();
+        let has_version = versions.any(|at| case.is_version(at, key, record.base + 1) && is_own(at));
         if !has_version && !is_late(case, pos) {
             it.violate(Invariant::FalseFinish, format!("entry {pos} marks rotation {} as finished", record.id));
         }
