@@ -114,7 +114,7 @@ impl<'a, H: Host> LeaderRead<'a, H> {
         // OpenBao can't wrap a response for a path that contains `..`: its lease manager rejects the path. Transit's
         // responses aren't wrapped, because that would store them.
         let can_wrap = spec.method.is_read() && !spec.path().contains("..");
-        let (mut last, mut repeats, mut refusals) = (no_leader_read(spec), 0, 0);
+        let (mut last, mut repeats, mut refusals, mut is_found) = (no_leader_read(spec), 0, 0, false);
         loop {
             let read =
                 if can_wrap { Some(operation.send_routed(wrapped.clone(), Routing::to_leader()).await) } else { None };
@@ -122,17 +122,18 @@ impl<'a, H: Host> LeaderRead<'a, H> {
                 Some(Ok((response, run))) if !response.is_not_found() => (response, run),
                 Some(Err(error)) if error.code() != Code::ServerError => return Err(leader_read_failed(spec, error)),
                 // Either there was nothing to wrap, so a stale node may have responded, or no node could wrap the read.
-                _ => match self.search(&mut last).await? {
-                    // Once any node has found the data, repeat the wrapped read to confirm the result.
-                    SearchOutcome::Read((response, _))
-                        if can_wrap
-                            && repeats < self.strategy.confirmations
-                            && (repeats > 0 || !response.is_not_found()) =>
-                    {
+                read => match self.search(&mut last).await? {
+                    // Behind a load balancer, the read may have missed the node that passed the probe. So repeat the
+                    // wrapped read if any node has found the data, and once if a node that can't write has responded.
+                    SearchOutcome::Read(found) => {
+                        is_found |= !found.0.is_not_found();
+                        let met_other_node = repeats == 0 && (self.rounds > 1 || matches!(read, Some(Err(_))));
+                        if !can_wrap || repeats >= self.strategy.confirmations || !(is_found || met_other_node) {
+                            return Ok(Some(found));
+                        }
                         repeats += 1;
                         continue;
                     }
-                    SearchOutcome::Read(read) => return Ok(Some(read)),
                     SearchOutcome::StandbysOnly => return Ok(None),
                     // The next wrapped read waits for a leader, together with all other requests that need one.
                     SearchOutcome::NoLeader => continue,

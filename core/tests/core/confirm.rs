@@ -56,6 +56,26 @@ fn read_waits_for_standby_to_catch_up_if_wrapping_is_unavailable() {
     }
 }
 
+#[test]
+fn strong_read_doubts_not_found_after_a_node_failed_to_wrap() {
+    // The load balancer sends the first two reads to a deposed leader, and everything else to its successor.
+    let mut reads = 0;
+    let world = World::new(move |seen| match seen.method {
+        Method::Get => {
+            reads += 1;
+            match reads {
+                1 => errors(500, "node is not the leader"),
+                2 => nothing(),
+                _ => json(200, scenario::wrap_info("token")),
+            }
+        }
+        _ if seen.target == "/v1/sys/wrapping/wrap" => json(200, scenario::wrap_info("nothing")),
+        _ => secret(4),
+    });
+    let client = world.client(World::settings(1));
+    assert_eq!(world.run(client.kv2_read("secret", "app", None, ReadOptions::new().strong())).unwrap().version(), 4);
+}
+
 /// A load balancer in front of a standby older than OpenBao 2.6.2, which forwards writes but can't wrap responses.
 fn old_standby(mut changed: impl FnMut(&Seen) -> Reply + 'static, held: fn() -> Reply) -> World {
     World::new(move |seen| match seen.method {
