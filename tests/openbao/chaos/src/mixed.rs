@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use ha_cluster::{Cluster, Error, NodeId, Result};
+use ha_cluster::{Cluster, NodeId, Result};
 
 use crate::cluster::{repair, until_healthy};
 use crate::forward::{Forwarder, Traffic};
@@ -85,7 +85,11 @@ async fn inject(cluster: &Cluster, forwarders: &[Forwarder], plain: &PlainClient
         Kill => cluster.kill(node).await?,
         Stop => cluster.stop(node).await?,
         Seal if plain.seal(node).await => {}
-        Seal => return Err(Error::new(format!("{node} could not be sealed"), "see its log")),
+        // A busy node may hang instead, or have lost its leadership. Neither says anything about the clients.
+        Seal => {
+            say(format_args!("{node} could not be sealed; killing it"));
+            cluster.kill(node).await?;
+        }
         Cut | CutAll => disturb(Traffic::Blackhole),
         Down => disturb(Traffic::Refuse),
         Late => disturb(Traffic::Delay(Duration::from_millis(400))),
