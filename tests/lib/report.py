@@ -10,6 +10,7 @@ from children import CannotRun, run, used
 
 LIBTEST = re.compile(r"^test result: \w+\. (\d+) passed; (\d+) failed; (\d+) ignored", re.MULTILINE)
 FAILED_TEST = re.compile(r"^test (.+) \.\.\. FAILED", re.MULTILINE)
+PANIC = re.compile(r"^thread '(\S+)'.* panicked at .*\n(.*)", re.MULTILINE)
 # Maven's test runner: the line of a whole run, which unlike a class's says no time.
 SUREFIRE = re.compile(r"^\[\w+\] Tests run: (\d+), Failures: (\d+), Errors: (\d+), Skipped: (\d+)$", re.MULTILINE)
 SUREFIRE_FAILED = re.compile(r"^\[ERROR\] (.+) -- Time elapsed: .* <<< (?:FAILURE|ERROR)!$", re.MULTILINE)
@@ -38,7 +39,9 @@ def _sums(found, columns):
 
 
 def _libtest(text):
-    return *_sums(LIBTEST.findall(text), 3), FAILED_TEST.findall(text), True
+    messages = dict(PANIC.findall(text))
+    names = [f"{name} ({messages[name][:400]})" if name in messages else name for name in FAILED_TEST.findall(text)]
+    return *_sums(LIBTEST.findall(text), 3), names, True
 
 
 def _surefire(text):
