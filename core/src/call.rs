@@ -6,6 +6,7 @@
 
 pub(crate) mod answer;
 pub(crate) mod api;
+pub(crate) mod approval;
 pub(crate) mod auth;
 pub(crate) mod engine;
 pub(crate) mod kv2;
@@ -91,6 +92,8 @@ pub(crate) struct RequestSpec {
     pub wrap_ttl: Option<u64>,
     /// Whether to close the connection after the response.
     pub closes: bool,
+    /// Whether a caching proxy must not replay an earlier response, because it creates or renews a lease or a token.
+    pub bypasses_cache: bool,
 }
 
 impl RequestSpec {
@@ -108,6 +111,7 @@ impl RequestSpec {
             is_expensive: false,
             wrap_ttl: None,
             closes: false,
+            bypasses_cache: false,
         }
     }
 
@@ -277,6 +281,12 @@ impl<T> Call<T> {
     /// Lets one attempt run until the deadline. The server keeps working on an abandoned request, so a retry adds load.
     pub fn expensive(self) -> Self {
         self.with(|spec| spec.is_expensive = true)
+    }
+
+    /// Makes the request unique. The cache of OpenBao's Agent and Proxy is keyed by the whole request, and would give
+    /// two clients the same lease or token.
+    pub fn bypassing_cache(self) -> Self {
+        self.with(|spec| spec.bypasses_cache = true)
     }
 
     /// Sends the call with `token`, which isn't replaced if it is rejected.

@@ -16,6 +16,7 @@ use crate::rules::Rule;
 use crate::session::Session;
 use crate::session::flights::{Joined, Sender};
 use crate::session::semaphore::Slot;
+use dpop::ClockSkew;
 
 /// The session, protected by a mutex.
 #[derive(Debug)]
@@ -26,6 +27,7 @@ pub(crate) struct SharedSession {
     first_seed: OnceLock<u64>,
     /// How many seeds were derived from `first_seed`.
     seeds: AtomicUsize,
+    clock_skew: ClockSkew,
 }
 
 impl SharedSession {
@@ -36,6 +38,7 @@ impl SharedSession {
             hides_names: AtomicBool::new(false),
             first_seed: OnceLock::new(),
             seeds: AtomicUsize::new(0),
+            clock_skew: ClockSkew::default(),
         }
     }
 
@@ -161,14 +164,16 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 run.request.take_back();
                 Input::Elapsed
             }
-            Step::Send(request, limit) => match dpop::send(host, request, limit, run.request.deadline).await {
-                Some(Ok(response)) => {
-                    flight.end(Some(&response));
-                    Input::Response(response)
+            Step::Send(request, limit) => {
+                match dpop::send(host, &shared.clock_skew, request, limit, run.request.deadline).await {
+                    Some(Ok(response)) => {
+                        flight.end(Some(&response));
+                        Input::Response(response)
+                    }
+                    Some(Err(failure)) => Input::Failed(failure),
+                    None => timed_out(limit),
                 }
-                Some(Err(failure)) => Input::Failed(failure),
-                None => timed_out(limit),
-            },
+            }
         };
     }
 }

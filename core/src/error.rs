@@ -258,6 +258,8 @@ codes! {
     CorsRefused = "CORS_REFUSED", Server, 502, final, "allow the page's origin: bao write sys/config/cors allowed_origins=https://app.example, or SECRETS_ALLOWED_ORIGINS of a Secrets API";
     /// A kept credential has no valid value: it couldn't be renewed or replaced in time.
     CredentialExpired = "CREDENTIAL_EXPIRED", Server, 503, retryable, "check that OpenBao is reachable; the client keeps trying, and refresh waits for a new value";
+    /// A control group in the token's policies deferred the request, so it wasn't executed. See [`Error::approval`].
+    ApprovalRequired = "APPROVAL_REQUIRED", Policy, 403, final, "have it approved, then unwrap the token in the error's approval; a retry would file another request";
 }
 
 impl fmt::Display for Code {
@@ -289,6 +291,8 @@ struct Inner {
     reason: Option<Reason>,
     /// A possible but unconfirmed cause.
     hint: Option<&'static str>,
+    /// Replaces the code's advice.
+    advice: Option<&'static str>,
     node: Option<String>,
     tries: u32,
     retry_after: Option<Duration>,
@@ -344,8 +348,8 @@ impl Error {
     /// Creates an error with this code and no details.
     #[must_use]
     pub fn new(code: Code) -> Self {
-        let (subject, reason, node, response) = (None, None, None, None);
-        Self(Box::new(Inner { code, subject, reason, hint: None, node, tries: 0, retry_after: None, response }))
+        let (subject, reason, hint, advice, node, response) = (None, None, None, None, None, None);
+        Self(Box::new(Inner { code, subject, reason, hint, advice, node, tries: 0, retry_after: None, response }))
     }
 
     /// Sets the affected key, path or host. Never pass a secret value or a token.
@@ -398,6 +402,12 @@ impl Error {
         self
     }
 
+    /// Replaces the code's advice with a more specific one.
+    pub(crate) fn with_advice(mut self, advice: &'static str) -> Self {
+        self.0.advice = Some(advice);
+        self
+    }
+
     /// Attaches the response that caused the error.
     pub(crate) fn answered(mut self, response: impl Into<RawResponse>) -> Self {
         self.0.response = Some(Arc::new(response.into()));
@@ -415,6 +425,10 @@ impl Error {
         self.0.response.as_deref().map(|response| response.body.as_slice())
     }
 
+    pub(crate) fn response_status(&self) -> Option<u16> {
+        self.0.response.as_deref().map(|response| response.status)
+    }
+
     /// Extracts the response that caused the error. Returns `Err(self)` if no response is attached.
     pub(crate) fn into_response(mut self) -> Result<RawResponse> {
         self.0.response.take().map(Arc::unwrap_or_clone).ok_or(self)
@@ -423,7 +437,7 @@ impl Error {
     /// Converts the error to [`Code::Indeterminate`], keeping the original cause in the reason.
     pub(crate) fn into_indeterminate(mut self) -> Self {
         let reason = format!("the outcome is unknown ({})", self.reason().unwrap_or(self.0.code.as_str()));
-        self.0.code = Code::Indeterminate;
+        (self.0.code, self.0.advice) = (Code::Indeterminate, None);
         self.because(reason)
     }
 
@@ -443,6 +457,12 @@ impl Error {
     #[must_use]
     pub fn reason(&self) -> Option<&str> {
         self.0.reason.as_ref().map(Reason::as_str)
+    }
+
+    /// What to do next. It is [that of the code](Code::advice), unless the cause calls for something else.
+    #[must_use]
+    pub fn advice(&self) -> &'static str {
+        self.0.advice.unwrap_or(self.0.code.advice())
     }
 
     /// The node that was contacted last, as `https://host:port`, if any.
@@ -490,7 +510,7 @@ impl fmt::Display for Error {
             write!(f, " (node {node}, {tries} {plural})")?;
         }
         let lead = if subject.is_none() && reason.is_none() && node.is_none() { "" } else { "; " };
-        write!(f, "{lead}{}", code.advice())
+        write!(f, "{lead}{}", self.advice())
     }
 }
 

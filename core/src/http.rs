@@ -430,13 +430,20 @@ pub enum FailureKind {
 pub struct Failure {
     kind: FailureKind,
     reason: Cow<'static, str>,
+    pub(crate) advice: Option<&'static str>,
 }
 
 impl Failure {
     /// Creates a failure. `reason` is shown to users: pass the OS or TLS error message, never a header or a body.
     #[must_use]
     pub fn new(kind: FailureKind, reason: impl Into<Cow<'static, str>>) -> Self {
-        Self { kind, reason: reason.into() }
+        Self { kind, reason: reason.into(), advice: None }
+    }
+
+    /// Replaces the error's usual [advice](crate::Error::advice), for a platform where that doesn't apply.
+    #[must_use]
+    pub fn with_advice(self, advice: &'static str) -> Self {
+        Self { advice: Some(advice), ..self }
     }
 
     fn caller(error: std::io::Error) -> Self {

@@ -65,9 +65,9 @@ pub use error::{Code, Error, Family, Result};
 pub use host::{Host, Notice, Now, within};
 pub use operation::sys::{Reply, Sys};
 pub use operation::{
-    Apply, ApplyError, Certificate, CertificateRequest, Change, Client, Copied, CopyOptions, Created, Generator, Kept,
-    Leased, MAX_BATCH, MAX_READS, Pages, Plaintext, ReadOptions, Rotated, Rotation, Scan, Search, Transit, Watch,
-    Watched,
+    Apply, ApplyError, Certificate, CertificateRequest, Change, Client, Copied, CopyOptions, Created, DataKey,
+    Generator, Kept, Leased, MAX_BATCH, MAX_READS, Pages, Plaintext, ReadOptions, Rotated, Rotation, Scan, Search,
+    Transit, Watch, Watched,
 };
 #[cfg(feature = "broken-rules")]
 pub use rules::Rule;

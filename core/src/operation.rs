@@ -55,7 +55,7 @@ use crate::session::semaphore::{Semaphore, Slot};
 use crate::uri::tenant::TenantGuard;
 
 pub use change::{Change, Created};
-pub use engines::{Certificate, CertificateRequest, Leased, MAX_BATCH, Plaintext, Transit};
+pub use engines::{Certificate, CertificateRequest, DataKey, Leased, MAX_BATCH, Plaintext, Transit};
 pub use keep::Kept;
 pub use list::{Pages, Scan};
 pub use read::ReadOptions;

@@ -207,9 +207,9 @@ pub use baokit_core::uri::{
 };
 pub use baokit_core::{
     Apply, ApplyError, CacheMetrics, Certificate, CertificateRequest, Change, ChangeReason, Copied, CopyOptions,
-    Created, Entry, Generator, HIT_AGE_BOUNDS, KeptValue, Kv2Config, Leased, MAX_BATCH, MAX_DEPTH, MAX_READS, Metadata,
-    MetadataChange, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated, Rotation, Scan, Search,
-    Secret, SecretValue, TokenInfo, Version, Versions, Watched, Written, to_json,
+    Created, DataKey, Entry, Generator, HIT_AGE_BOUNDS, KeptValue, Kv2Config, Leased, MAX_BATCH, MAX_DEPTH, MAX_READS,
+    Metadata, MetadataChange, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated, Rotation, Scan,
+    Search, Secret, SecretValue, TokenInfo, Version, Versions, Watched, Written, to_json,
 };
 pub use baokit_core::{config, http, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};

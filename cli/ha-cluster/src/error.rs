@@ -68,7 +68,7 @@ impl std::error::Error for Error {}
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
         let text = error.to_string();
-        let what = text.strip_suffix(error.code().advice()).unwrap_or(&text).trim_end_matches("; ");
-        Self::new(what, error.code().advice())
+        let what = text.strip_suffix(error.advice()).unwrap_or(&text).trim_end_matches("; ");
+        Self::new(what, error.advice())
     }
 }

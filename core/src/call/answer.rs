@@ -13,7 +13,7 @@ use super::{Bearer, RequestSpec};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
-use phrases::{BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
+use phrases::{BATCH_ITEMS, BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -70,6 +70,7 @@ impl ErrorResponse {
             return match (document.is_null("data"), document.is_null("warnings")) {
                 _ if document.has("errors") => Self::Foreign,
                 (true, false) => Self::Phrase { phrase: &NO_SUCH_PATH, is_exact: true },
+                _ if document.points_to("/data/batch_results") => Self::Phrase { phrase: &BATCH_ITEMS, is_exact: true },
                 _ => Self::Document,
             };
         };
@@ -79,8 +80,10 @@ impl ErrorResponse {
             return Self::TokenDead;
         }
         // `sys/internal/ui/mounts` returns the preflight message if the token has no capabilities under the mount.
+        // With another status, the words are those of an engine's backend, such as a database.
         let refusals = ["permission denied", "preflight capability check"];
-        if refusals.iter().any(|text| first.contains(text)) && !first.starts_with(INLINE_REFUSED) {
+        let is_denial = response.status() == 403 && refusals.iter().any(|text| first.contains(text));
+        if is_denial && !first.starts_with(INLINE_REFUSED) {
             return Self::MissingCapability;
         }
         let Some(phrase) = PHRASES.iter().find(|phrase| errors.iter().any(|text| text.contains(phrase.text))) else {
@@ -385,10 +388,9 @@ mod tests {
             classify(r#"{"errors":["2 errors occurred:\n\t* permission denied\n\t* invalid token\n\n"]}"#),
             ErrorResponse::TokenDead
         );
-        assert_eq!(
-            classify(r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#),
-            ErrorResponse::MissingCapability
-        );
+        let denial = r#"{"errors":["1 error occurred:\n\t* permission denied\n\n"]}"#;
+        assert_eq!(ErrorResponse::parse(&json(403, denial)), ErrorResponse::MissingCapability);
+        assert_eq!(ErrorResponse::parse(&json(500, denial)), ErrorResponse::Unknown);
     }
 
     #[test]

@@ -139,7 +139,9 @@ impl<'a> Login<'a> {
     /// secret ID is consumed by the first attempt, so the retry is rejected.
     pub fn call(&self) -> Result<Call<LoginResponse>> {
         let (target, body) = (format!("/v1/{}", self.path), Fields(&self.parameters));
-        Ok(Call::with_body(Method::Post, target, Replay::Harmless, &body, parse_log_in)?.unauthenticated())
+        Ok(Call::with_body(Method::Post, target, Replay::Harmless, &body, parse_log_in)?
+            .unauthenticated()
+            .bypassing_cache())
     }
 
     /// Encodes the login as inline authentication headers.
@@ -252,10 +254,16 @@ pub struct TokenInfo {
     /// The TTL in seconds that the token was created with.
     #[serde(skip)]
     pub(crate) full_ttl: u64,
+    #[serde(skip)]
+    pub(crate) is_batch: bool,
+    /// When the token was created, in seconds since the Unix epoch.
+    #[serde(skip)]
+    pub(crate) creation_time: u64,
 }
 
 impl TokenInfo {
-    /// The accessor, which identifies the token but can't be used to authenticate.
+    /// The accessor, which identifies the token but can't be used to authenticate. It is empty for a batch token, and
+    /// for the auto-auth token of an Agent or Proxy.
     #[must_use]
     pub fn accessor(&self) -> &str {
         &self.accessor
@@ -318,13 +326,15 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
         response.data_as(spec, |data| {
             let TokenLease { ttl, creation_ttl, period, renewable, num_uses } = data.parse()?;
             Some(TokenInfo {
-                accessor: data.get("accessor")?,
+                accessor: data.get("accessor").unwrap_or_default(),
                 policies: data.get("policies")?,
                 // Report at least 1 s if the token expires: OpenBao rounds the last half second to 0 ("never expires").
                 ttl: ttl.max(data.get::<&str>("expire_time").is_some().into()),
                 renewable,
                 num_uses: num_uses.try_into().unwrap_or(1),
                 full_ttl: creation_ttl.max(period),
+                is_batch: data.get("type") == Some("batch"),
+                creation_time: data.get("creation_time").unwrap_or_default(),
             })
         })
     })
@@ -393,17 +403,25 @@ impl Renewal {
 pub(crate) fn renew_self(increment: Option<u64>) -> Result<Call<Renewal>> {
     let increment = increment.map(|seconds| ("increment", format!("{seconds}s")));
     let body = Fields(increment.as_slice());
-    Call::with_body(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, &body, |spec, response| {
-        response.auth_as(spec, |auth| auth.parse())
-    })
+    let call = Call::with_body(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, &body, parse_renewal)?;
+    Ok(call.bypassing_cache())
+}
+
+fn parse_renewal(spec: &RequestSpec, response: ServerResponse) -> Result<Renewal> {
+    response.auth_as(spec, |auth| auth.parse())
 }
 
 const LOOKUP_SELF: &str = "/v1/auth/token/lookup-self";
 const RENEW_SELF: &str = "/v1/auth/token/renew-self";
 
-/// `POST auth/token/renew-self` for the token's own period. The response has the same format as a login's.
+/// `POST auth/token/renew-self` for the token's own period.
 pub(crate) fn renew_proof(token: Arc<SecretString>) -> Call<LoginResponse> {
-    Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, parse_log_in).with_token(token)
+    let call = Call::new(Method::Post, RENEW_SELF.to_owned(), Replay::Harmless, |spec, response| {
+        // Don't take the token from the response: a proxy that forces its own removes it.
+        let Bearer::Token(token) = &spec.bearer else { return Err(Error::new(Code::Internal)) };
+        Ok(LoginResponse::Proof(parse_renewal(spec, response)?.of(Proof::Token(token.clone()))))
+    });
+    call.with_token(token).bypassing_cache()
 }
 
 const REVOKE_SELF: &str = "/v1/auth/token/revoke-self";

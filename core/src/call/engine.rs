@@ -23,6 +23,10 @@ pub enum EngineAction {
     Sign,
     Verify,
     Issue,
+    Hmac,
+    VerifyHmac,
+    DataKey,
+    WrappedDataKey,
 }
 
 impl EngineAction {
@@ -31,8 +35,8 @@ impl EngineAction {
     pub const fn engine(self) -> Engine {
         match self {
             Self::Lease | Self::RenewLease | Self::RevokeLease => Engine::Database,
-            Self::Encrypt | Self::Decrypt | Self::Rewrap | Self::Sign | Self::Verify => Engine::Transit,
             Self::Issue => Engine::Pki,
+            _ => Engine::Transit,
         }
     }
 
@@ -46,10 +50,19 @@ impl EngineAction {
             Self::Encrypt | Self::Rewrap => &["ciphertext", "key_version"],
             Self::Decrypt => &["plaintext"],
             Self::Sign => &["signature", "key_version"],
-            Self::Verify => &["valid"],
-            Self::Issue => {
-                &["certificate", "ca_chain", "private_key", "private_key_type", "serial_number", "expiration"]
-            }
+            Self::Verify | Self::VerifyHmac => &["valid"],
+            Self::Hmac => &["hmac"],
+            Self::DataKey => &["plaintext", "ciphertext"],
+            Self::WrappedDataKey => &["ciphertext"],
+            Self::Issue => &[
+                "certificate",
+                "ca_chain",
+                "private_key",
+                "private_key_type",
+                "serial_number",
+                "expiration",
+                "lease_duration",
+            ],
         }
     }
 
@@ -63,7 +76,10 @@ impl EngineAction {
             Self::Decrypt => "decrypt",
             Self::Rewrap => "rewrap",
             Self::Sign => "sign",
-            Self::Verify => "verify",
+            Self::Verify | Self::VerifyHmac => "verify",
+            Self::Hmac => "hmac",
+            Self::DataKey => "datakey/plaintext",
+            Self::WrappedDataKey => "datakey/wrapped",
             Self::Issue => "issue",
         }
     }
@@ -73,7 +89,7 @@ impl EngineAction {
             // A retry would create a second credential.
             Self::Lease | Self::Issue => Replay::Unsafe,
             Self::RenewLease | Self::RevokeLease => Replay::Repeatable,
-            Self::Encrypt | Self::Decrypt | Self::Rewrap | Self::Sign | Self::Verify => Replay::Harmless,
+            _ => Replay::Harmless,
         }
     }
 
@@ -83,19 +99,25 @@ impl EngineAction {
             Self::Lease if uri.is_static_role() => return Call::get(&uri.path("static-creds"), parser),
             Self::Lease => {
                 let call = Call::get(&uri.path("creds"), parser)?;
-                return Ok(call.with(|spec| spec.replay = Replay::Unsafe).expensive());
+                return Ok(call.with(|spec| spec.replay = Replay::Unsafe).expensive().bypassing_cache());
             }
             Self::RenewLease => "sys/leases/renew".to_owned(),
             Self::RevokeLease => "sys/leases/revoke".to_owned(),
             _ => uri.path(self.name()),
         };
         let call = Call::with_body(Method::Post, super::target(&path)?, self.replay(), body, parser)?;
-        Ok(if self == Self::Issue { call.expensive() } else { call })
+        Ok(match self {
+            Self::Issue => call.expensive(),
+            Self::RenewLease => call.bypassing_cache(),
+            _ => call,
+        })
     }
 
     /// Builds the request for a Secrets API, or returns `None` if it has no such route.
     pub(crate) fn secrets_api_call(self, uri: &EngineUri, body: &SecretValue) -> Option<Result<Call<SecretValue>>> {
-        if self == Self::Rewrap || uri.is_static_role() {
+        let is_direct =
+            matches!(self, Self::Rewrap | Self::Hmac | Self::VerifyHmac | Self::DataKey | Self::WrappedDataKey);
+        if is_direct || uri.is_static_role() {
             return None;
         }
         let given = body.expose().as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), value.clone()));

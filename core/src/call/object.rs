@@ -36,6 +36,11 @@ impl Object {
         self.value(name).is_some()
     }
 
+    /// Returns `true` if the JSON pointer has a target.
+    pub fn points_to(&self, pointer: &str) -> bool {
+        self.0.expose().pointer(pointer).is_some()
+    }
+
     /// Returns `true` if the field is absent or null.
     pub fn is_null(&self, name: &str) -> bool {
         self.value(name).is_none_or(Value::is_null)

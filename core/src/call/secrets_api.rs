@@ -1,6 +1,8 @@
 //! Calls to a Secrets API (`core/service`), for clients without an OpenBao token. Each operation is a single call: the
 //! service does the read-before-write, comparison and confirmation.
 
+mod errors;
+
 use std::sync::Arc;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -13,8 +15,9 @@ use super::metadata::Metadata;
 use super::object::Object;
 use super::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
-use crate::http::{Header, Method, Response};
-use crate::secret::{Secret, SecretValue, from_json};
+use crate::http::{Header, Method};
+use crate::secret::{Secret, SecretValue};
+pub(crate) use errors::error_of;
 
 /// The path prefix of all Secrets API endpoints. OpenBao's is `/v1/`.
 const SECRETS: &str = "/api/secrets";
@@ -194,28 +197,4 @@ pub(crate) fn search(prefix: &str, text: &str, offset: usize) -> Call<(Vec<Strin
         })
     })
     .expensive()
-}
-
-/// Returns the code of a Secrets API error, and whether the token was rejected. Codes that only the API has are mapped
-/// by HTTP status. Returns `None` if the response came from something else, such as a proxy.
-pub(crate) fn code_of(spec: &RequestSpec, response: &Response) -> Option<(Code, bool)> {
-    let document = from_json(response.body()).ok().and_then(Object::of)?;
-    let name = document.get::<&str>("code")?;
-    if let Some(known) = Code::ALL.iter().find(|known| known.as_str() == name) {
-        return Some((*known, false));
-    }
-    let code = match response.status() {
-        401 => Code::AuthenticationFailed,
-        403 => Code::PermissionDenied,
-        // An older service doesn't have the endpoint.
-        404 | 405 | 501 => Code::NotSupported,
-        413 => Code::ValueTooLarge,
-        429 => Code::RateLimited,
-        400..=499 => Code::RequestRejected,
-        // For example, a move that copied but didn't delete, or a gateway timeout. The service's own 503 means that
-        // nothing was changed.
-        500.. if response.status() != 503 && spec.replay != Replay::Harmless => Code::Indeterminate,
-        _ => Code::ServerError,
-    };
-    Some((code, name.starts_with("TOKEN_")))
 }

@@ -217,7 +217,7 @@ impl<H: Host> Operation<'_, H> {
         let cas = base.version;
         let newest = match self.version_at_leader(at, None).await {
             // Without read permission, the mismatch can't be verified.
-            Err(error) if error.code() == Code::PermissionDenied && !in_doubt => return Err(mismatch),
+            Err(error) if is_unreadable(&error) && !in_doubt => return Err(mismatch),
             Err(error) if in_doubt => return Err(error.into_indeterminate()),
             newest => newest?,
         };
@@ -399,9 +399,14 @@ impl<H: Host> Operation<'_, H> {
 /// acknowledgement and returns `None`, which means that the change was applied. Other errors become indeterminate.
 pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Option<T>> {
     match unapplied {
-        Err(error) if error.code() == Code::PermissionDenied => Ok(None),
+        Err(error) if is_unreadable(&error) => Ok(None),
         unapplied => unapplied.map_err(Error::into_indeterminate),
     }
+}
+
+/// Returns `true` if the token may not read the secret, or only with an approval.
+fn is_unreadable(error: &Error) -> bool {
+    matches!(error.code(), Code::PermissionDenied | Code::ApprovalRequired)
 }
 
 /// Adds the missing capability to the error if the read before a write was denied.

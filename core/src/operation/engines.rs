@@ -18,7 +18,7 @@ use crate::uri::{Engine, EngineUri, Provider};
 
 pub use database::Leased;
 pub use pki::{Certificate, CertificateRequest};
-pub use transit::{MAX_BATCH, Plaintext, Transit};
+pub use transit::{DataKey, MAX_BATCH, Plaintext, Transit};
 
 impl<H: Host> Client<H> {
     /// Runs an action with OpenBao's request fields, and returns its [response fields](EngineAction::response_fields).
@@ -44,7 +44,8 @@ impl<H: Host> Operation<'_, H> {
         let call = action.call(uri, body, ServerResponse::whole)?;
         match action.engine() {
             Engine::Database => self.call_database(uri, action, body, call).await,
-            Engine::Transit | Engine::Pki => Ok(action.flatten(self.run_on_engine(call).await?)),
+            Engine::Pki => self.call_pki(call).await,
+            Engine::Transit => Ok(action.flatten(self.run_on_engine(call).await?)),
         }
     }
 

@@ -17,6 +17,9 @@ use crate::uri::Engine;
 /// The longest that a caller spends on a renewal or a read while the value is still valid.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 
+/// How long [`Kept::close`] waits for the revocation, so that an outage doesn't hold up a shutdown.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
+
 impl<H: Host + Clone> Client<H> {
     /// Obtains a credential and returns a handle that keeps it valid. The host must then run [`Kept::upkeep`].
     ///
@@ -122,16 +125,26 @@ impl<H: Host + Clone> Kept<H> {
         self.wait(Role::CatchUp, deadline, value).await
     }
 
-    /// Closes the handle. Closing the last one for its URI stops the upkeep and revokes the leases. A lease that can't
-    /// be revoked is left to expire, with a [warning](crate::Notice::LeaseNotRevoked).
+    /// Closes the handle. Closing the last one for its URI stops the upkeep and revokes the leases, which it waits for
+    /// at most 3 s. A lease that isn't revoked by then causes a [warning](crate::Notice::LeaseNotRevoked).
     pub async fn close(&self) {
-        if self.release() {
-            let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
-            // After a timeout, the background task still finishes the revocation.
-            let _ = self.task.run_until(Role::Caller, self.task.deadline(), is_finished).await;
-        } else {
+        self.close_within(CLOSE_TIMEOUT.min(self.task.client.timeout)).await;
+    }
+
+    /// Like [`Kept::close`], but waits at most `timeout` for the revocation. After that, the background task keeps
+    /// trying until the client's deadline, and then leaves the lease to expire.
+    pub async fn close_within(&self, timeout: Duration) {
+        if !self.release() {
             // End this handle's calls that are still waiting.
-            self.task.entry.with(|state| state.upkeep.has_changed = true);
+            return self.task.entry.with(|state| state.upkeep.has_changed = true);
+        }
+        if !self.task.entry.source.has_leases() {
+            return;
+        }
+        let is_finished = |upkeep: &mut Upkeep, now| upkeep.is_finished(now).then_some(Ok(()));
+        let result = self.task.run_until(Role::Caller, self.task.now().saturating_add(timeout), is_finished).await;
+        if result.is_err() && self.task.entry.with(|state| state.upkeep.has_unrevoked()) {
+            self.task.warn_not_revoked(&format!("OpenBao didn't confirm the revocation within {timeout:?}"));
         }
     }
 

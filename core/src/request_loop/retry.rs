@@ -64,6 +64,8 @@ pub(crate) struct RetriedRequest {
     pub(super) proof: Option<Proof>,
     pub deadline: Duration,
     backoff: Backoff,
+    /// A number that distinguishes this request from those of all clients.
+    nonce: u64,
     /// The node of the last attempt.
     pub node: Option<NodeId>,
     /// The nodes tried since the last backoff.
@@ -111,6 +113,7 @@ impl RetriedRequest {
             proof: None,
             deadline,
             backoff: Backoff::new(seed),
+            nonce: seed,
             node: None,
             asked: Vec::new(),
             tries: 0,
@@ -296,6 +299,10 @@ impl RetriedRequest {
         if let Some(seconds) = self.spec.wrap_ttl {
             headers.push(Header::plain("x-vault-wrap-ttl", format!("{seconds}s")));
         }
+        if self.spec.bypasses_cache {
+            // OpenBao ignores this header, and its CORS settings allow it.
+            headers.push(Header::plain("x-requested-with", format!("baokit-{:x}", self.nonce)));
+        }
         if self.spec.is_for_secrets_api() {
             headers = self.spec.headers_for_secrets_api(self.proof.as_ref());
         }
@@ -385,6 +392,10 @@ impl RetriedRequest {
             Verdict::Success => self.on_answer(session, now, response, None),
             Verdict::Refused(error_response) => self.on_answer(session, now, response, Some(error_response)),
             Verdict::TokenDead(error) => self.on_token_dead(session, now, error.answered(response)),
+            Verdict::Deferred(error) => {
+                self.served(session, Needs::Leader);
+                Progress::Done(Err(self.with_node(session, error.answered(response))))
+            }
             // A standby redirects if it can't reach the leader.
             Verdict::Redirect if response.status() == 307 && self.routing.time_left(now).is_some() => {
                 let error = self.error(Code::NoLeader, LEADER_UNREACHABLE);

@@ -4,8 +4,7 @@
 use std::time::Duration;
 
 use crate::call::answer::ErrorResponse;
-use crate::call::secrets_api;
-use crate::call::{Bearer, RequestSpec};
+use crate::call::{Bearer, RequestSpec, approval, secrets_api};
 use crate::error::{Code, Error};
 use crate::http::{Failure, FailureKind, Method, Response, Transfer};
 
@@ -32,6 +31,8 @@ pub(super) enum Verdict {
     Refused(ErrorResponse),
     /// The token is invalid, and the request wasn't executed.
     TokenDead(Error),
+    /// The request awaits approval, and wasn't executed.
+    Deferred(Error),
     /// A redirect, which [`super::redirect`] handles.
     Redirect,
     /// The node did not serve the request.
@@ -85,7 +86,7 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
     // With this header, the response is about a rejected inline login, not about the request itself.
     let inline_auth_failed = status < 500 && response.header_value("x-vault-inline-auth-failed").is_some();
     if (200..300).contains(&status) && !inline_auth_failed {
-        return Verdict::Success;
+        return approval::deferral(spec, response).map_or(Verdict::Success, Verdict::Deferred);
     }
     if matches!(status, 301 | 302 | 303 | 307 | 308) {
         return Verdict::Redirect;
@@ -145,9 +146,8 @@ pub(super) fn of_response(spec: &RequestSpec, response: &Response) -> Verdict {
 /// Classifies an error from a Secrets API. Returns `None` if the response came from something else. Any code other than
 /// `Indeterminate` means that nothing was changed.
 fn of_secrets_api(spec: &RequestSpec, response: &Response) -> Option<Verdict> {
-    let (code, rejects_token) = secrets_api::code_of(spec, response)?;
-    let reason = format!("the Secrets API returned {}", response.status());
-    let error = Error::new(code).about(spec.path().to_owned()).because(reason).after(response.retry_after());
+    let (error, rejects_token) = secrets_api::error_of(spec, response)?;
+    let code = error.code();
     if rejects_token && matches!(spec.bearer, Bearer::Client) {
         return Some(Verdict::TokenDead(error));
     }
@@ -181,11 +181,13 @@ pub(super) fn of_failure(spec: &RequestSpec, failure: Failure) -> AttemptError {
         FailureKind::TooLarge => (Code::AnswerTooLarge, Executed::Maybe, false),
         FailureKind::Timeout => (Code::DeadlineExceeded, Executed::Maybe, true),
     };
+    let advice = failure.advice;
     let reason = match failure.kind() {
         FailureKind::NotTls => "the port doesn't use TLS: use http://, or the TLS port".into(),
         FailureKind::NotHttp => "the server's response isn't HTTP: if it is a TLS port, use https://".into(),
         _ => failure.into_reason(),
     };
     let error = Error::new(code).about(spec.path().to_owned()).because(reason);
+    let error = advice.into_iter().fold(error, Error::with_advice);
     if is_retryable { AttemptError::at_node(executed, error) } else { AttemptError::at_all_nodes(executed, error) }
 }

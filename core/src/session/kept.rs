@@ -44,6 +44,11 @@ impl Source {
         }
     }
 
+    /// Returns `true` if closing revokes what was fetched.
+    pub fn has_leases(&self) -> bool {
+        matches!(self, Self::Database(_)) && self.creates()
+    }
+
     fn key(&self) -> String {
         match self {
             Self::Certificate(uri, request) => format!("{uri} {}", request.expose()),
@@ -65,6 +70,8 @@ pub(crate) struct State {
     pub upkeep: Upkeep,
     /// Whether a background task runs the jobs. If not, the callers that wait for a value do.
     pub has_runner: bool,
+    /// Whether a lease that closing didn't revoke was reported.
+    pub has_warned: bool,
 }
 
 impl Entry {
@@ -98,7 +105,7 @@ impl KeptEntries {
     pub fn open(&mut self, source: Source, rules: Rules, now: Duration) -> Arc<Entry> {
         let (entry, handles) = self.open.entry(source.key()).or_insert_with_key(|key| {
             let upkeep = Upkeep::new(source.uri(), source.creates(), rules, self.orphans.of(key, now));
-            let state = State { upkeep, has_runner: false };
+            let state = State { upkeep, has_runner: false, has_warned: false };
             (Arc::new(Entry { source, state: Mutex::new(state), changed: Event::new() }), 0)
         });
         *handles += 1;

@@ -3,7 +3,7 @@
 //! OpenBao revokes a lease when the token that created it expires, but `lease_duration` doesn't show that. Renewing the
 //! lease with a newer token doesn't change its parent, and no endpoint returns the parent, so it is remembered here.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -17,8 +17,9 @@ const MAX_LEASES: usize = 20_000;
 /// A snapshot of the client's token, which is the parent of the leases that it creates.
 #[derive(Clone, Debug)]
 pub(crate) struct ParentToken {
-    /// Empty for a batch token.
-    accessor: String,
+    /// The accessor and the creation time. A proxy with auto-auth removes the accessor.
+    identity: (String, u64),
+    is_batch: bool,
     /// The monotonic expiry time, or `None` if the token never expires.
     expires_at: Option<Duration>,
     /// The TTL that the token was created with.
@@ -31,7 +32,8 @@ impl ParentToken {
         // Subtract half a second, since OpenBao rounds the TTL to the nearest second.
         let ttl = Duration::from_secs(token.ttl()).saturating_sub(Duration::from_millis(500));
         Self {
-            accessor: token.accessor().to_owned(),
+            identity: (token.accessor().to_owned(), token.creation_time),
+            is_batch: token.is_batch,
             expires_at: (token.ttl() > 0).then(|| sent.saturating_add(ttl)),
             full_ttl: Duration::from_secs(token.full_ttl),
         }
@@ -49,7 +51,7 @@ impl ParentToken {
 
     /// Returns the time to cap leases at, if any. OpenBao already caps the leases of a batch token.
     fn cap(&self) -> Option<Duration> {
-        self.expires_at.filter(|_| !self.accessor.is_empty())
+        self.expires_at.filter(|_| !self.is_batch)
     }
 }
 
@@ -63,6 +65,8 @@ struct Lease {
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
     by_id: BTreeMap<String, Lease>,
+    /// The PKI roles whose certificates have turned out to have a lease.
+    leasing_roles: BTreeSet<String>,
     /// When to try again to extend a token that couldn't be extended.
     refresh_from: Duration,
 }
@@ -80,6 +84,17 @@ impl Leases {
         }
     }
 
+    /// Returns `true` if the PKI role at `path` is known to generate leases.
+    pub fn is_leasing(&self, path: &str) -> bool {
+        self.leasing_roles.contains(path)
+    }
+
+    pub fn note_leasing(&mut self, path: &str) {
+        if self.leasing_roles.len() < MAX_LEASES {
+            self.leasing_roles.insert(path.to_owned());
+        }
+    }
+
     /// Records the lease that `token` created, and corrects its duration in `response`.
     pub fn created(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
         self.limit(response, now, |_| Some(token));
@@ -88,7 +103,7 @@ impl Leases {
     /// Corrects the lease duration in a renewal `response`. `token` is the token that sent the renewal.
     pub fn renewed(&mut self, response: &mut SecretValue, token: ParentToken, now: Duration) {
         self.limit(response, now, |parent| match parent {
-            Some(parent) if parent.accessor != token.accessor => Some(parent),
+            Some(parent) if parent.identity != token.identity => Some(parent),
             Some(_) => Some(token),
             // Another process created the lease, presumably with the same kind of token as ours. If such tokens expire,
             // the parent could expire at any moment, so report its lifetime as unknown.

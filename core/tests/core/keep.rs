@@ -317,6 +317,60 @@ fn upkeep_on_use_waits_briefly_during_an_outage() {
 }
 
 #[test]
+fn close_waits_briefly_during_an_outage() {
+    for (uri, timeout, warnings) in [(ROLE, None, 1), (ROLE, Some(SECOND), 1), ("openbao+kv2://secret/app", None, 0)] {
+        let server = Server::new(MAY_REVOKE);
+        server.admin("POST", "secret/data/app", json!({"data": {"key": "value"}}));
+        server.keep(&server.client(), uri, async |kept| {
+            server.network.set(Network::Down);
+            // A renewal or read is in flight by now.
+            server.world.sleep(41 * SECOND).await;
+            let start = server.world.elapsed();
+            match timeout {
+                Some(timeout) => kept.close_within(timeout).await,
+                None => kept.close().await,
+            }
+            assert_eq!(server.world.elapsed() - start, timeout.unwrap_or(3 * SECOND) * warnings);
+        });
+        let notices = server.world.notices();
+        assert_eq!(notices.iter().filter(|it| it.starts_with("LEASE_NOT_REVOKED")).count(), warnings as usize);
+    }
+}
+
+#[test]
+fn renewal_postpones_expires_at_within_one_generation() {
+    let server = Server::new(MAY_REVOKE);
+    server.keep(&server.client(), ROLE, async |kept| {
+        let first = kept.current().unwrap();
+        assert_eq!(first.expires_at, Some(server.world.now().wall.as_secs() + 60));
+        server.world.sleep(45 * SECOND).await;
+        let renewed = kept.current().unwrap();
+        assert!((38..=40).contains(&(renewed.expires_at.unwrap() - first.expires_at.unwrap())));
+        assert_eq!(renewed.generation, 1);
+    });
+}
+
+#[test]
+fn lease_with_a_client_certificate_is_replaced_instead_of_renewed() {
+    let world = World::new(|seen| match seen.target.as_str() {
+        CREATE => {
+            let data = json!({"username": "v", "client_certificate": "PEM"});
+            let lease =
+                json!({"lease_id": "database/creds/app/1", "lease_duration": 60, "renewable": true, "data": data});
+            crate::scenario::json(200, lease.to_string())
+        }
+        RENEW => panic!("a renewal doesn't extend the certificate"),
+        _ => crate::scenario::json(200, r#"{"data":{"accessor":"a","policies":[],"ttl":0}}"#),
+    });
+    let client = world.client(settings().token("token"));
+    world.run(async {
+        let kept = client.keep(ROLE).await.unwrap();
+        world.sleep(45 * SECOND).await;
+        assert_eq!(kept.catch_up().await.unwrap().generation, 2);
+    });
+}
+
+#[test]
 fn close_warns_if_it_may_not_revoke() {
     let server = Server::new("");
     server.keep(&server.client(), ROLE, async |_| {});

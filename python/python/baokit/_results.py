@@ -88,7 +88,8 @@ class TokenInfo(NamedTuple):
     A standby may report an outdated TTL. The result of a login or renewal is more reliable."""
 
     accessor: str
-    """The accessor, which identifies the token but can't be used to authenticate."""
+    """The accessor, which identifies the token but can't be used to authenticate. It is empty for a batch token, and
+    for the auto-auth token of an Agent or Proxy."""
 
     policies: list[str]
     """The names of the token's policies."""
@@ -254,6 +255,10 @@ class KeptValue(NamedTuple):
 
     reason: Literal["initial", "expiring", "revoked", "rejected", "updated"]
     """Why it replaced the previous value: initial, expiring, revoked, rejected or updated."""
+
+    expires_at: int | None
+    """When the value expires unless it is renewed, in seconds since the Unix epoch; none for a KVv2 secret. A renewal
+    postpones it without starting a new generation."""
 
 
 Certificate.__module__ = "baokit"

@@ -13,9 +13,11 @@
 //!
 //! Set `BAO_BIN` to use a different binary for every version.
 
+mod proxy;
 mod server;
 pub mod wire;
 
+pub use proxy::Proxy;
 pub use server::{Server, Settings, Unsealing};
 
 use std::io;

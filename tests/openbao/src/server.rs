@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long to wait for a server to become ready.
-const READY_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const READY_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many times to attempt a start, in case another process takes the port.
 const START_ATTEMPTS: usize = 5;
 
@@ -34,7 +34,7 @@ pub struct Server {
 
 /// A directory that is removed on drop, even if startup fails.
 #[derive(Debug)]
-struct TempDir(PathBuf);
+pub(crate) struct TempDir(pub PathBuf);
 
 impl Drop for TempDir {
     fn drop(&mut self) {
@@ -232,18 +232,7 @@ impl Server {
         arguments: &[String],
         dev: bool,
     ) -> io::Result<Server> {
-        let log = fs::File::create(folder.0.join("log"))?;
-        let child = Command::new(version.binary()?)
-            .args(arguments)
-            // Isolate the server from the caller's environment and home directory.
-            .env_clear()
-            .env("HOME", &folder.0)
-            .env("PATH", "/usr/bin:/bin")
-            .current_dir(&folder.0)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
+        let child = spawn(version, &folder, arguments)?;
         let url = format!("http://{address}");
         let mut server = Server { version, address, url, tls_url: None, child, folder };
         let end = Instant::now() + READY_TIMEOUT;
@@ -294,7 +283,23 @@ fn dev(address: SocketAddr) -> Vec<String> {
     words.into_iter().map(str::to_owned).chain([format!("-dev-listen-address={address}")]).collect()
 }
 
-fn retry(start: impl Fn() -> io::Result<Server>) -> io::Result<Server> {
+/// Runs `bao` in `folder`, with its output in the file `log`.
+pub(crate) fn spawn(version: Version, folder: &TempDir, arguments: &[String]) -> io::Result<Child> {
+    let log = fs::File::create(folder.0.join("log"))?;
+    Command::new(version.binary()?)
+        .args(arguments)
+        // Isolate it from the caller's environment and home directory.
+        .env_clear()
+        .env("HOME", &folder.0)
+        .env("PATH", "/usr/bin:/bin")
+        .current_dir(&folder.0)
+        .stdin(Stdio::null())
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .spawn()
+}
+
+pub(crate) fn retry<T>(start: impl Fn() -> io::Result<T>) -> io::Result<T> {
     let mut last = io::Error::other("not tried");
     for _ in 0..START_ATTEMPTS {
         match start() {
@@ -310,7 +315,7 @@ fn free_address() -> io::Result<SocketAddr> {
 }
 
 /// Allocates a free port and a temporary directory.
-fn allocate(version: Version) -> io::Result<(SocketAddr, TempDir)> {
+pub(crate) fn allocate(version: Version) -> io::Result<(SocketAddr, TempDir)> {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     version.binary()?;
     let count = COUNT.fetch_add(1, Ordering::Relaxed);

@@ -9,7 +9,7 @@ use super::request::Request;
 /// The allowed request headers, in addition to the CORS-safelisted ones.
 const HEADERS: &str = "authorization, content-type, dpop, last-event-id, traceparent, x-correlation-id, x-request-id";
 /// The exposed response headers, in addition to the CORS-safelisted ones.
-const EXPOSED: &str = "retry-after, www-authenticate";
+const EXPOSED: &str = "date, retry-after, www-authenticate";
 /// How long a browser may cache a preflight response, in seconds. This is the maximum that Chromium allows.
 const MAX_AGE: &str = "7200";
 

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use baokit_core::config::{Credential, DpopKey, Settings, SettingsBuilder};
 use baokit_core::http::{Failure, FailureKind, Request, Response};
@@ -36,6 +36,8 @@ struct ApiHost {
     key: Option<Key>,
     /// How long the host takes to sign a DPoP proof.
     signing: Duration,
+    /// How far the client's clock is ahead of the service's.
+    skew: Duration,
     faults: Rc<RefCell<VecDeque<Fault>>>,
     /// Method, path and query of each request.
     sent: Rc<RefCell<Vec<String>>>,
@@ -44,7 +46,8 @@ struct ApiHost {
 impl ApiHost {
     fn new(settings: &[(&str, &str)]) -> Self {
         let (faults, sent) = Default::default();
-        Self { service: Rc::new(Service::new(settings)), key: None, signing: Duration::ZERO, faults, sent }
+        let (signing, skew) = Default::default();
+        Self { service: Rc::new(Service::new(settings)), key: None, signing, skew, faults, sent }
     }
 
     /// Returns a client whose token callback yields `tokens` in order and then repeats the last one.
@@ -74,7 +77,8 @@ impl ApiHost {
 
 impl Host for ApiHost {
     fn now(&self) -> Now {
-        self.service.world.now()
+        let now = self.service.world.now();
+        Now { wall: now.wall + self.skew, ..now }
     }
 
     fn random(&self, buffer: &mut [u8]) {
@@ -104,7 +108,8 @@ impl Host for ApiHost {
             return Err(Failure::new(FailureKind::AfterSend, "injected fault"));
         }
         let Body::Bytes(body) = answer.body else { panic!("a stream") };
-        let response = Response::new(answer.status, body);
+        let date = httpdate::fmt_http_date(UNIX_EPOCH + self.service.world.now().wall);
+        let response = Response::new(answer.status, body).header("date", date.as_bytes());
         Ok(answer.headers.iter().fold(response, |response, (name, value)| response.header(name, value.as_bytes())))
     }
 
@@ -214,7 +219,7 @@ fn client_refreshes_expired_token_but_not_on_missing_scope() {
     let poor = web.client(&[web.service.token(json!({"scope": "secrets.write"}))], |settings| settings);
     let error = web.run(poor.read(TOKEN)).unwrap_err();
     assert_eq!((error.code(), web.sent().len()), (Code::PermissionDenied, 1));
-    assert!(error.to_string().contains("the Secrets API returned 403") && error.to_string().contains(TOKEN), "{error}");
+    assert!(error.to_string().contains("lacks the scope") && error.to_string().contains(TOKEN), "{error}");
     assert!(error.server_messages().expose()[0].as_str().unwrap().contains("SECRET_AUTHZ_FAILED"));
     let nobody = web.client(&[], |settings| settings);
     assert_eq!(web.run(nobody.read(TOKEN)).unwrap_err().code(), Code::LocalIo);
@@ -234,6 +239,32 @@ fn each_attempt_sends_fresh_dpop_proof() {
     web.key = Some(Key::ec(8));
     let thief = web.client(&[bound], |settings| settings);
     assert_eq!(web.run(thief.read(TOKEN)).unwrap_err().code(), Code::AuthenticationFailed);
+}
+
+#[test]
+fn proof_time_follows_the_date_of_a_rejection() {
+    let mut web = ApiHost::new(&[("INBOUND_AUTH_MODE", "dpop")]);
+    let bound = web.service.token(json!({"cnf": {"jkt": Key::ec(7).thumbprint()}}));
+    (web.key, web.skew) = (Some(Key::ec(7)), Duration::from_secs(120));
+    let client = web.client(&[bound], |settings| settings);
+    for (version, requests) in [(1, 2), (2, 1)] {
+        assert_eq!(web.run(client.write(TOKEN, "canary-value")).unwrap().new_version, version);
+        assert_eq!(web.sent().len(), requests);
+    }
+}
+
+#[test]
+fn rejections_by_the_service_name_their_cause() {
+    let web = ApiHost::new(&[("INBOUND_AUTH_MODE", "dpop"), ("SECRETS_ENFORCE_SCOPES", "true")]);
+    let bound = json!({"cnf": {"jkt": Key::ec(7).thumbprint()}, "scope": "other"});
+    for (key, code, cause) in
+        [(None, Code::AuthenticationFailed, "DPoP signer"), (Some(Key::ec(7)), Code::PermissionDenied, "scope")]
+    {
+        let client = ApiHost { key, ..web.clone() }.client(&[web.service.token(bound.clone())], |settings| settings);
+        let error = web.run(client.read(TOKEN)).unwrap_err();
+        assert!(error.code() == code && error.advice().contains(cause), "{error}");
+        assert!(!error.to_string().contains(code.advice()), "{error}");
+    }
 }
 
 #[test]

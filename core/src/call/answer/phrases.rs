@@ -64,6 +64,43 @@ pub(super) static PHRASES: &[Phrase] = &[
     refused("Upgrading from non-versioned to versioned data", Code::ServerError),
     // A standby returns this until it learns that the leader has finished the upgrade.
     refused("Waiting for the primary to upgrade from non-versioned to versioned data", Code::ServerError),
+    // The database's own message follows, and could contain any of the phrases below.
+    explained(
+        "(SQLSTATE 42",
+        Code::RequestRejected,
+        "the database rejected the role's SQL: check its statements, and the privileges of OpenBao's database user",
+    ),
+    explained("is not an allowed role", Code::RequestRejected, "the role isn't in its connection's allowed_roles"),
+    explained(
+        "beyond the expiration of the CA certificate",
+        Code::RequestRejected,
+        "the certificate would outlive its CA: renew the CA, or request a shorter TTL",
+    ),
+    explained("not allowed by this role", Code::RequestRejected, "the role doesn't allow one of the requested names"),
+    phrase("no default issuer currently configured", Code::RequestRejected),
+    // Transit reports these input errors with status 500.
+    phrase("failed to RSA decrypt the ciphertext", Code::RequestRejected),
+    explained(
+        "failed to RSA encrypt the plaintext",
+        Code::RequestRejected,
+        "the plaintext is too long for the RSA key",
+    ),
+    explained(
+        "unsupported rsa signature algorithm",
+        Code::RequestRejected,
+        "signature_algorithm must be pss or pkcs1v15",
+    ),
+    explained("crypto/rsa: ", Code::RequestRejected, "the hash algorithm or the input doesn't suit the RSA key"),
+    explained(
+        "missing 'context' for key derivation",
+        Code::RequestRejected,
+        "the key is derived, so it needs a context",
+    ),
+    phrase("key version does not have a private counterpart", Code::RequestRejected),
+    phrase("message signing not supported for key type", Code::RequestRejected),
+    phrase("unsupported hash algorithm", Code::RequestRejected),
+    phrase("unsupported key type", Code::RequestRejected),
+    phrase("failed to parse batch input", Code::RequestRejected),
     phrase("invalid role or secret ID", Code::AuthenticationFailed),
     phrase("invalid role ID", Code::AuthenticationFailed),
     phrase("invalid secret id", Code::AuthenticationFailed),
@@ -123,3 +160,6 @@ pub(super) static PHRASES: &[Phrase] = &[
 
 /// Represents the warning that an engine returns for a path that it doesn't serve.
 pub(super) static NO_SUCH_PATH: Phrase = phrase("the engine has no such path", Code::NotSupported);
+
+/// Represents a transit batch whose items have errors. Its status is 500 if they are among the input errors above.
+pub(super) static BATCH_ITEMS: Phrase = phrase("items of the batch were rejected", Code::RequestRejected);

@@ -160,9 +160,13 @@ impl EngineUri {
     /// Secrets API, and isn't part of the stable API.
     #[doc(hidden)]
     pub fn check_lease(&self, lease_id: &str) -> Result<()> {
-        // A lease ID is the path that issued it, and one more segment.
-        let id = lease_id.strip_prefix(&*unescape(&self.path("creds"))).and_then(|rest| rest.strip_prefix('/'));
-        if id.is_some_and(|id| !id.contains('/') && !matches!(id, "" | "." | "..")) && !self.is_static_role() {
+        // A lease ID is the path that issued it, and one more segment. In a namespace, the path is relative to it, and
+        // the segment ends in a dot and the namespace's ID.
+        let (path, id) = lease_id.rsplit_once('/').unwrap_or_default();
+        let is_own = unescape(&self.path("creds")).strip_suffix(path).is_some_and(|namespace| {
+            namespace.is_empty() || (namespace.ends_with('/') && id.contains('.') && path.contains("/creds/"))
+        });
+        if is_own && !matches!(id, "" | "." | "..") && !self.is_static_role() {
             return Ok(());
         }
         Err(Error::new(Code::NotFound).about(self.to_string()).because("the lease belongs to another URI"))

@@ -7,7 +7,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
-use crate::session::token::Refresh;
+use crate::session::token::{Generation, Refresh};
 
 /// How often a token is refreshed in a row: a renewal may be capped by `max_ttl`, and a login then follows.
 const MAX_REFRESHES: usize = 2;
@@ -93,6 +93,17 @@ impl<H: Host> Operation<'_, H> {
         let now = host.now().monotonic;
         self.session(|session| session.leases.postpone_refresh(&token, now));
         Ok(token)
+    }
+
+    /// Returns the remaining lifetime of the token `generation`: zero if it was replaced, and `None` if it never expires
+    /// or can't be looked up.
+    pub(super) async fn token_lifetime(&self, generation: Option<Generation>) -> Option<Duration> {
+        let now = || self.client.host.now().monotonic;
+        let remaining = match self.session(|session| session.tokens.usable_until()) {
+            Some((_, until)) => Some(until.saturating_sub(now())),
+            None => self.look_up_token().await.ok().and_then(|token| token.remaining(now())),
+        };
+        if self.session(|session| session.tokens.is_current(generation)) { remaining } else { Some(Duration::ZERO) }
     }
 
     async fn look_up_token(&self) -> Result<ParentToken> {

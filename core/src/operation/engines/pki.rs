@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::parse;
 use crate::call::engine::EngineAction;
-use crate::call::whole_seconds;
+use crate::call::{Call, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::{Client, Operation};
@@ -103,21 +103,53 @@ impl<H: Host> Client<H> {
     /// [`NotFound`](Code::NotFound) for an unknown role; [`RequestRejected`](Code::RequestRejected) if the role doesn't
     /// allow a name; [`Indeterminate`](Code::Indeterminate) if the response was lost.
     pub async fn issue(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Certificate> {
-        self.begin().issue(&self.admit_engine(Engine::Pki, uri.as_ref())?, &request.body()?).await
+        self.begin()
+            .issue(&self.admit_engine(Engine::Pki, uri.as_ref())?, &request.body()?)
+            .await
+            .map(|(certificate, _)| certificate)
     }
 }
 
 impl<H: Host> Operation<'_, H> {
-    pub(in crate::operation) async fn issue(self, uri: &EngineUri, body: &SecretValue) -> Result<Certificate> {
+    /// Returns the certificate and, if it has a lease, the time until OpenBao revokes it.
+    pub(in crate::operation) async fn issue(
+        self,
+        uri: &EngineUri,
+        body: &SecretValue,
+    ) -> Result<(Certificate, Option<Duration>)> {
         parse(uri, self.call_engine(uri, EngineAction::Issue, body).await?, |mut fields| {
-            Some(Certificate {
+            let certificate = Certificate {
                 certificate: fields.get("certificate")?,
                 ca_chain: if fields.is_null("ca_chain") { Vec::new() } else { fields.get("ca_chain")? },
                 private_key: Some(fields.take("private_key")).filter(|key| key.expose().is_string())?,
                 private_key_type: fields.get("private_key_type")?,
                 serial_number: fields.get("serial_number")?,
                 expiration: fields.get("expiration")?,
-            })
+            };
+            Some((certificate, fields.get("lease_duration").filter(|seconds| *seconds > 0).map(Duration::from_secs)))
         })
+    }
+
+    /// Sends `call` to OpenBao. If the role has `generate_lease`, the certificate is revoked when the token expires, so
+    /// `lease_duration` is capped at the token's lifetime.
+    ///
+    /// Only a response reveals such a role. Other roles need no token lookup, and may not be allowed one.
+    pub(super) async fn call_pki(&self, call: Call<SecretValue>) -> Result<SecretValue> {
+        let is_leasing = self.session(|session| session.leases.is_leasing(call.spec.path()));
+        let parent = if is_leasing { self.fresh_token().await.ok() } else { None };
+        let (document, run) = self.send(&call).await?;
+        let mut fields = EngineAction::Issue.flatten(document);
+        let granted = fields.expose().get("lease_duration").and_then(Value::as_u64).unwrap_or_default();
+        let mut duration = granted;
+        if granted > 0 {
+            self.session(|session| session.leases.note_leasing(call.spec.path()));
+            let remaining = match parent {
+                Some(parent) => parent.remaining(self.client.host.now().monotonic),
+                None => self.token_lifetime(run.generation).await,
+            };
+            duration = remaining.map_or(granted, |remaining| remaining.as_secs().clamp(1, granted));
+        }
+        fields.expose_mut().as_object_mut().map(|fields| fields.insert("lease_duration".to_owned(), duration.into()));
+        Ok(fields)
     }
 }

@@ -1,7 +1,9 @@
 //! Encryption and signatures with keys that never leave OpenBao.
 
 mod batch;
+mod data_key;
 
+use std::borrow::Cow;
 use std::fmt;
 
 use base64ct::{Base64, Encoding};
@@ -9,7 +11,9 @@ use serde_json::{Map, Value};
 use zeroize::Zeroizing;
 
 use super::parse;
-use crate::call::engine::EngineAction::{self, Decrypt, Encrypt, Rewrap, Sign, Verify};
+use crate::call::engine::EngineAction::{
+    self, Decrypt, Encrypt, Hmac, Rewrap, Sign, Verify, VerifyHmac, WrappedDataKey,
+};
 use crate::call::object::Object;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -18,6 +22,10 @@ use crate::secret::SecretValue;
 use crate::uri::{Engine, EngineUri};
 
 pub use batch::MAX_BATCH;
+pub use data_key::DataKey;
+
+/// The operations that derive a key from a context.
+const DERIVING: &[EngineAction] = &[Encrypt, Decrypt, Rewrap, Sign, Verify, EngineAction::DataKey, WrappedDataKey];
 
 /// Decrypted bytes. They are redacted when printed, and wiped on drop.
 #[derive(Clone)]
@@ -46,6 +54,8 @@ pub struct Transit<'a, H> {
     client: &'a Client<H>,
     uri: EngineUri,
     options: Vec<TransitOption>,
+    /// The context of each item of a batch, in base64.
+    contexts: Option<Vec<String>>,
 }
 
 /// An optional request field.
@@ -63,29 +73,49 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// URI and tenant guard errors.
     pub fn transit(&self, uri: impl AsRef<str>) -> Result<Transit<'_, H>> {
-        Ok(Transit { client: self, uri: self.admit_engine(Engine::Transit, uri.as_ref())?, options: Vec::new() })
+        let uri = self.admit_engine(Engine::Transit, uri.as_ref())?;
+        Ok(Transit { client: self, uri, options: Vec::new(), contexts: None })
     }
 }
 
 impl<H: Host> Transit<'_, H> {
-    /// Sets the context from which a derived key is computed, such as a tenant's ID.
+    /// Sets the context from which a derived key is computed, such as a tenant's ID. OpenBao ignores it if the
+    /// key isn't derived; [`Transit::associated_data`] binds a ciphertext to its owner with any AEAD key.
     pub fn context(self, context: &[u8]) -> Self {
-        self.with("context", Base64::encode_string(context), &[Encrypt, Decrypt, Rewrap, Sign, Verify], true)
+        self.with("context", Base64::encode_string(context), DERIVING, true)
+    }
+
+    /// Sets a [context](Transit::context) for each item of a batch, in the order of the items.
+    pub fn contexts(self, contexts: &[impl AsRef<[u8]>]) -> Self {
+        Self {
+            contexts: Some(contexts.iter().map(|context| Base64::encode_string(context.as_ref())).collect()),
+            ..self
+        }
     }
 
     /// Sets data that is authenticated but not encrypted. Decryption needs the same data.
     pub fn associated_data(self, data: &[u8]) -> Self {
-        self.with("associated_data", Base64::encode_string(data), &[Encrypt, Decrypt], true)
+        self.with(
+            "associated_data",
+            Base64::encode_string(data),
+            &[Encrypt, Decrypt, EngineAction::DataKey, WrappedDataKey],
+            true,
+        )
     }
 
-    /// Sets the hash function for signing and verifying. The default is `sha2-256`.
+    /// Sets the hash function for signatures and HMACs. The default is `sha2-256`.
     pub fn hash_algorithm(self, name: &str) -> Self {
-        self.with("hash_algorithm", name.to_owned(), &[Sign, Verify], false)
+        self.with("hash_algorithm", name.to_owned(), &[Sign, Verify, Hmac, VerifyHmac], false)
     }
 
     /// Sets the padding of RSA signatures: `pss`, the default, or `pkcs1v15`.
     pub fn signature_algorithm(self, name: &str) -> Self {
         self.with("signature_algorithm", name.to_owned(), &[Sign, Verify], false)
+    }
+
+    /// Sets the length of a data key: 128, 256 or 512.
+    pub fn bits(self, bits: u32) -> Self {
+        self.with("bits", bits.to_string(), &[EngineAction::DataKey, WrappedDataKey], false)
     }
 
     fn with(
@@ -111,7 +141,8 @@ impl<H: Host> Transit<'_, H> {
     /// Endpoint: `POST mount/decrypt/key`.
     ///
     /// # Errors
-    /// [`RequestRejected`](Code::RequestRejected) if the ciphertext, context or associated data doesn't match.
+    /// [`RequestRejected`](Code::RequestRejected) if the ciphertext or associated data doesn't match, or the context of
+    /// a derived key.
     pub async fn decrypt(&self, ciphertext: &str) -> Result<Plaintext> {
         self.run(Decrypt, ciphertext_item(ciphertext), plaintext).await
     }
@@ -137,29 +168,48 @@ impl<H: Host> Transit<'_, H> {
     /// # Errors
     /// [`RequestRejected`](Code::RequestRejected) if the signature is malformed.
     pub async fn verify(&self, input: &[u8], signature: &str) -> Result<bool> {
-        self.run(Verify, input_item(input, Some(signature)), validity).await
+        self.run(Verify, input_item(input, Some(("signature", signature))), validity).await
+    }
+
+    /// Computes the HMAC of `input` with the latest version of the key.
+    ///
+    /// Endpoint: `POST mount/hmac/key`.
+    pub async fn hmac(&self, input: &[u8]) -> Result<String> {
+        self.run(Hmac, input_item(input, None), hmac).await
+    }
+
+    /// Returns `true` if `hmac` is valid for `input`, also with an earlier version of the key.
+    ///
+    /// Endpoint: `POST mount/verify/key`.
+    ///
+    /// # Errors
+    /// [`RequestRejected`](Code::RequestRejected) if the HMAC is malformed.
+    pub async fn verify_hmac(&self, input: &[u8], hmac: &str) -> Result<bool> {
+        self.run(VerifyHmac, input_item(input, Some(("hmac", hmac))), validity).await
     }
 
     async fn run<T>(&self, action: EngineAction, mut item: SecretValue, parser: ResultParser<T>) -> Result<T> {
         self.check_options(action)?;
-        self.add_options(&mut item, |_| true);
+        if self.contexts.is_some() {
+            return Err(invalid("contexts", "it only applies to a batch: use context"));
+        }
+        self.add_options(action, &mut item, |_| true);
         parse(&self.uri, self.client.call_engine(&self.uri, action, &item).await?, parser)
     }
 
     fn check_options(&self, action: EngineAction) -> Result<()> {
         match self.options.iter().find(|option| !option.applies_to.contains(&action)) {
-            Some(option) => {
-                let reason = format!("it doesn't apply to {}: remove it", action.name());
-                Err(Error::new(Code::InvalidValue).about(option.name).because(reason))
-            }
+            Some(option) => Err(invalid(option.name, format!("it doesn't apply to {}: remove it", action.name()))),
             None => Ok(()),
         }
     }
 
-    fn add_options(&self, object: &mut SecretValue, select: impl Fn(&TransitOption) -> bool) {
+    fn add_options(&self, action: EngineAction, object: &mut SecretValue, select: impl Fn(&TransitOption) -> bool) {
         let options = self.options.iter().filter(|option| select(option));
         if let Value::Object(fields) = object.expose_mut() {
-            fields.extend(options.map(|option| (option.name.to_owned(), option.value.as_str().into())));
+            // The HMAC endpoint has its own name for this option, and would ignore the usual one.
+            let name = |name| if (action, name) == (Hmac, "hash_algorithm") { "algorithm" } else { name };
+            fields.extend(options.map(|option| (name(option.name).to_owned(), option.value.as_str().into())));
         }
     }
 }
@@ -168,6 +218,10 @@ impl<H> fmt::Debug for Transit<'_, H> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Transit({})", self.uri)
     }
+}
+
+fn invalid(subject: &'static str, reason: impl Into<Cow<'static, str>>) -> Error {
+    Error::new(Code::InvalidValue).about(subject).because(reason)
 }
 
 fn item(fields: impl IntoIterator<Item = (&'static str, String)>) -> SecretValue {
@@ -182,9 +236,10 @@ fn ciphertext_item(ciphertext: &str) -> SecretValue {
     item([("ciphertext", ciphertext.to_owned())])
 }
 
-fn input_item(input: &[u8], signature: Option<&str>) -> SecretValue {
-    let signature = signature.map(|signature| ("signature", signature.to_owned()));
-    item([("input", Base64::encode_string(input))].into_iter().chain(signature))
+/// `proof` is the field with the signature or HMAC to verify.
+fn input_item(input: &[u8], proof: Option<(&'static str, &str)>) -> SecretValue {
+    let proof = proof.map(|(name, value)| (name, value.to_owned()));
+    item([("input", Base64::encode_string(input))].into_iter().chain(proof))
 }
 
 /// Takes the result from a response, or from one item of a batch response.
@@ -200,6 +255,10 @@ fn plaintext(fields: Object) -> Option<Plaintext> {
 
 fn signature(fields: Object) -> Option<String> {
     fields.get("signature")
+}
+
+fn hmac(fields: Object) -> Option<String> {
+    fields.get("hmac")
 }
 
 fn validity(fields: Object) -> Option<bool> {

@@ -37,10 +37,15 @@ impl<H: Host + Clone> Task<H> {
             (Job::Revoke(ids), Source::Database(uri)) => Ok(self.revoke(uri, ids, deadline).await),
             _ => Err(Error::new(Code::Internal).because("only a database credential has a lease")),
         };
-        let (now, mut jitter) = (self.now(), [0]);
+        let (now, mut jitter) = (self.client.host.now(), [0]);
         self.client.host.random(&mut jitter);
         let first_error = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
-        if let Some(error) = first_error {
+        if let Some(mut error) = first_error {
+            if error.code() == Code::RequestRejected {
+                // The usual advice refers to the server's message, which a warning must not contain.
+                error =
+                    error.with_advice("check the role; if you call lease or issue, the error has OpenBao's message");
+            }
             let (uri, error) = (self.entry.source.uri(), error.to_string());
             self.client.host.notice(&Notice::UpkeepFailed { name: self.client.shared.name(&uri), error: &error });
         }
@@ -60,8 +65,10 @@ impl<H: Host + Clone> Task<H> {
             }
             Source::Certificate(uri, request) => {
                 let started = client.host.now().wall;
-                let certificate = client.begin_by(deadline).issue(uri, request).await?;
+                let (certificate, lease) = client.begin_by(deadline).issue(uri, request).await?;
                 let ttl = Duration::from_secs(certificate.expiration).saturating_sub(started);
+                // The lease can't be renewed, and closing doesn't revoke it: a PEM file may outlive the handle.
+                let ttl = lease.map_or(ttl, |lease| lease.min(ttl));
                 Ok(Outcome::Created { value: certificate_value(certificate), ttl, lease: None })
             }
         }
@@ -71,17 +78,26 @@ impl<H: Host + Clone> Task<H> {
         for id in ids {
             // Stop at a failure: a denial or an outage would affect the older leases too.
             if let Err(error) = self.client.begin_by(deadline).revoke_lease(uri, &id).await {
-                let (uri, error) = (uri.to_string(), error.to_string());
-                self.client.host.notice(&Notice::LeaseNotRevoked { uri: self.client.shared.name(&uri), error: &error });
+                self.warn_not_revoked(&error.to_string());
                 break;
             }
         }
         Outcome::Revoked
     }
+
+    /// Warns that a lease outlives its handle, unless that was already reported.
+    pub(super) fn warn_not_revoked(&self, error: &str) {
+        if !self.entry.with(|state| std::mem::replace(&mut state.has_warned, true)) {
+            let uri = self.entry.source.uri();
+            self.client.host.notice(&Notice::LeaseNotRevoked { uri: self.client.shared.name(&uri), error });
+        }
+    }
 }
 
 fn dynamic_role(Leased { value, lease_id, lease_duration, renewable }: Leased) -> Outcome {
-    let lease = Some(Lease { id: lease_id, is_renewable: renewable });
+    // A client certificate expires with the lease's first TTL, whatever a renewal grants.
+    let is_renewable = renewable && value.expose().get("client_certificate").is_none();
+    let lease = Some(Lease { id: lease_id, is_renewable });
     Outcome::Created { value, ttl: Duration::from_secs(lease_duration), lease }
 }
 

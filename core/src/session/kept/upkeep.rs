@@ -15,6 +15,7 @@ use std::time::Duration;
 use super::orphans::OrphanBudget;
 use super::value::{ChangeReason, KeptValue};
 use crate::error::{Code, Error, Family, Result};
+use crate::host::Now;
 use crate::rules::{Rule, Rules};
 use crate::secret::SecretValue;
 use crate::session::token_bucket::TokenBucket;
@@ -33,6 +34,9 @@ const MAX_RETIRED: usize = 16;
 
 /// The bounds of the delay after a failed job, which doubles with each failure.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
+
+/// The delay after a job that needs an approval, since each attempt files another request.
+const APPROVAL_PAUSE: Duration = Duration::from_secs(3600);
 
 /// How many consecutive failures a caller waits for before it gets the error.
 const PATIENCE: u32 = 3;
@@ -259,6 +263,11 @@ impl Upkeep {
         self.is_closed && self.retired.is_empty() && self.running(now).is_none()
     }
 
+    /// Returns `true` if a known lease isn't revoked yet.
+    pub fn has_unrevoked(&self) -> bool {
+        !self.retired.is_empty() || self.attempt.as_ref().is_some_and(|attempt| matches!(attempt.job, Job::Revoke(_)))
+    }
+
     /// Starts the next job if it is due. It gets until `deadline` at most. While the value is valid, it also gets at most
     /// `limit`, unless it creates a credential: stopping that early would leave an orphan.
     pub fn next_step(&mut self, now: Duration, mut deadline: Duration, limit: Duration) -> Step {
@@ -306,7 +315,8 @@ impl Upkeep {
     }
 
     /// Records the result of a job. `jitter` is random. Returns the error if it is the first of a series.
-    pub fn finish(&mut self, number: u64, result: Result<Outcome>, now: Duration, jitter: u8) -> Option<Error> {
+    pub fn finish(&mut self, number: u64, result: Result<Outcome>, time: Now, jitter: u8) -> Option<Error> {
+        let now = time.monotonic;
         self.has_changed = true;
         let Some(Attempt { job, started, .. }) = self.attempt.take_if(|_| number == self.attempts) else {
             // The task was suspended, and another has taken over.
@@ -324,7 +334,10 @@ impl Upkeep {
             self.retire();
         }
         match (result, job) {
-            (Ok(()), _) => self.failure = None,
+            (Ok(()), _) => {
+                self.failure = None;
+                self.held.iter_mut().for_each(|held| held.publish_expiry(time));
+            }
             (Err(error), Job::Renew(_)) if error.code() == Code::NotFound => {
                 self.retire();
                 self.wanted = Some(ChangeReason::Revoked);
@@ -391,7 +404,12 @@ impl Upkeep {
         self.retire();
         self.generation += 1;
         let reason = self.wanted.take().filter(|wanted| self.creates || *wanted == ChangeReason::Initial);
-        let value = Arc::new(KeptValue { value, generation: self.generation, reason: reason.unwrap_or(usual) });
+        let value = Arc::new(KeptValue {
+            value,
+            generation: self.generation,
+            reason: reason.unwrap_or(usual),
+            expires_at: None,
+        });
         let [ttl, expires_at, use_until, due] = [Duration::ZERO; 4];
         self.held.insert(Held { value, lease, ttl, expires_at, use_until, due, fresh_until })
     }
@@ -418,6 +436,7 @@ impl Upkeep {
         let (shortest, longest) = BACKOFF;
         let remaining = self.valid(now).map_or(Duration::MAX, |held| held.use_until.saturating_sub(now));
         let delay = (shortest * (1 << count.min(8))).min(remaining / 4).clamp(shortest, longest);
+        let delay = if error.code() == Code::ApprovalRequired { APPROVAL_PAUSE } else { delay };
         self.not_before = now.saturating_add(delay - fraction(delay / 2, jitter));
         self.failure = Some(Failure { error: error.clone(), at: now, count });
         (count == 1 && self.generation > 0 && !self.is_closed).then_some(error)
@@ -446,6 +465,14 @@ impl Held {
         self.due = self.expires_at.saturating_sub(self.ttl / 3 + fraction(self.ttl / 30, jitter));
         // With a TTL of a few seconds, the margin would leave no time to renew.
         self.due = self.due.min(self.use_until.saturating_sub(self.ttl / 6));
+    }
+
+    /// Updates the expiry time that the application sees.
+    fn publish_expiry(&mut self, now: Now) {
+        if self.expires_at != Duration::MAX {
+            let time = now.wall.saturating_add(self.expires_at.saturating_sub(now.monotonic));
+            Arc::make_mut(&mut self.value).expires_at = Some(time.as_secs());
+        }
     }
 }
 

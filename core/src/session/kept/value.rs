@@ -16,6 +16,9 @@ pub struct KeptValue {
     pub generation: u64,
     /// Why it replaced the previous value: `initial`, `expiring`, `revoked`, `rejected` or `updated`.
     pub reason: ChangeReason,
+    /// When the value expires unless it is renewed, in seconds since the Unix epoch; none for a KVv2 secret. A renewal
+    /// postpones it without starting a new generation.
+    pub expires_at: Option<u64>,
 }
 
 impl KeptValue {

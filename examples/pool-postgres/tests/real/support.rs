@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use baokit::{Client, Credential, Kept, KeptValue, SecretValue};
-use baokit_openbao::{Server, Version};
+use baokit_openbao::{Proxy, Server, Version};
 use pool_postgres::{Connector, Pool};
 use rotate_postgres::Postgres;
 use serde_json::{Value, json};
@@ -33,21 +33,28 @@ impl Servers {
         let admin = Client::builder().url(openbao.url()).token(openbao.root_token()).build().unwrap();
         let sql = connect(postgres.admin()).await.unwrap();
         sql.batch_execute("CREATE ROLE app; GRANT CREATE ON SCHEMA public TO app").await.unwrap();
-        let port = postgres.port();
+        let servers = Self { sql, admin, openbao, postgres };
+        servers.post("sys/auth/approle", json!({"type": "approle"})).await;
+        servers.mount_database("").await;
+        servers
+    }
+
+    /// Mounts the engine with the role `app`. `namespace` is empty, or ends in a slash.
+    pub async fn mount_database(&self, namespace: &str) {
+        let (port, admin) = (self.postgres.port(), self.postgres.admin());
         let config = json!({
             "plugin_name": "postgresql-database-plugin",
             "allowed_roles": "*",
             "connection_url": format!("postgresql://{{{{username}}}}:{{{{password}}}}@127.0.0.1:{port}/postgres"),
-            "username": postgres.admin().get_user(),
-            "password": std::str::from_utf8(postgres.admin().get_password().unwrap()).unwrap(),
+            "username": admin.get_user(),
+            "password": std::str::from_utf8(admin.get_password().unwrap()).unwrap(),
         });
-        let servers = Self { sql, admin, openbao, postgres };
-        servers.post("sys/auth/approle", json!({"type": "approle"})).await;
-        servers.post("sys/mounts/database", json!({"type": "database"})).await;
-        servers.post("database/config/db", config).await;
-        servers.post("database/roles/app", json!({"db_name": "db", "creation_statements": CREATION})).await;
-        servers.change_role(json!({"revocation_statements": REVOCATION, "default_ttl": "1h"})).await;
-        servers
+        let role = json!({
+            "db_name": "db", "creation_statements": CREATION, "revocation_statements": REVOCATION, "default_ttl": "1h",
+        });
+        self.post(&format!("{namespace}sys/mounts/database"), json!({"type": "database"})).await;
+        self.post(&format!("{namespace}database/config/db"), config).await;
+        self.post(&format!("{namespace}database/roles/app"), role).await;
     }
 
     pub async fn try_post(&self, path: &str, body: Value) -> baokit::Result<()> {
@@ -62,16 +69,27 @@ impl Servers {
         self.post("database/roles/app", fields).await;
     }
 
-    /// Returns a client whose AppRole has these rules beside the `default` policy.
-    pub async fn client(&self, rules: &[&str], mut role: Value) -> Client {
+    /// Returns the role ID and secret ID of an AppRole that has these rules beside the `default` policy.
+    pub async fn app_role(&self, rules: &[&str], mut role: Value) -> (String, String) {
         self.admin.sys().put_policy("app", &rules.join("\n")).await.unwrap();
         role["token_policies"] = json!("app");
         self.post("auth/approle/role/app", role).await;
         let roles = self.admin.sys().app_role("approle").unwrap();
         let (id, secret) = (roles.role_id("app").await.unwrap(), roles.secret_id("app").await.unwrap().secret_id);
-        let credential = Credential::app_role(id.expose_str().unwrap(), secret.expose_str().unwrap()).unwrap();
-        let builder = Client::builder().url(self.openbao.url()).credential(credential);
-        builder.allowed_mounts(["openbao+database:database"]).build().unwrap()
+        (id.expose_str().unwrap().to_owned(), secret.expose_str().unwrap().to_owned())
+    }
+
+    /// Returns a client for such an AppRole.
+    pub async fn client(&self, rules: &[&str], role: Value) -> Client {
+        let (id, secret) = self.app_role(rules, role).await;
+        let builder = Client::builder().url(self.openbao.url()).credential(Credential::app_role(id, secret).unwrap());
+        builder.allowed_mounts(["openbao+database:database", "openbao+database:team/database"]).build().unwrap()
+    }
+
+    /// Starts `bao proxy` with an AppRole that may create and revoke users.
+    pub async fn proxy(&self, role: Value, settings: Value) -> Proxy {
+        let (id, secret) = self.app_role(&[MAY_LEASE, MAY_REVOKE], role).await;
+        Proxy::start(&self.openbao, &id, &secret, settings.as_object().unwrap()).unwrap()
     }
 
     pub fn pool(&self, credential: &Kept) -> Pool {

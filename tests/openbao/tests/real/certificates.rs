@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use baokit::sys::MountConfig;
-use baokit::{CertificateRequest, Client, Code};
-use serde_json::json;
+use baokit::{CertificateRequest, Client, Code, Credential};
+use serde_json::{Value, json};
 use tokio::io::duplex;
 use tokio_rustls::rustls::client::Resumption;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -58,6 +58,37 @@ async fn issue_returns_key_and_chain_and_reports_bad_requests() {
         assert_error(client.issue("openbao+pki://pki/none", &foreign).await, Code::NotFound, &["pki/issue/none"]);
         assert_error(client.issue(ROLE, &foreign.alt_names(["a,b"])).await, Code::InvalidValue, &["alt_names"]);
     }
+}
+
+#[tokio::test]
+async fn certificate_that_would_outlive_its_ca_names_the_cause() {
+    let server = AnyServer::real().next().unwrap();
+    let (client, _) = with_ca(&server).await;
+    let request = CertificateRequest::new("a.app.test").ttl(Duration::from_secs(7200));
+    assert_error(client.keep_certificate(ROLE, &request).await, Code::RequestRejected, &["would outlive its CA"]);
+}
+
+#[tokio::test]
+async fn leased_certificate_is_replaced_before_its_token_expires() {
+    let server = AnyServer::real().next().unwrap();
+    let (root, _) = with_ca(&server).await;
+    let post = async |path, body: Value| root.request("POST", path, Some(body.into())).await.unwrap();
+    root.request("PATCH", "pki/roles/web", Some(json!({"generate_lease": true}).into())).await.unwrap();
+    root.sys().put_policy("web", r#"path "pki/issue/web" { capabilities = ["update"] }"#).await.unwrap();
+    post("sys/auth/userpass", json!({"type": "userpass"})).await;
+    let user = json!({"password": "password", "token_policies": "web", "token_ttl": 8, "token_max_ttl": 8});
+    post("auth/userpass/users/web", user).await;
+    let builder = Client::builder().url(server.url()).credential(Credential::user_pass("web", "password").unwrap());
+    let client = builder.allowed_mounts(["openbao+pki:pki"]).build().unwrap();
+
+    let kept = client.keep_certificate(ROLE, &CertificateRequest::new("a.app.test")).await.unwrap();
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
+    assert!((now..=now + 8).contains(&kept.current().unwrap().expires_at.unwrap()));
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    let value = kept.catch_up().await.unwrap();
+    let path = format!("pki/cert/{}", value.expose_field("serial_number").unwrap());
+    assert_eq!(root.request("GET", &path, None).await.unwrap().expose()["data"]["revocation_time"], 0);
+    assert!(value.generation > 1);
 }
 
 #[tokio::test]

@@ -80,3 +80,70 @@ async fn signs_and_verifies(client: &Client) {
     let results: Vec<_> = results.into_iter().map(|result| result.map_err(|error| error.code())).collect();
     assert_eq!(results, [Ok(true), Ok(false), Err(Code::RequestRejected)]);
 }
+
+/// Asserts that the first attempt was rejected.
+#[track_caller]
+fn assert_rejected<T: std::fmt::Debug>(result: baokit::Result<T>, cause: &str) {
+    assert_error(result, Code::RequestRejected, &[cause, "1 attempt"]);
+}
+
+fn codes<T>(results: baokit::Result<Vec<baokit::Result<T>>>) -> Vec<Option<Code>> {
+    results.unwrap().into_iter().map(|result| result.err().map(|error| error.code())).collect()
+}
+
+#[tokio::test]
+async fn input_errors_with_status_500_are_final_and_per_item() {
+    const BAD: Option<Code> = Some(Code::RequestRejected);
+    for server in AnyServer::real() {
+        let client = with_key(&server, json!({"type": "rsa-2048"})).await;
+        let key = || client.transit(KEY).unwrap();
+        let (good, damaged, long) = (key().encrypt(b"text").await.unwrap(), "vault:v1:AAAA", [0; 400]);
+        assert_rejected(key().decrypt(damaged).await, "RSA decrypt");
+        assert_rejected(key().rewrap(damaged).await, "RSA decrypt");
+        assert_rejected(key().encrypt(&long).await, "too long");
+        assert_rejected(key().signature_algorithm("pkcs").sign(b"text").await, "signature_algorithm");
+
+        let items: Vec<_> = (0..101).map(|index| if index == 37 { damaged } else { &good }).collect();
+        let expected: Vec<_> = (0..101).map(|index| BAD.filter(|_| index == 37)).collect();
+        assert_eq!(codes(key().decrypt_batch(&items).await), expected);
+        assert_eq!(codes(key().rewrap_batch(&items).await), expected);
+        assert_eq!(codes(key().decrypt_batch(&[damaged; 2]).await), [BAD; 2]);
+        assert_eq!(codes(key().encrypt_batch(&[long]).await), [BAD]);
+
+        let client = with_key(&server, json!({"type": "ed25519", "derived": true})).await;
+        assert_rejected(client.transit(KEY).unwrap().sign(b"text").await, "needs a context");
+        let client = with_key(&server, json!({})).await;
+        assert_rejected(client.transit(KEY).unwrap().sign(b"text").await, "sign/key");
+    }
+}
+
+#[tokio::test]
+async fn data_keys_hmacs_and_contexts_per_item() {
+    for server in AnyServer::real() {
+        let client = with_key(&server, json!({"derived": true})).await;
+        let key = || client.transit(KEY).unwrap();
+
+        let bound = key().context(b"tenant").associated_data(b"file");
+        let data_key = bound.data_key().await.unwrap();
+        assert_eq!(bytes(&bound.decrypt(&data_key.ciphertext).await), Ok(data_key.plaintext.expose()));
+        assert_eq!(data_key.plaintext.expose().len(), 32);
+        let wrapped = key().context(b"tenant").bits(512).wrapped_data_key().await.unwrap();
+        assert_eq!(key().context(b"tenant").decrypt(&wrapped).await.unwrap().expose().len(), 64);
+
+        let sha512 = key().hash_algorithm("sha2-512");
+        let hmac = sha512.hmac(b"one").await.unwrap();
+        assert!(sha512.verify_hmac(b"one", &hmac).await.unwrap() && !key().verify_hmac(b"one", &hmac).await.unwrap());
+        assert_eq!(sha512.hmac_batch(&["one"]).await.unwrap()[0].as_ref().unwrap(), &hmac);
+        let results = sha512.verify_hmac_batch(&[("one", &*hmac), ("two", &hmac), ("one", "nonsense")]).await.unwrap();
+        assert_eq!(results.into_iter().map(Result::ok).collect::<Vec<_>>(), [Some(true), Some(false), None]);
+        assert_error(key().context(b"tenant").hmac(b"one").await, Code::InvalidValue, &["context"]);
+
+        let encrypted = key().contexts(&["a", "b", ""]).encrypt_batch(&["one", "two", "three"]).await.unwrap();
+        assert_eq!(code(encrypted[2].clone()), Code::RequestRejected, "an empty context");
+        let second = encrypted[1].as_ref().unwrap();
+        let decrypted = key().contexts(&["a", "b"]).decrypt_batch(&[second, second]).await.unwrap();
+        assert_eq!(decrypted.iter().map(bytes).collect::<Vec<_>>(), [Err(Code::RequestRejected), Ok(&b"two"[..])]);
+        assert_error(key().contexts(&["a"]).decrypt_batch(&[second, second]).await, Code::InvalidValue, &["2 items"]);
+        assert_error(key().contexts(&["b"]).decrypt(second).await, Code::InvalidValue, &["contexts"]);
+    }
+}

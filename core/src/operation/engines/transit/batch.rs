@@ -3,8 +3,9 @@
 use serde_json::{Value, json};
 use zeroize::Zeroizing;
 
-use super::{Plaintext, ResultParser, Transit, ciphertext_item, input_item, plaintext_item};
-use crate::call::engine::EngineAction::{self, Decrypt, Encrypt, Rewrap, Sign, Verify};
+use super::{DERIVING, Plaintext, ResultParser, Transit, ciphertext_item, input_item, invalid, plaintext_item};
+use crate::call::engine::EngineAction::{self, Decrypt, Encrypt, Hmac, Rewrap, Sign, Verify, VerifyHmac};
+use crate::call::object::Object;
 use crate::call::{RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
@@ -48,9 +49,19 @@ impl<H: Host> Transit<'_, H> {
 
     /// Verifies several pairs of input and signature.
     pub async fn verify_batch(&self, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Result<Vec<Result<bool>>> {
-        let items =
-            pairs.iter().map(|(input, signature)| input_item(input.as_ref(), Some(signature.as_ref()))).collect();
-        self.run_batch(Verify, items, super::validity).await
+        self.run_batch(Verify, pair_items("signature", pairs), super::validity).await
+    }
+
+    /// Computes the HMACs of several inputs.
+    pub async fn hmac_batch(&self, inputs: &[impl AsRef<[u8]>]) -> Result<Vec<Result<String>>> {
+        let items = inputs.iter().map(|input| input_item(input.as_ref(), None)).collect();
+        self.run_batch(Hmac, items, super::hmac).await
+    }
+
+    /// Verifies several pairs of input and HMAC.
+    pub async fn verify_hmac_batch(&self, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Result<Vec<Result<bool>>> {
+        // OpenBao omits `valid` if it is false.
+        self.run_batch(VerifyHmac, pair_items("hmac", pairs), |fields| Some(fields.get("valid") == Some(true))).await
     }
 
     async fn run_batch<T>(
@@ -62,36 +73,58 @@ impl<H: Host> Transit<'_, H> {
         self.check_options(action)?;
         if items.len() > MAX_BATCH {
             let reason = format!("it has {} items; split it into batches of at most {MAX_BATCH}", items.len());
-            return Err(Error::new(Code::InvalidValue).about("the batch").because(reason));
+            return Err(invalid("the batch", reason));
         }
-        items.iter_mut().for_each(|item| self.add_options(item, |option| option.is_per_item));
+        self.add_contexts(action, &mut items)?;
+        items.iter_mut().for_each(|item| self.add_options(action, item, |option| option.is_per_item));
         let operation = self.client.begin();
         let mut results = Vec::with_capacity(items.len());
-        let mut rest = items.as_mut_slice();
-        while !rest.is_empty() {
-            let (chunk, later) = rest.split_at_mut(chunk_length(rest));
+        let mut limit = ITEMS_PER_REQUEST;
+        while let Some(rest) = items.get(results.len()..).filter(|rest| !rest.is_empty()) {
+            let chunk = next_chunk(rest, limit);
             let call = action.call(&self.uri, &self.batch_body(action, chunk), batch_response)?;
-            let responses = parse(&self.uri, operation.run_on_engine(call).await?, |mut document| {
-                let mut responses = document.object("data")?.take("batch_results");
-                let responses = responses.expose_mut().as_array_mut().filter(|all| all.len() == chunk.len())?;
-                Some(responses.drain(..).map(SecretValue::from).collect::<Vec<_>>())
-            })?;
-            for response in responses {
-                results.push(self.item_result(results.len(), response, parser));
+            match operation.run_on_engine(call).await {
+                // `rewrap` gives up at a damaged RSA ciphertext, so halve the request until that item is alone.
+                Err(error) if action == Rewrap && is_about_one_item(&error) => match chunk.len() {
+                    1 => results.push(Err(error)),
+                    length => limit = length / 2,
+                },
+                document => {
+                    for response in parse(&self.uri, document?, |document| item_responses(document, chunk.len()))? {
+                        results.push(self.item_result(results.len(), response, parser));
+                    }
+                    limit = (limit * 2).min(ITEMS_PER_REQUEST);
+                }
             }
-            rest = later;
         }
         Ok(results)
     }
 
-    fn batch_body(&self, action: EngineAction, items: &mut [SecretValue]) -> SecretValue {
-        let mut fields = vec![("batch_input", items.iter_mut().map(SecretValue::take).collect())];
+    fn add_contexts(&self, action: EngineAction, items: &mut [SecretValue]) -> Result<()> {
+        let Some(contexts) = &self.contexts else { return Ok(()) };
+        if !DERIVING.contains(&action) {
+            return Err(invalid("contexts", "it doesn't apply to an HMAC: remove it"));
+        }
+        if self.options.iter().any(|option| option.name == "context") {
+            return Err(invalid("contexts", "it can't be combined with context: remove one"));
+        }
+        if contexts.len() != items.len() {
+            return Err(invalid("contexts", format!("it has {} entries for {} items", contexts.len(), items.len())));
+        }
+        for (item, context) in items.iter_mut().zip(contexts).filter(|(_, context)| !context.is_empty()) {
+            item.expose_mut().as_object_mut().map(|item| item.insert("context".to_owned(), context.as_str().into()));
+        }
+        Ok(())
+    }
+
+    fn batch_body(&self, action: EngineAction, items: &[SecretValue]) -> SecretValue {
+        let mut fields = vec![("batch_input", items.iter().map(|item| item.expose().clone()).collect())];
         if matches!(action, Encrypt | Decrypt) {
             // By default, one bad item turns the whole response into an error.
             fields.push(("partial_failure_response_code", Value::from(200)));
         }
         let mut body = Value::from_iter(fields).into();
-        self.add_options(&mut body, |option| !option.is_per_item);
+        self.add_options(action, &mut body, |option| !option.is_per_item);
         body
     }
 
@@ -99,7 +132,9 @@ impl<H: Host> Transit<'_, H> {
         match response.expose().get("error").and_then(Value::as_str).filter(|message| !message.is_empty()) {
             // The message may quote the item, so it is only available from `server_messages`.
             Some(message) => {
-                let error = Error::new(Code::RequestRejected).about(self.uri.to_string());
+                // A key in an external system can fail for reasons other than the input.
+                let code = if message.contains("external key") { Code::ServerError } else { Code::RequestRejected };
+                let error = Error::new(code).about(self.uri.to_string());
                 let body = Zeroizing::new(json!({"errors": [message]}).to_string().into_bytes());
                 Err(error.because(format!("item {index} was rejected")).answered(Response::new(400, body)))
             }
@@ -108,22 +143,39 @@ impl<H: Host> Transit<'_, H> {
     }
 }
 
-/// Returns how many of the first items fit into one request. It is at least 1.
-fn chunk_length(items: &[SecretValue]) -> usize {
-    let mut bytes = 0;
+fn pair_items(field: &'static str, pairs: &[(impl AsRef<[u8]>, impl AsRef<str>)]) -> Vec<SecretValue> {
+    pairs.iter().map(|(input, proof)| input_item(input.as_ref(), Some((field, proof.as_ref())))).collect()
+}
+
+/// Returns the first items that fit into one request: at least one, and at most `limit`. OpenBao rejects a request in
+/// which only some items have a context.
+fn next_chunk(items: &[SecretValue], limit: usize) -> &[SecretValue] {
+    let has_context = |item: &SecretValue| item.expose().get("context").is_some();
+    let (mut bytes, first) = (0, items.first().map(has_context));
     let fits = |item: &&SecretValue| {
         let fields = item.expose().as_object().into_iter().flatten();
         bytes += fields.filter_map(|(_, value)| value.as_str()).map(str::len).sum::<usize>();
-        bytes <= BYTES_PER_REQUEST
+        bytes <= BYTES_PER_REQUEST && Some(has_context(item)) == first
     };
-    items.iter().take(ITEMS_PER_REQUEST).take_while(fits).count().max(1)
+    items.get(..items.iter().take(limit).take_while(fits).count().max(1)).unwrap_or_default()
 }
 
-/// Parses a batch response. If all items fail, the status is 400 but the body still has their results.
+/// Parses a batch response. If all items fail, the status is 400 or 500, but the body still has their results.
 fn batch_response(spec: &RequestSpec, answer: ServerResponse) -> Result<SecretValue> {
-    let rejection = (answer.response.status() == 400).then(|| from_json(answer.response.body()).ok()).flatten();
+    let rejection = (!answer.is_success()).then(|| from_json(answer.response.body()).ok()).flatten();
     match rejection.filter(|document| document.expose().pointer("/data/batch_results").is_some()) {
         Some(document) => Ok(document),
         None => ServerResponse::whole(spec, answer),
     }
+}
+
+fn item_responses(mut document: Object, count: usize) -> Option<Vec<SecretValue>> {
+    let mut responses = document.object("data")?.take("batch_results");
+    let responses = responses.expose_mut().as_array_mut().filter(|all| all.len() == count)?;
+    Some(responses.drain(..).map(SecretValue::from).collect())
+}
+
+/// Returns `true` if one item caused the rejection of a whole request.
+fn is_about_one_item(error: &Error) -> bool {
+    error.code() == Code::RequestRejected && error.response_status() == Some(500)
 }

@@ -1,0 +1,48 @@
+//! Control groups: policies that defer a request until others have approved it.
+//!
+//! OpenBao doesn't execute such a request. It responds with 200 and a wrapping token, and unwrapping that token after
+//! the approval executes the request.
+
+use super::RequestSpec;
+use super::object::Object;
+use crate::error::{Code, Error};
+use crate::http::Response;
+use crate::secret::read_json;
+use crate::sys::Wrapped;
+
+/// The start of every wrapped response. Checking it spares other responses a second parse.
+const WRAPPED_PREFIX: &[u8] = br#"{"request_id":"","#;
+
+/// The endpoints that return a wrapping token without being asked to.
+const WRAPPING_ENDPOINTS: [&str; 2] = ["sys/wrapping/", "sys/replication/"];
+
+/// Returns [`Code::ApprovalRequired`] if a successful response is a control group's wrapping token.
+pub(crate) fn deferral(spec: &RequestSpec, response: &Response) -> Option<Error> {
+    if !response.body().starts_with(WRAPPED_PREFIX) || WRAPPING_ENDPOINTS.iter().any(|it| spec.path().contains(it)) {
+        return None;
+    }
+    let wrapped = wrap_info(response.body())?;
+    // A control group replaces the requested TTL with its own. With 0, the caller's header has the TTL.
+    if spec.wrap_ttl.is_some_and(|ttl| ttl == 0 || ttl == wrapped.ttl) {
+        return None;
+    }
+    let accessor: String = wrapped.accessor.chars().take(64).filter(char::is_ascii_graphic).collect();
+    let reason =
+        format!("a control group deferred the request for up to {} s; its accessor is {accessor}", wrapped.ttl);
+    Some(Error::new(Code::ApprovalRequired).about(spec.path().to_owned()).because(reason))
+}
+
+fn wrap_info(body: &[u8]) -> Option<Wrapped> {
+    Object::of(read_json(body).ok()?)?.get("wrap_info")
+}
+
+impl Error {
+    /// Returns the deferred request of [`Code::ApprovalRequired`]. Approvers need its `accessor`. After their approval,
+    /// passing its `token` to [`Sys::unwrap`](crate::Sys::unwrap) executes the request.
+    ///
+    /// Returns `None` for other codes, and through a Secrets API, which doesn't disclose the token.
+    #[must_use]
+    pub fn approval(&self) -> Option<Wrapped> {
+        wrap_info(self.response_body().filter(|_| self.code() == Code::ApprovalRequired)?)
+    }
+}

@@ -1,0 +1,73 @@
+//! Converts a Secrets API's error responses.
+
+use crate::call::object::Object;
+use crate::call::{Replay, RequestSpec};
+use crate::error::{Code, Error};
+use crate::http::Response;
+use crate::secret::from_json;
+
+/// The reason and the advice for each of the service's access checks, by the response's `code` or `error`. They replace
+/// the advice of the client's code, which is about OpenBao.
+const REJECTIONS: [(&str, &str, &str); 9] = [
+    ("TOKEN_MISSING", "the Secrets API requires an access token", "set a token or a token function"),
+    ("TOKEN_EXPIRED", "the access token has expired", "use a token function that returns a current access token"),
+    (
+        "SENDER_KEY_MISMATCH",
+        "the access token is bound to another DPoP key or client certificate",
+        "use the key or certificate that the token was requested with",
+    ),
+    (
+        "invalid_token",
+        "the Secrets API rejected the access token",
+        "get a new one from the issuer that the service trusts; the error's server messages say why",
+    ),
+    (
+        "invalid_dpop_proof",
+        "the request has no valid DPoP proof",
+        "give the client a DPoP signer or key: the one that the access token is bound to",
+    ),
+    ("invalid_audience", "the access token is for another audience", "get a token for the audience of this service"),
+    (
+        "insufficient_scope",
+        "the access token lacks the scope that this operation needs",
+        "get a token with the scope that the error's server messages name",
+    ),
+    (
+        "OBLIGATION_NOT_SUPPORTED",
+        "the service's policy has an obligation that it can't fulfil",
+        "ask the policy administrator for a permit without it",
+    ),
+    ("access_denied", "the service's policy doesn't allow it", "ask the policy administrator for access"),
+];
+
+/// Returns a Secrets API's error, and whether the token was rejected. Returns `None` if the response came from something
+/// else, such as a proxy.
+pub(crate) fn error_of(spec: &RequestSpec, response: &Response) -> Option<(Error, bool)> {
+    let document = from_json(response.body()).ok().and_then(Object::of)?;
+    let (name, kind) = (document.get::<&str>("code")?, document.get::<&str>("error"));
+    let known = Code::ALL.iter().copied().find(|known| known.as_str() == name);
+    let code = known.unwrap_or_else(|| code_of_status(spec, response.status()));
+    let error = Error::new(code).about(spec.path().to_owned()).after(response.retry_after());
+    let error = match REJECTIONS.iter().find(|(key, ..)| *key == name || Some(*key) == kind) {
+        Some((_, reason, advice)) => error.because(*reason).with_advice(advice),
+        None => error.because(format!("the Secrets API returned {}", response.status())),
+    };
+    Some((error, name.starts_with("TOKEN_")))
+}
+
+/// Maps the codes that only the API has.
+fn code_of_status(spec: &RequestSpec, status: u16) -> Code {
+    match status {
+        401 => Code::AuthenticationFailed,
+        403 => Code::PermissionDenied,
+        // An older service doesn't have the endpoint.
+        404 | 405 | 501 => Code::NotSupported,
+        413 => Code::ValueTooLarge,
+        429 => Code::RateLimited,
+        400..=499 => Code::RequestRejected,
+        // For example, a move that copied but didn't delete, or a gateway timeout. The service's own 503 means that
+        // nothing was changed.
+        500.. if status != 503 && spec.replay != Replay::Harmless => Code::Indeterminate,
+        _ => Code::ServerError,
+    }
+}
