@@ -56,6 +56,7 @@ fn java_view(Record { name, docs, fields, .. }: &Record) -> String {
     let getters = each(fields, |Field { name, docs, kind, .. }| {
         let conversion = match kind {
             Type::Integer(_) | Type::Duration => ".toLong()".to_owned(),
+            Type::Option(inner) if matches!(**inner, Type::Integer(_) | Type::Duration) => "?.toLong()".to_owned(),
             Type::List(item) => match **item {
                 Type::Record(item) => format!(".map(::{item})"),
                 _ => String::new(),

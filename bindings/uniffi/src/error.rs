@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use baokit_core::{Code, Error, Family};
 
+use crate::answers::{IntoFfi, Wrapped};
 use crate::secret::SecretValue;
 
 /// The result type of this crate.
@@ -13,7 +14,7 @@ pub type Result<T> = std::result::Result<T, BaokitError>;
 /// The details of an error.
 #[derive(Clone, Debug, uniffi::Record)]
 pub struct Failure {
-    /// The error code and its properties.
+    /// The error code and its properties. Its advice is this error's, which may be more specific than the code's.
     pub code: CodeInfo,
     /// The key, path, setting or host at fault, if it is known.
     pub subject: Option<String>,
@@ -25,6 +26,9 @@ pub struct Failure {
     pub server_messages: Arc<SecretValue>,
     /// A one-line description that contains no secret values or tokens.
     pub message: String,
+    /// The deferred request of `APPROVAL_REQUIRED`. Once it is approved, unwrapping its token executes it.
+    #[uniffi(default = None)]
+    pub approval: Option<Wrapped>,
 }
 
 /// A failed call. The variant indicates where the problem must be fixed.
@@ -47,12 +51,13 @@ pub enum BaokitError {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         Self {
-            code: error.code().into(),
+            code: CodeInfo { advice: error.advice().to_owned(), ..error.code().into() },
             subject: error.subject().map(str::to_owned),
             node: error.node().map(str::to_owned),
             tries: error.tries(),
             server_messages: Arc::new(SecretValue(error.server_messages())),
             message: error.to_string(),
+            approval: error.approval().into_ffi(),
         }
     }
 }
@@ -121,6 +126,12 @@ pub fn wrong_type(reason: String) -> Failure {
 #[uniffi::export]
 pub fn invalid_value(reason: String) -> Failure {
     Error::new(Code::InvalidValue).because(reason).into()
+}
+
+/// Returns `LOCAL_IO`, for a binding that can't write the file at `path`.
+#[uniffi::export]
+pub fn local_io(path: String, reason: String) -> Failure {
+    Error::new(Code::LocalIo).about(path).because(reason).into()
 }
 
 /// Returns all error codes and their properties.

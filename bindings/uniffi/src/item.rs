@@ -10,6 +10,7 @@ macro_rules! items {
     ($($(#[$doc:meta])* $name:ident($core:ty => $ffi:ty) = $convert:expr;)*) => {$(
         $(#[$doc])*
         #[allow(missing_docs, reason = "each variant's only field is described by the variant")]
+        #[allow(clippy::large_enum_variant, reason = "UniFFI passes fields by value, and each item is converted once")]
         #[derive(uniffi::Enum)]
         pub enum $name {
             /// The item's value.

@@ -59,8 +59,14 @@ impl Kept {
         Ok(until_cancelled(cancellation.as_deref(), self.0.refresh()).await?.into_ffi())
     }
 
-    /// Closes the handle. Closing the last one for its URI revokes the leases, or warns if that fails.
+    /// Closes the handle. Closing the last one for its URI revokes the leases, and warns if that isn't done within 3 s.
     pub async fn close(&self) {
         self.0.close().await;
+    }
+
+    /// Like `close`, but waits at most `timeout` for the revocation. Fails only if `timeout` is invalid.
+    pub async fn close_within(&self, timeout: Seconds) -> Result<()> {
+        self.0.close_within(timeout.0).await;
+        Ok(())
     }
 }

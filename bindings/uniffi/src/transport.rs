@@ -8,6 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::foreign;
 use crate::timeout::Seconds;
+use crate::tls_advice::tls_advice;
 
 /// The size limit of a snapshot. A transport buffers whole bodies, whereas the Rust transport streams them.
 const MAX_SNAPSHOT_BYTES: usize = 512 * 1024 * 1024;
@@ -82,7 +83,7 @@ pub enum TransportError {
 pub enum FailureKind {
     /// The connection couldn't be established. Nothing was sent.
     Connect,
-    /// The TLS handshake or certificate pinning failed. Nothing was sent.
+    /// The TLS handshake or certificate pinning failed, or the platform forbids cleartext. Nothing was sent.
     Tls,
     /// The peer doesn't speak TLS. Nothing was sent.
     NotTls,
@@ -110,7 +111,8 @@ pub(crate) async fn send(transport: &dyn Transport, request: &Request) -> Result
         _ => (request.body().map(|body| body.as_ref().to_vec()), None),
     };
     let limit = if sink.is_some() { MAX_SNAPSHOT_BYTES } else { MAX_ANSWER_BYTES };
-    let received = foreign::call(transport.send(HttpRequest::new(request, body, limit))).await?;
+    let received = foreign::call(transport.send(HttpRequest::new(request, body, limit))).await;
+    let received = received.map_err(|error| with_platform_advice(error.into(), request))?;
     let mut body = Zeroizing::new(received.body);
     if body.len() > limit {
         return Err(Failure::new(http::FailureKind::TooLarge, format!("the response is longer than {limit} bytes")));
@@ -120,6 +122,15 @@ pub(crate) async fn send(transport: &dyn Transport, request: &Request) -> Result
     }
     let response = Response::new(received.status, body);
     Ok(received.headers.iter().fold(response, |response, it| response.header(&it.name, it.value.as_bytes())))
+}
+
+fn with_platform_advice(failure: Failure, request: &Request) -> Failure {
+    match failure.kind() {
+        http::FailureKind::Tls | http::FailureKind::NotTls => {
+            failure.with_advice(tls_advice(std::env::consts::OS, &request.url()))
+        }
+        _ => failure,
+    }
 }
 
 fn read_all(source: &Source) -> Result<Vec<u8>, Failure> {

@@ -10,17 +10,24 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.ByteArrayInputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.security.cert.CertificateFactory;
 import java.security.cert.X509Certificate;
 import java.sql.SQLException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.TimeUnit;
 import org.baokit.BaokitException;
 import org.baokit.BlockingClient;
 import org.baokit.BlockingKept;
 import org.baokit.BlockingRotationSteps;
 import org.baokit.BlockingTransit;
+import org.baokit.CertificateFile;
+import org.baokit.CertificateFiles;
+import org.baokit.DataKey;
 import org.baokit.ItemResult;
 import org.baokit.Plaintext;
 import org.baokit.Results;
@@ -29,10 +36,12 @@ import org.baokit.SecretValue;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
 
 @Timeout(120)
 class JavaEnginesTest {
     private static final String MOUNTS = "secret,openbao+database:database,openbao+transit:transit,openbao+pki:pki";
+    private static final String ORDERS = "openbao+transit://transit/orders";
     private static final byte[] DATA = {0, -1, 42};
 
     private AutoCloseable stopServer;
@@ -68,6 +77,7 @@ class JavaEnginesTest {
 
         BlockingKept kept = client.keep(uri);
         assertEquals(1, kept.current().getGeneration());
+        assertEquals(System.currentTimeMillis() / 1000.0 + 600, kept.current().getExpiresAt().doubleValue(), 120);
         long generation = kept.refresh().getGeneration();
         List<Long> seen = new ArrayList<>();
         kept.changes(value -> {
@@ -75,6 +85,10 @@ class JavaEnginesTest {
             kept.close();
         });
         assertEquals(List.of(generation), seen);
+
+        BlockingKept other = client.keep(uri);
+        other.close(1, TimeUnit.MINUTES);
+        assertEquals("CLIENT_CLOSED", assertThrows(BaokitException.class, other::current).getCode());
     }
 
     @Test
@@ -111,16 +125,20 @@ class JavaEnginesTest {
     }
 
     @Test
-    void transitAndPkiWorkOnARealServer() throws Exception {
+    void transitAndPkiWorkOnARealServer(@TempDir Path folder) throws Exception {
         start("BAOKIT_OPENBAO", "transit", "pki");
         checkEncryption();
         checkSignatures();
+        checkDataKeys();
+        checkHmacs();
+        checkContexts();
         checkCertificates();
+        checkPemFile(folder);
     }
 
     private void checkEncryption() throws Exception {
         client.request("POST", "transit/keys/orders", Map.of("derived", true));
-        BlockingTransit key = client.transit("openbao+transit://transit/orders", "tenant".getBytes(UTF_8));
+        BlockingTransit key = client.transit(ORDERS, "tenant".getBytes(UTF_8));
         try (Plaintext plaintext = key.decrypt(key.rewrap(key.encrypt(DATA)))) {
             assertArrayEquals(DATA, plaintext.expose());
             assertEquals("Plaintext([redacted])", plaintext.toString());
@@ -138,6 +156,56 @@ class JavaEnginesTest {
         String signature = key.signBatch(List.of(DATA)).get(0).get();
         var results = key.verifyBatch(List.of(Map.entry(DATA, signature), Map.entry(new byte[] {1}, signature)));
         assertEquals(List.of(true, false), List.of(results.get(0).get(), results.get(1).get()));
+    }
+
+    private void checkDataKeys() throws Exception {
+        BlockingTransit key = client.transit(ORDERS, DATA);
+        try (DataKey dataKey = key.dataKey()) {
+            assertEquals(32, dataKey.getPlaintext().expose().length);
+            assertArrayEquals(dataKey.getPlaintext().expose(), key.decrypt(dataKey.getCiphertext()).expose());
+            assertTrue(dataKey.toString().contains("[redacted]"));
+        }
+        assertEquals(64, key.decrypt(client.transit(ORDERS, DATA, null, null, null, 512, null).wrappedDataKey()).expose().length);
+    }
+
+    private void checkHmacs() throws Exception {
+        BlockingTransit key = client.transit(ORDERS);
+        String hmac = key.hmac(DATA);
+        assertTrue(key.verifyHmac(DATA, hmac));
+        assertEquals(hmac, key.hmacBatch(List.of(DATA)).get(0).get());
+        var results = key.verifyHmacBatch(List.of(Map.entry(DATA, hmac), Map.entry(new byte[] {1}, hmac)));
+        assertEquals(List.of(true, false), List.of(results.get(0).get(), results.get(1).get()));
+    }
+
+    private void checkContexts() throws Exception {
+        BlockingTransit key = client.transit(ORDERS, null, null, null, null, null, List.of(new byte[] {1}, new byte[] {2}));
+        String second = key.encryptBatch(List.of(DATA, DATA)).get(1).get();
+        var results = key.decryptBatch(List.of(second, second));
+        assertEquals("REQUEST_REJECTED", results.get(0).getError().getCode());
+        assertArrayEquals(DATA, results.get(1).get().expose());
+    }
+
+    private void checkPemFile(Path folder) throws Exception {
+        Path path = folder.resolve("web.pem");
+        try (BlockingKept kept = client.keep("openbao+pki://pki/web", "d.test")) {
+            var error = assertThrows(BaokitException.class, () -> CertificateFiles.writePem(kept, folder.resolve("no/web.pem")));
+            assertEquals("LOCAL_IO", error.getCode());
+            try (CertificateFile file = CertificateFiles.writePem(kept, path)) {
+                assertEquals(pem(kept.current()), Files.readString(path));
+                String next = pem(kept.refresh());
+                while (!Files.readString(path).equals(next)) {
+                    Thread.sleep(10);
+                }
+            }
+        }
+        assertEquals("rw-------", PosixFilePermissions.toString(Files.getPosixFilePermissions(path)));
+        assertArrayEquals(new String[] {"web.pem"}, folder.toFile().list());
+    }
+
+    private static String pem(Results.KeptValue kept) {
+        Map<?, ?> value = (Map<?, ?>) kept.getValue().expose();
+        Object ca = ((List<?>) value.get("ca_chain")).get(0);
+        return value.get("private_key") + "\n" + value.get("certificate") + "\n" + ca + "\n";
     }
 
     private void checkCertificates() throws Exception {

@@ -10,8 +10,11 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import org.baokit.BaokitException
 import org.baokit.Client
+import org.baokit.HttpRequest
+import org.baokit.OkHttpTransport
 import org.baokit.RotationSteps
 import org.baokit.SecretValue
+import org.baokit.Transport
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
 import org.junit.jupiter.api.Assertions.assertInstanceOf
@@ -21,6 +24,10 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import java.io.File
 import java.util.concurrent.TimeUnit
+import java.util.logging.Logger
+import kotlin.concurrent.thread
+import kotlin.time.Duration.Companion.milliseconds
+import kotlin.time.Duration.Companion.seconds
 
 const val ROLE = "openbao+database://database/app"
 private const val URI = "openbao+kv2://secret/app/db#password"
@@ -46,6 +53,36 @@ object UnclosedApplication {
     }
 }
 
+/** An application that closes its credential in a shutdown hook, while OpenBao doesn't respond. */
+object ClosingApplication {
+    @JvmStatic
+    fun main(arguments: Array<String>) = runBlocking {
+        val transport = object : Transport {
+            override suspend fun send(request: HttpRequest) =
+                if (request.url.endsWith("/revoke")) awaitCancellation() else OkHttpTransport().send(request)
+        }
+        val kept = Client(url = arguments[0], token = "root", allowedMounts = MOUNTS, transport = transport).keep(ROLE)
+        val root = Logger.getLogger("").also { check(it.handlers.isNotEmpty()) }
+        val hook = thread(start = false) {
+            // Wait for the hook of `java.util.logging`.
+            while (root.handlers.isNotEmpty()) Thread.sleep(10)
+            kept.close(50.milliseconds)
+        }
+        Runtime.getRuntime().addShutdownHook(hook)
+    }
+}
+
+/** Runs an application in a new JVM, and returns its output. */
+private fun outputOf(application: String, url: String): String {
+    val java = File(System.getProperty("java.home"), "bin/java").path
+    val command = listOf(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), application, url)
+    val process = ProcessBuilder(command).redirectErrorStream(true).start()
+    return Child(process).use {
+        assertTrue(process.waitFor(90, TimeUnit.SECONDS)) { "the process is still running" }
+        process.inputReader().readText().trim()
+    }
+}
+
 @Timeout(120)
 class KeptTest {
     @Test
@@ -63,12 +100,20 @@ class KeptTest {
 
     @Test
     fun `upkeep does not keep the JVM alive`() = withDatabase { _, url ->
-        val java = File(System.getProperty("java.home"), "bin/java").path
-        val command = listOf(java, "-cp", System.getProperty("java.class.path"), "UnclosedApplication", url)
-        val process = ProcessBuilder(command).redirectErrorStream(true).start()
-        Child(process).use {
-            assertTrue(process.waitFor(90, TimeUnit.SECONDS)) { "the process is still running" }
-            assertEquals("true initial", process.inputReader().readText().trim())
+        assertEquals("true initial", outputOf("UnclosedApplication", url))
+    }
+
+    @Test
+    fun `close in a shutdown hook times out and prints its warning`() = withDatabase { _, url ->
+        val output = outputOf("ClosingApplication", url)
+        assertTrue("LEASE_NOT_REVOKED" in output && "within 50ms" in output) { output }
+    }
+
+    @Test
+    fun `negative timeout leaves the handle open`() = withDatabase { client, _ ->
+        client.keep(ROLE).use { kept ->
+            assertEquals("INVALID_VALUE", codeOf { kept.close((-1).seconds) })
+            assertEquals(1UL, kept.current().generation)
         }
     }
 

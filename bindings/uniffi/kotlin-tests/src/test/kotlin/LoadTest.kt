@@ -18,9 +18,11 @@ import java.io.File
 import java.util.concurrent.atomic.AtomicInteger
 import kotlin.time.measureTime
 
-private const val URI = "openbao+kv2://secret/app/api#token"
 private const val COROUTINES = 16
 private const val CALLS = 10_000
+
+/** One secret per coroutine, because concurrent reads of one secret share a request. */
+private val URIS = List(COROUTINES) { "openbao+kv2://secret/app/$it#token" }
 
 /** Large enough that leaking the responses of the cancelled calls would exceed the limit on resident memory. */
 private val VALUE = "x".repeat(16 * 1024)
@@ -34,7 +36,7 @@ class LoadTest {
     fun `10,000 calls from 16 coroutines leak no memory, threads or handles`() = withServer("dev server") { url ->
         val (userThreads, callbacks) = userThreads() to uniffiForeignFutureHandleCount()
         Client(url = url, token = "root", allowedMounts = listOf("secret"), transport = OkHttpTransport(http)).use { client ->
-            runBlocking { client.write(URI, VALUE) }
+            runBlocking { URIS.forEach { client.write(it, VALUE) } }
             val before = usageAfter(client, CALLS / 5)
             cancelled.set(0)
             val after = usageAfter(client, CALLS)
@@ -53,7 +55,7 @@ class LoadTest {
 
     private fun usageAfter(client: Client, calls: Int): Usage {
         runBlocking(Dispatchers.Default) {
-            repeat(COROUTINES) { launch { repeat(calls / COROUTINES / 5) { fiveCalls(client, stage = it % 10) } } }
+            for (uri in URIS) launch { repeat(calls / COROUTINES / 5) { fiveCalls(client, uri, stage = it % 10) } }
         }
         // Cancelled requests end on their own threads. A leaked connection never becomes idle, so the test would time out.
         while (http.dispatcher.runningCallsCount() + http.connectionPool.connectionCount() > 0) {
@@ -69,8 +71,8 @@ class LoadTest {
     }
 
     /** Cancels the last call after [stage] tenths of the time that the others took on average. */
-    private suspend fun fiveCalls(client: Client, stage: Int) = coroutineScope {
-        suspend fun read() = assertEquals(VALUE, client.read(URI).use { it.exposeString() })
+    private suspend fun fiveCalls(client: Client, uri: String, stage: Int) = coroutineScope {
+        suspend fun read() = assertEquals(VALUE, client.read(uri).use { it.exposeString() })
         val latency = measureTime { repeat(4) { read() } } / 4
         val last = launch { read() }
         delay(latency * stage / 10)

@@ -5,6 +5,7 @@ import kotlinx.coroutines.awaitAll
 import kotlinx.coroutines.runBlocking
 import okhttp3.Cache
 import okhttp3.CertificatePinner
+import okhttp3.ConnectionSpec
 import okhttp3.Cookie
 import okhttp3.CookieJar
 import okhttp3.Dns
@@ -18,6 +19,8 @@ import okhttp3.mockwebserver.RecordedRequest
 import okhttp3.mockwebserver.SocketPolicy
 import okhttp3.tls.HandshakeCertificates
 import okhttp3.tls.HeldCertificate
+import org.baokit.BaokitException
+import org.baokit.Client
 import org.baokit.FailureKind
 import org.baokit.HttpHeader
 import org.baokit.HttpRequest
@@ -214,6 +217,29 @@ class OkHttpTest {
         server.enqueue(MockResponse().setBody(CANARY))
         val closing = request().copy(headers = listOf(HttpHeader("connection", "close")))
         assertEquals(CANARY to Protocol.HTTP_2, send(closing).body.decodeToString() to protocol)
+    }
+
+    @Test
+    fun `forbidden cleartext and an untrusted certificate fail immediately, with the platform's advice`() {
+        fun assertAdvice(scheme: String, expected: String) {
+            val client = Client(url = "$scheme://127.0.0.1:${server.port}", token = "t", transport = OkHttpTransport(app.build()))
+            val error = assertThrows<BaokitException> { client.use { runBlocking { it.lookupSelf() } } }
+            assertEquals("TLS_FAILED" to 1, error.code to error.tries)
+            assertTrue(expected in error.advice && error.advice in "$error" && "OPENBAO_CACERT" !in "$error") { "$error" }
+        }
+        // This throws the same exception as Android's network security configuration.
+        app.connectionSpecs(listOf(ConnectionSpec.MODERN_TLS))
+        assertAdvice("http", "permit cleartext")
+        val tls = HandshakeCertificates.Builder().heldCertificate(HeldCertificate.Builder().build()).build()
+        server.useHttps(tls.sslSocketFactory(), false)
+        assertAdvice("https", "OkHttpClient")
+    }
+
+    @Test
+    fun `server's date is passed on for the DPoP clock`() {
+        val date = HttpHeader("Date", "Sun, 06 Nov 1994 08:49:37 GMT")
+        server.enqueue(MockResponse().setResponseCode(401).setHeader(date.name, date.value))
+        assertTrue(date in send().headers)
     }
 
     @Test

@@ -181,6 +181,23 @@ public class BlockingClient private constructor(private val client: Client, priv
         signatureAlgorithm: String? = null,
     ): BlockingTransit = BlockingTransit(client.transit(uri, context, associatedData, hashAlgorithm, signatureAlgorithm), timeout)
 
+    /** Like the other overloads, with the length of a data key, and a context for each item of a batch. */
+    @Throws(BaokitException::class)
+    public fun transit(
+        uri: String,
+        context: ByteArray?,
+        associatedData: ByteArray?,
+        hashAlgorithm: String?,
+        signatureAlgorithm: String?,
+        bits: Int?,
+        contexts: List<ByteArray>?,
+    ): BlockingTransit =
+        BlockingTransit(client.transit(uri, context, associatedData, hashAlgorithm, signatureAlgorithm, bits, contexts), timeout)
+
+    /** Consumes a wrapping token, such as that of an [approval][BaokitException.approval], and returns the wrapped response. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun unwrap(token: SecretValue): SecretValue = runBlocking { client.sys().use { it.unwrap(token, timeout) } }
+
     /** Sends a request to any endpoint and returns the JSON response. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)

@@ -3,7 +3,10 @@
 package org.baokit
 
 import kotlinx.coroutines.runBlocking
+import java.util.concurrent.TimeUnit
 import java.util.function.Consumer
+import kotlin.time.toDuration
+import kotlin.time.toDurationUnit
 
 /** A [Kept] whose calls block. Threads may share it. */
 public class BlockingKept internal constructor(internal val kept: Kept) : AutoCloseable {
@@ -20,8 +23,12 @@ public class BlockingKept internal constructor(internal val kept: Kept) : AutoCl
     @Throws(BaokitException::class, InterruptedException::class)
     public fun refresh(): Results.KeptValue = runBlocking { Results.KeptValue(kept.refresh()) }
 
-    /** Closes the handle. Closing the last one for its URI revokes the leases. See [Kept.close]. */
+    /** Closes the handle. Closing the last one for its URI revokes the leases, and blocks for up to 3 seconds. */
     override fun close(): Unit = kept.close()
+
+    /** Like the other overload, but blocks for up to [timeout]. The revocation then continues in the background. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun close(timeout: Long, unit: TimeUnit): Unit = kept.close(timeout.toDuration(unit.toDurationUnit()))
 
     override fun toString(): String = "Blocking$kept"
 }

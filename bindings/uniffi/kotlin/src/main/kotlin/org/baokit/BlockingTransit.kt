@@ -27,6 +27,22 @@ public class BlockingTransit internal constructor(private val key: Transit, priv
     @Throws(BaokitException::class, InterruptedException::class)
     public fun verify(input: ByteArray, signature: String): Boolean = runBlocking { key.verify(input, signature, timeout) }
 
+    /** Computes the HMAC of [input] with the latest version of the key. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun hmac(input: ByteArray): String = runBlocking { key.hmac(input, timeout) }
+
+    /** Returns `true` if [hmac] is valid for [input], also with an earlier version of the key. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun verifyHmac(input: ByteArray, hmac: String): Boolean = runBlocking { key.verifyHmac(input, hmac, timeout) }
+
+    /** Generates a data key. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun dataKey(): DataKey = runBlocking { key.dataKey(timeout) }
+
+    /** Generates a data key and returns only its ciphertext, for a process that must not see the key. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun wrappedDataKey(): String = runBlocking { key.wrappedDataKey(timeout) }
+
     /** Encrypts several plaintexts. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun encryptBatch(plaintexts: List<ByteArray>): List<ItemResult<String>> =
@@ -50,4 +66,13 @@ public class BlockingTransit internal constructor(private val key: Transit, priv
     @Throws(BaokitException::class, InterruptedException::class)
     public fun verifyBatch(pairs: List<Map.Entry<ByteArray, String>>): List<ItemResult<Boolean>> =
         blockingBatch { key.verifyBatch(pairs.map { it.toPair() }, timeout) }
+
+    /** Computes the HMACs of several inputs. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun hmacBatch(inputs: List<ByteArray>): List<ItemResult<String>> = blockingBatch { key.hmacBatch(inputs, timeout) }
+
+    /** Verifies several pairs, each a `Map.entry(input, hmac)`. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun verifyHmacBatch(pairs: List<Map.Entry<ByteArray, String>>): List<ItemResult<Boolean>> =
+        blockingBatch { key.verifyHmacBatch(pairs.map { it.toPair() }, timeout) }
 }

@@ -2,16 +2,13 @@
 
 package org.baokit
 
-import java.util.logging.Logger
 import kotlin.time.Duration
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.CertificateRequest
 import org.baokit.ffi.Client as NativeClient
-import org.baokit.ffi.WarningHandler
 import org.baokit.ffi.keepNativeThreadsAttached
-import org.baokit.ffi.setWarningHandler
 
 /** An error code, with what it means for the caller. */
 public typealias CodeInfo = org.baokit.ffi.CodeInfo
@@ -458,10 +455,13 @@ public class Client private constructor(private val native: NativeClient, privat
      * Returns the transit key at [uri], such as `openbao+transit://transit/orders`. Sends no request. An option that doesn't
      * apply to an operation makes it fail with `INVALID_VALUE`.
      *
-     * @param context the context from which a derived key is computed, such as a tenant's ID
-     * @param associatedData data that is authenticated but not encrypted
-     * @param hashAlgorithm the hash function for signatures; `sha2-256` by default
+     * @param context the context from which a derived key is computed, such as a tenant's ID. OpenBao ignores it if the key
+     *   isn't derived
+     * @param associatedData data that is authenticated but not encrypted. It binds a ciphertext to its owner with any AEAD key
+     * @param hashAlgorithm the hash function for signatures and HMACs; `sha2-256` by default
      * @param signatureAlgorithm the padding of RSA signatures: `pss`, the default, or `pkcs1v15`
+     * @param bits the length of a data key: 128, 256, the default, or 512
+     * @param contexts a context for each item of a batch, in order
      */
     public fun transit(
         uri: String,
@@ -469,7 +469,20 @@ public class Client private constructor(private val native: NativeClient, privat
         associatedData: ByteArray? = null,
         hashAlgorithm: String? = null,
         signatureAlgorithm: String? = null,
-    ): Transit = Transit(translated { native.transit(uriText(uri), context, associatedData, hashAlgorithm, signatureAlgorithm) })
+        bits: Int? = null,
+        contexts: List<ByteArray>? = null,
+    ): Transit = translated {
+        Transit(native.transit(uriText(uri), context, associatedData, hashAlgorithm, signatureAlgorithm, bits?.toUInt(), contexts))
+    }
+
+    @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)
+    public fun transit(
+        uri: String,
+        context: ByteArray? = null,
+        associatedData: ByteArray? = null,
+        hashAlgorithm: String? = null,
+        signatureAlgorithm: String? = null,
+    ): Transit = transit(uri, context, associatedData, hashAlgorithm, signatureAlgorithm, bits = null)
 
     /** The KVv2 engine at a mount. It takes paths instead of URIs, and the tenant's allowed mounts don't limit it. */
     public fun kv2(mount: String): Kv2 = Kv2(native.kv2(pathText(mount)))
@@ -535,7 +548,7 @@ public class Client private constructor(private val native: NativeClient, privat
         try {
             if (revokes) runBlocking { native.logOut() }
         } catch (error: BaokitException) {
-            logger.warning("could not revoke the token, which stays valid until it expires: ${error.message}")
+            logWarning("could not revoke the token, which stays valid until it expires: ${error.message}")
         } finally {
             native.end()
         }
@@ -570,15 +583,9 @@ public class Client private constructor(private val native: NativeClient, privat
     public suspend fun renewSelf(increment: ULong? = null): Renewal = renewSelf(increment, timeout = null)
 
     public companion object {
-        private val logger = Logger.getLogger("baokit")
-
         init {
             keepNativeThreadsAttached()
-            setWarningHandler(
-                object : WarningHandler {
-                    override fun warn(text: String) = logger.warning(text)
-                },
-            )
+            logNativeWarnings()
         }
 
         /**

@@ -3,14 +3,13 @@
 package org.baokit
 
 import java.util.concurrent.atomic.AtomicBoolean
-import java.util.logging.Logger
 
 private val hasWarned = AtomicBoolean()
 
 /** Compares by identity. Warns once per process if the objects differ, because their values may be equal anyway. */
 internal fun isSameSecret(secret: Any, other: Any?): Boolean {
     if (other != null && other !== secret && !hasWarned.getAndSet(true)) {
-        Logger.getLogger("baokit").warning("secrets are compared by identity, not by value: compare the result of expose()")
+        logWarning("secrets are compared by identity, not by value: compare the result of expose()")
     }
     return other === secret
 }

@@ -36,6 +36,10 @@ public sealed class BaokitException(failure: Failure) : Exception(failure.messag
     /** How many requests were sent. */
     public val tries: Int = failure.tries.toInt()
 
+    /** The deferred request of `APPROVAL_REQUIRED`. Approvers need its `accessor`; then [unwrap] its `token` to execute it. */
+    @Transient
+    public val approval: Wrapped? = failure.approval
+
     @Transient
     private val said: SecretValue? = failure.serverMessages
 

@@ -3,11 +3,12 @@
 package org.baokit
 
 import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.async
 import kotlinx.coroutines.flow.Flow
 import kotlinx.coroutines.flow.flow
-import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.threads
+import kotlin.time.Duration
 import org.baokit.ffi.Kept as NativeKept
 
 /**
@@ -21,7 +22,7 @@ public class Kept internal constructor(private val native: NativeKept, private v
     public val changes: Flow<KeptValue> = flow {
         var seen = 0UL
         while (true) {
-            val value = native.nextChange(seen) ?: break
+            val value = nextChange(seen) ?: break
             seen = value.generation
             emit(value)
         }
@@ -37,13 +38,21 @@ public class Kept internal constructor(private val native: NativeKept, private v
     public suspend fun refresh(): KeptValue = native.refresh()
 
     /**
-     * Closes the handle. Closing the last one for its URI blocks until the leases are revoked. A lease that can't be revoked is
-     * left to expire, with a warning.
+     * Closes the handle. Closing the last one for its URI revokes the leases, and blocks for up to 3 seconds. A lease that isn't
+     * revoked by then causes a warning.
      */
-    override fun close() {
+    override fun close(): Unit = awaitClosing { native.end() }
+
+    /** Like the other overload, but blocks for up to [timeout]. The revocation then continues in the background. */
+    public fun close(timeout: Duration): Unit = awaitClosing { native.closeWithin(timeout) }
+
+    /** Waits for a value with a later generation than [seen]. Returns null once the handle is closed. */
+    internal suspend fun nextChange(seen: ULong): KeptValue? = native.nextChange(seen)
+
+    private fun awaitClosing(close: suspend () -> Unit) {
         // A separate coroutine, so that an interrupt ends the wait but not the revocation.
-        val closing = CoroutineScope(threads).launch { native.end() }
-        runBlocking { closing.join() }
+        val closing = CoroutineScope(threads).async { close() }
+        runBlocking { closing.await() }
     }
 
     override fun toString(): String = "Kept($uri)"

@@ -1,4 +1,4 @@
-// The transport on OkHttp. No other file may refer to OkHttp, which is an optional dependency.
+// The transport on OkHttp. Only this file and IdleConnections.kt may refer to OkHttp, which is an optional dependency.
 
 package org.baokit
 
@@ -22,6 +22,7 @@ import java.net.HttpURLConnection.HTTP_OK
 import java.net.InetAddress
 import java.net.ProtocolException
 import java.net.SocketException
+import java.net.UnknownServiceException
 import java.util.Collections
 import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.TimeUnit.MILLISECONDS
@@ -42,10 +43,12 @@ public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) 
     /** The resolver of each origin that has had an abandoned request. */
     private val resolvers = ConcurrentHashMap<String, Resolver>()
 
+    private val idleConnections = IdleConnections()
+
     override suspend fun send(request: HttpRequest): HttpResponse = coroutineScope {
         val origin = request.url.removeSuffix(request.target)
         val resolver = resolvers[origin]
-        val attempt = Attempt(client, resolver ?: client.dns, request)
+        val attempt = Attempt(client, resolver ?: client.dns, idleConnections, request)
         val timer = launch { attempt.failUnlessConnectedWithin(connectTimeout(request)) }
         suspendCancellableCoroutine { continuation ->
             continuation.invokeOnCancellation {
@@ -85,7 +88,7 @@ private class Resolver(private val dns: Dns, val offset: Int) : Dns {
  * OkHttp 4 only tries the first address of a host. So [hideOutcome] shows that layer nothing to act on, and [restoreOutcome]
  * gives the application's interceptors the real outcome.
  */
-private class Attempt(client: OkHttpClient, dns: Dns, private val request: HttpRequest) {
+private class Attempt(client: OkHttpClient, dns: Dns, private val idle: IdleConnections, private val request: HttpRequest) {
     private val connecting = Job()
 
     /** Cleared by either the connect timeout or the start of sending, which excludes the other. */
@@ -96,6 +99,9 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val request: HttpR
         private set
     private var status: Int? = null
     private var connectError: IOException? = null
+
+    /** How many more connections may turn out to be closed. After these, OkHttp opens a new one. */
+    private var suspects = client.connectionPool.idleConnectionCount()
 
     val call: Call = client.newBuilder()
         .dns(dns)
@@ -132,7 +138,7 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val request: HttpR
         if (mayBeSent) throw TransportFailure(FailureKind.AFTER_SEND, "an interceptor tried to send the request again")
         connecting.complete()
         try {
-            val response = chain.proceed(chain.request())
+            val response = proceedOnOpenConnection(chain)
             return response.newBuilder().code(status ?: response.code).build()
         } catch (error: Unrecoverable) {
             throw error.original
@@ -142,12 +148,26 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val request: HttpR
         }
     }
 
+    private fun proceedOnOpenConnection(chain: Interceptor.Chain): Response {
+        while (true) {
+            try {
+                return chain.proceed(chain.request())
+            } catch (_: ClosedWhileIdle) {
+                suspects--
+            }
+        }
+    }
+
     private fun hideOutcome(chain: Interceptor.Chain): Response {
+        val connection = chain.connection()
+        // OkHttp discards the connection of an exchange that fails.
+        if (suspects > 0 && connection != null && idle.isClosed(connection)) throw ClosedWhileIdle()
         if (!isPending.getAndSet(false)) throw Unrecoverable(TransportFailure(FailureKind.CONNECT, "connected too late"))
         mayBeSent = true
         try {
             val response = chain.proceed(chain.request())
             status = response.code
+            connection?.let(idle::markUsed)
             return response.newBuilder().code(HTTP_OK).build()
         } catch (error: IOException) {
             throw Unrecoverable(error)
@@ -170,6 +190,9 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val request: HttpR
 /** Wraps an exception in a type that OkHttp never retries. */
 private class Unrecoverable(val original: IOException) : ProtocolException()
 
+/** The server had closed a pooled connection, so nothing was sent on it. OkHttp never retries this type. */
+private class ClosedWhileIdle : ProtocolException()
+
 private fun HttpRequest.toOkHttp(): Request {
     val content = body ?: ByteArray(0).takeIf { method in setOf("POST", "PUT", "PATCH") }
     val converted = try {
@@ -190,7 +213,9 @@ private fun HttpRequest.toOkHttp(): Request {
 private val NOT_TLS = Regex("(?i)unrecognized SSL message|WRONG_VERSION_NUMBER|Unable to parse TLS packet header")
 
 private fun notSent(error: IOException): TransportFailure {
+    // An UnknownServiceException means that Android or `connectionSpecs` forbid cleartext, or the server's TLS versions.
     val kind = when {
+        error is UnknownServiceException -> FailureKind.TLS
         error !is SSLException -> FailureKind.CONNECT
         NOT_TLS.containsMatchIn("$error") -> FailureKind.NOT_TLS
         else -> FailureKind.TLS

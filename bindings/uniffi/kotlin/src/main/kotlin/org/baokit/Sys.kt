@@ -1,6 +1,8 @@
-// Aliases of the generated classes for administrative operations. [Client.sys] is the entry point.
+// The generated classes for administrative operations. [Client.sys] is the entry point.
 
 package org.baokit
+
+import kotlin.time.Duration
 
 /** Administrative operations, on any of the client's nodes or on a specific one. */
 public typealias Sys = org.baokit.ffi.Sys
@@ -10,3 +12,6 @@ public typealias Raft = org.baokit.ffi.Raft
 
 /** AppRole operations for one mount. */
 public typealias AppRole = org.baokit.ffi.AppRole
+
+/** Consumes a redacted wrapping token, such as that of an [approval][BaokitException.approval], and returns the response. */
+public suspend fun Sys.unwrap(token: SecretValue, timeout: Duration? = null): SecretValue = unwrap(token.exposeString(), timeout)

@@ -22,6 +22,18 @@ public class Plaintext internal constructor(private val native: NativePlaintext)
 }
 
 /**
+ * A new random key for envelope encryption. [close] wipes it.
+ *
+ * @property plaintext the key
+ * @property ciphertext the key, encrypted with the transit key. Store it; [Transit.decrypt] returns the key again
+ */
+public class DataKey internal constructor(public val plaintext: Plaintext, public val ciphertext: String) : AutoCloseable {
+    override fun close(): Unit = plaintext.close()
+
+    override fun toString(): String = "DataKey(plaintext=$plaintext, ciphertext=$ciphertext)"
+}
+
+/**
  * A transit key, returned by [Client.transit]. Ciphertexts and signatures are OpenBao's strings, such as `vault:v1:…`.
  *
  * Each batch method returns one result per item, in order, so a bad item doesn't affect the others.
@@ -30,7 +42,7 @@ public class Transit internal constructor(private val native: NativeTransit) {
     /** Encrypts with the latest version of the key. */
     public suspend fun encrypt(plaintext: ByteArray, timeout: Duration? = null): String = native.encrypt(plaintext, timeout)
 
-    /** Decrypts a ciphertext. Fails with `REQUEST_REJECTED` if it, the context or the associated data doesn't match. */
+    /** Decrypts. Fails with `REQUEST_REJECTED` if the ciphertext, the associated data or a derived key's context doesn't match. */
     public suspend fun decrypt(ciphertext: String, timeout: Duration? = null): Plaintext =
         Plaintext(native.decrypt(ciphertext, timeout))
 
@@ -43,6 +55,20 @@ public class Transit internal constructor(private val native: NativeTransit) {
     /** Returns `true` if [signature] is valid for [input]. */
     public suspend fun verify(input: ByteArray, signature: String, timeout: Duration? = null): Boolean =
         native.verify(input, signature, timeout)
+
+    /** Computes the HMAC of [input] with the latest version of the key. */
+    public suspend fun hmac(input: ByteArray, timeout: Duration? = null): String = native.hmac(input, timeout)
+
+    /** Returns `true` if [hmac] is valid for [input], also with an earlier version of the key. */
+    public suspend fun verifyHmac(input: ByteArray, hmac: String, timeout: Duration? = null): Boolean =
+        native.verifyHmac(input, hmac, timeout)
+
+    /** Generates a data key. */
+    public suspend fun dataKey(timeout: Duration? = null): DataKey =
+        native.dataKey(timeout).let { DataKey(Plaintext(it.plaintext), it.ciphertext) }
+
+    /** Generates a data key and returns only its ciphertext, for a process that must not see the key. */
+    public suspend fun wrappedDataKey(timeout: Duration? = null): String = native.wrappedDataKey(timeout)
 
     /** Encrypts several plaintexts. */
     public suspend fun encryptBatch(plaintexts: List<ByteArray>, timeout: Duration? = null): List<Result<String>> =
@@ -63,4 +89,12 @@ public class Transit internal constructor(private val native: NativeTransit) {
     /** Verifies several pairs of input and signature. */
     public suspend fun verifyBatch(pairs: List<Pair<ByteArray, String>>, timeout: Duration? = null): List<Result<Boolean>> =
         native.verifyBatch(pairs.map { (input, signature) -> SignedInput(input, signature) }, timeout).map { it.toResult() }
+
+    /** Computes the HMACs of several inputs. */
+    public suspend fun hmacBatch(inputs: List<ByteArray>, timeout: Duration? = null): List<Result<String>> =
+        native.hmacBatch(inputs, timeout).map { it.toResult() }
+
+    /** Verifies several pairs of input and HMAC. */
+    public suspend fun verifyHmacBatch(pairs: List<Pair<ByteArray, String>>, timeout: Duration? = null): List<Result<Boolean>> =
+        native.verifyHmacBatch(pairs.map { (input, hmac) -> SignedInput(input, hmac) }, timeout).map { it.toResult() }
 }

@@ -1,0 +1,44 @@
+// Classes that gained a field or a parameter keep the JVM signatures that compiled callers use.
+
+import org.baokit.Client
+import org.baokit.CodeInfo
+import org.baokit.KeptValue
+import org.baokit.SecretValue
+import org.baokit.Transit
+import org.baokit.ffi.Failure
+import org.junit.jupiter.api.Assertions.assertEquals
+import org.junit.jupiter.api.Test
+import java.lang.reflect.Modifier
+
+/** The declarations of release 9a56cf04. */
+object Released {
+    data class KeptValue(val value: SecretValue, val generation: ULong, val reason: String)
+
+    data class Failure(
+        val code: CodeInfo,
+        val subject: String?,
+        val node: String?,
+        val tries: UInt,
+        val serverMessages: org.baokit.ffi.SecretValue,
+        val message: String,
+    )
+
+    class Client private constructor() {
+        fun transit(uri: String, a: ByteArray? = null, b: ByteArray? = null, c: String? = null, d: String? = null): Transit =
+            error("unused: $uri $a $b $c $d")
+    }
+}
+
+class CompiledCallersTest {
+    @Test
+    fun `released signatures remain`() {
+        assertEquals(emptySet<String>(), signatures(Released.KeptValue::class.java) - signatures(KeptValue::class.java))
+        assertEquals(emptySet<String>(), signatures(Released.Failure::class.java) - signatures(Failure::class.java))
+        assertEquals(emptySet<String>(), signatures(Released.Client::class.java) - signatures(Client::class.java))
+    }
+
+    private fun signatures(type: Class<*>): Set<String> {
+        val members = listOf(*type.declaredConstructors, *type.declaredMethods).filter { Modifier.isPublic(it.modifiers) }
+        return members.map { "$it".replace(type.name, "Self").substringBefore(" throws ") }.toSet()
+    }
+}

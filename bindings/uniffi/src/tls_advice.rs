@@ -1,0 +1,40 @@
+//! The advice for a TLS failure of the application's HTTP stack, to which `OPENBAO_CACERT` doesn't apply.
+
+/// Returns the advice for a request to `url` on the operating system `os`. For an `http://` URL, the failure means that
+/// the platform forbids cleartext.
+pub(crate) fn tls_advice(os: &str, url: &str) -> &'static str {
+    match (os, url.starts_with("http://")) {
+        ("android", true) => "use https://, or permit cleartext for this host in the network security configuration",
+        ("ios", true) => "use https://, or add an App Transport Security exception for this host to Info.plist",
+        (_, true) => "use https://, or permit cleartext in OkHttp's connectionSpecs or in App Transport Security",
+        ("android", false) => {
+            "check the address, the device's clock, and the certificate's names, dates and pins; trust a private CA in \
+             the network security configuration or the OkHttpClient"
+        }
+        ("ios", false) => {
+            "check the address, the device's clock, and the certificate's names, dates and pins; trust a private CA in \
+             a configuration profile or the URLSession's delegate"
+        }
+        (_, false) => {
+            "check the address and port, and the certificate's names, dates and pins; trust a private CA in the \
+             system's trust store, the OkHttpClient or the URLSession's delegate"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::tls_advice;
+
+    #[test]
+    fn phones_get_their_own_advice() {
+        for (os, url, expected) in [
+            ("android", "http://a", "cleartext for this host in the network security configuration"),
+            ("android", "https://a", "CA in the network security configuration"),
+            ("ios", "http://a", "App Transport Security exception"),
+            ("ios", "https://a", "CA in a configuration profile"),
+        ] {
+            assert!(tls_advice(os, url).contains(expected), "{os} {url}");
+        }
+    }
+}
