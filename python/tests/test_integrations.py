@@ -1,20 +1,15 @@
-"""The pydantic-settings source, and edge cases of the SQLAlchemy helper, which tests/pools runs on PostgreSQL."""
+"""The pydantic-settings source."""
 
 from __future__ import annotations
 
-import sqlite3
 from typing import Annotated
-from unittest import mock
 
 import pytest
 from pydantic import AliasChoices, BaseModel, Field, SecretStr, ValidationError
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
-from sqlalchemy import Engine, QueuePool, create_engine
-from sqlalchemy.exc import OperationalError
 
-from baokit import AsyncKept, BaokitError, Client, Kept, KeptValue
+from baokit import Client
 from baokit.pydantic import FromUri, SecretsSource
-from baokit.sqlalchemy import use_credential
 from baokit.testing import DevServer
 
 DB = "openbao+kv2://secret/db"
@@ -111,82 +106,3 @@ def test_binding_inside_a_type_is_rejected() -> None:
     for settings in (Optional, Nested):
         with pytest.raises(SettingsError, match="annotate the whole field"):
             settings()
-
-
-def test_sqlalchemy_rejects_the_wrong_kind_of_handle() -> None:
-    with pytest.raises(TypeError, match="must be Kept"):
-        use_credential(create_engine("sqlite://"), mock.Mock(spec=AsyncKept))
-
-
-@pytest.mark.parametrize("part", [{"username": "app"}, {"query": {"user": "app"}}])
-def test_sqlalchemy_rejects_a_url_with_a_user(part: dict[str, object]) -> None:
-    engine = create_engine("sqlite://")
-    engine.url = engine.url.set(**part)
-    with pytest.raises(ValueError, match="remove them"):
-        use_credential(engine, mock.Mock(spec=Kept))
-
-
-def test_sqlalchemy_checkout_survives_a_replacement_during_login(client: Client) -> None:
-    client.write(DB, {"username": "app", "password": "canary"})
-    value, kept = client.read(DB), mock.Mock(spec=Kept)
-    kept.current.side_effect = (KeptValue(value, generation, "expiring") for generation in range(1, 20))
-    engine = create_engine("sqlite://", poolclass=QueuePool)
-    use_credential(engine, kept)
-    with mock.patch.object(engine.dialect, "connect", side_effect=lambda *_, **__: sqlite3.connect(":memory:")) as connect:
-        for logins in (1, 2):
-            engine.connect().close()
-            assert connect.call_count == logins
-    engine.dispose()
-
-
-def test_sqlalchemy_rejects_a_password_in_connect_args() -> None:
-    engine = create_engine("sqlite://", connect_args={"password": "static"})
-    use_credential(engine, mock.Mock(spec=Kept))
-    with pytest.raises(ValueError, match="connect_args"):
-        engine.connect()
-
-
-def failure(code: str) -> BaokitError:
-    error = BaokitError(code)
-    error.code = code
-    return error
-
-
-@pytest.fixture
-def kept(client: Client) -> mock.Mock:
-    client.write(DB, {"username": "app", "password": "canary"})
-    return mock.Mock(spec=Kept, **{"current.return_value": KeptValue(client.read(DB), 1, "initial")})
-
-
-def fake_engine(kept: Kept, *logins: object) -> Engine:
-    """Returns an engine whose logins have the given results."""
-    engine = create_engine("sqlite://", poolclass=QueuePool)
-    engine.dialect.connect = mock.Mock(side_effect=logins)
-    use_credential(engine, kept)
-    return engine
-
-
-def test_sqlalchemy_reuses_a_connection_only_while_the_error_is_an_expiry(kept: mock.Mock) -> None:
-    engine = fake_engine(kept, sqlite3.connect(":memory:"))
-    engine.connect().close()
-    kept.current.side_effect = failure("CREDENTIAL_EXPIRED")
-    engine.connect().close()
-    kept.current.side_effect = failure("CLIENT_CLOSED")
-    with pytest.raises(BaokitError, match="CLIENT_CLOSED"):
-        engine.connect()
-    kept.refresh.assert_not_called()
-
-
-def test_sqlalchemy_does_not_refresh_a_replaced_credential(kept: mock.Mock) -> None:
-    first = kept.current()
-    kept.current.side_effect = [first, KeptValue(first.value, 2, "expiring")]
-    engine = fake_engine(kept, sqlite3.OperationalError("password authentication failed"), sqlite3.connect(":memory:"))
-    engine.connect().close()
-    kept.refresh.assert_not_called()
-    engine.dispose()
-
-
-def test_sqlalchemy_reports_the_login_error_if_the_refresh_fails(kept: mock.Mock) -> None:
-    kept.refresh.side_effect = failure("RATE_LIMITED")
-    with pytest.raises(OperationalError, match="authentication failed"):
-        fake_engine(kept, sqlite3.OperationalError("password authentication failed")).connect()

@@ -1,120 +1,184 @@
 """Connects a SQLAlchemy engine to PostgreSQL with a credential that stays valid.
 
     engine = create_engine("postgresql+psycopg://db.internal/app")
-    use_credential(engine, client.keep("openbao+database://database/app"))
+    use_credential(engine, client, "openbao+database://database/app")
 """
 
 from __future__ import annotations
 
-import re
-from typing import TYPE_CHECKING, Any
+import atexit
+import os
+import threading
+import time
+import weakref
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, overload
 
-from sqlalchemy import event, util
+from sqlalchemy import event
 from sqlalchemy.engine import Dialect, Engine, ExceptionContext
-from sqlalchemy.exc import DisconnectionError
-from sqlalchemy.pool import ConnectionPoolEntry
+from sqlalchemy.exc import DisconnectionError, MissingGreenlet
+from sqlalchemy.pool import ConnectionPoolEntry, Pool, PoolProxiedConnection, QueuePool
 
-from . import AsyncKept, BaokitError, Kept, KeptValue
+from . import AsyncClient, AsyncKept, BaokitError, Client, Kept
+from ._pool_connector import STATE, Connector, no_credential, sqlstate, wait_for
 
 if TYPE_CHECKING:
+    from sqlalchemy.engine.interfaces import DBAPIConnection
+
     # Importing it needs greenlet.
     from sqlalchemy.ext.asyncio import AsyncEngine
 
+    _Source = Kept | AsyncKept | tuple[Client | AsyncClient, str]
+
 __all__ = ["use_credential"]
 
-# SQLAlchemy 2.1 renamed it.
-_await = getattr(util, "await_", None) or util.await_only
-
-_GENERATION = "baokit_generation"
-_IS_NEW = "baokit_is_new"
 _LOGIN_KEYS = {"user", "password"}
 _INSUFFICIENT_PRIVILEGE = "42501"
-_REJECTED_LOGIN = ("28000", "28P01")
-# libpq, and so psycopg, reports no SQLSTATE for a failed login.
-_REJECTED_LOGIN_MESSAGE = re.compile(r'password authentication failed|role ".*" (does not exist|is not permitted to log in)')
+# The seconds that a login may wait for a credential: at least, and if the pool has no `pool_timeout`.
+_MIN_TIMEOUT, _DEFAULT_TIMEOUT = 1.0, 30.0
+
+_bindings: weakref.WeakSet[_Binding] = weakref.WeakSet()
+# A forked child keeps its parent's pools, because a driver may end a session when its connection is collected.
+_inherited_pools: list[Pool] = []
 
 
-def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept) -> None:
-    """Makes `engine` log in with the `username` and `password` of `kept`. Call it before the first connection.
+@overload
+def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept) -> None: ...
+@overload
+def use_credential(engine: Engine | AsyncEngine, kept: Client | AsyncClient, uri: str) -> None: ...
+def use_credential(engine: Engine | AsyncEngine, kept: Kept | AsyncKept | Client | AsyncClient, uri: str | None = None) -> None:
+    """Makes `engine` log in with the `username` and `password` of a kept credential. Call it before the first connection.
 
-    A connection of an earlier credential is replaced at its next checkout. If PostgreSQL rejects a login, the credential
-    is refreshed and the login retried once. An `Engine` needs a `Kept`, and an `AsyncEngine` an `AsyncKept`.
+    Pass a handle, or a client and a URI. With a client, each process obtains its own credential at its first connection,
+    so the engine survives a fork, and `engine.dispose()` revokes it. An `AsyncEngine` needs an `AsyncKept` or an
+    `AsyncClient`. Calling it again replaces the credential and empties the pool.
+
+    A replaced user serves until the new one can log in. If PostgreSQL rejects a login, the credential is refreshed. If
+    there is no usable one within `pool_timeout`, connecting raises `OperationalError`.
     """
     sync_engine = engine if isinstance(engine, Engine) else engine.sync_engine
-    expected = AsyncKept if sync_engine.dialect.is_async else Kept
-    if not isinstance(kept, expected):
-        raise TypeError(f"kept must be {expected.__name__} for this engine, not {type(kept).__name__}")
+    handle, client = (AsyncKept, AsyncClient) if sync_engine.dialect.is_async else (Kept, Client)
+    source: _Source
+    if isinstance(kept, handle) and isinstance(kept, Kept | AsyncKept) and uri is None:
+        source = kept
+    elif isinstance(kept, client) and isinstance(kept, Client | AsyncClient) and isinstance(uri, str):
+        source = (kept, uri)
+    else:
+        given = type(kept).__name__ + ("" if uri is None else f" and {type(uri).__name__}")
+        raise TypeError(f"kept must be {handle.__name__} for this engine, or {client.__name__} with a URI string, not {given}")
     url = sync_engine.url
     if url.username or url.password or _LOGIN_KEYS & url.query.keys():
         raise ValueError("the engine's URL has a user or password, which the credential would replace: remove them")
-    listeners = _Listeners(kept)
-    event.listen(sync_engine, "do_connect", listeners.connect)
-    event.listen(sync_engine, "checkout", listeners.checkout)
-    event.listen(sync_engine, "handle_error", listeners.handle_error)
+    # Engines from `execution_options` share their dialect and its listeners.
+    binding = next((it for it in list(_bindings) if it.engine.dialect is sync_engine.dialect), None)
+    if binding:
+        binding.rebind(source)
+    else:
+        _bindings.add(_Binding(sync_engine, source))
 
 
-class _Listeners:
-    def __init__(self, kept: Kept | AsyncKept) -> None:
-        self._kept = kept
+class _Binding:
+    """An engine's listeners, which pass each event to this process's connector."""
 
-    def connect(self, dialect: Dialect, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any]) -> object:
-        def log_in(credential: KeptValue) -> object:
-            entry.info.update({_GENERATION: credential.generation, _IS_NEW: True})
-            return dialect.connect(*args, **{**params, **_login(credential)})
+    def __init__(self, engine: Engine, source: _Source) -> None:
+        self.engine = engine
+        self._process = os.getpid()
+        self._lock = threading.Lock()
+        self._connector: Connector | None = None
+        self._bind(source)
+        event.listen(engine, "do_connect", self._connect)
+        event.listen(engine, "checkout", self._checkout)
+        event.listen(engine, "handle_error", self._handle_error)
+        event.listen(engine, "engine_disposed", self._disposed)
 
+    def rebind(self, source: _Source) -> None:
+        self.follow_fork()
+        # Closing an asyncio connection needs its event loop, which may have ended.
+        self.engine.dispose(close=not self.engine.dialect.is_async)
+        self.stop_maintenance()
+        self._bind(source)
+
+    def stop_maintenance(self) -> None:
+        if self._connector:
+            self._connector.is_stopped = True
+
+    def follow_fork(self) -> None:
+        """Leaves the parent's connections and credential to the parent, if this is a new child process."""
+        if self._process != os.getpid():
+            self._process, self._lock, self._connector = os.getpid(), threading.Lock(), None
+            _inherited_pools.append(self.engine.pool)
+            self.engine.dispose(close=False)
+
+    def _bind(self, source: _Source) -> None:
+        self._source = source
+        self._connector = None if isinstance(source, tuple) else Connector(self.engine, source)
+
+    def _connect(self, _dialect: Dialect, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any]) -> object:
         # SQLAlchemy doesn't expose `connect_args` any earlier.
         if _LOGIN_KEYS & params.keys():
             raise ValueError("connect_args has a user or password, which the credential would replace: remove them")
-        credential = self._current() or self._refresh()
+        self.follow_fork()
+        pool = self.engine.pool
+        timeout = pool.timeout() if isinstance(pool, QueuePool) else None
+        timeout = _DEFAULT_TIMEOUT if timeout is None else max(timeout, _MIN_TIMEOUT)
+        deadline = time.monotonic() + timeout
+        return (self._connector or self._start(timeout)).connect(entry, args, params, deadline)
+
+    def _start(self, timeout: float) -> Connector:
+        kept = self._keep(*self._source, timeout) if isinstance(self._source, tuple) else self._source
+        # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
+        with self._lock:
+            self._connector = self._connector or Connector(self.engine, kept)
+            return self._connector
+
+    def _keep(self, client: Client | AsyncClient, uri: str, timeout: float) -> Kept | AsyncKept:
         try:
-            return log_in(credential)
-        except Exception as error:
-            if _sqlstate(error) not in _REJECTED_LOGIN and not _REJECTED_LOGIN_MESSAGE.search(str(error)):
-                raise
-            try:
-                current = self._current()
-                replacement = current if current and current.generation > credential.generation else self._refresh()
-            except BaokitError as refresh_error:
-                # The database's error names the cause, which may not be the credential.
-                raise error from refresh_error
-            return log_in(replacement)
-
-    def checkout(self, _connection: object, entry: ConnectionPoolEntry, _proxy: object) -> None:
-        # The pool reconnects only once per checkout, so accept a connection whose credential was replaced during its login.
-        if entry.info.pop(_IS_NEW, False):
-            return
-        generation, current = entry.info.get(_GENERATION), self._current()
-        # Without a valid credential, as in an outage of OpenBao, an open connection is the only one that may work.
-        if generation is None or (current and generation < current.generation):
-            raise DisconnectionError("the connection's credential was replaced or may have been revoked")
-
-    def handle_error(self, context: ExceptionContext) -> None:
-        # Either the user was revoked or the statement isn't allowed. The next login tells which, so a forbidden
-        # statement doesn't use up the replacements that `refresh` allows.
-        if context.connection is not None and _sqlstate(context.original_exception) == _INSUFFICIENT_PRIVILEGE:
-            context.connection.info.pop(_GENERATION, None)
-
-    def _current(self) -> KeptValue | None:
-        try:
-            return self._kept.current()
+            if isinstance(client, Client):
+                return client.keep(uri, timeout=timeout)
+            kept: AsyncKept = wait_for(client.keep(uri, timeout=timeout))
         except BaokitError as error:
-            if error.code != "CREDENTIAL_EXPIRED":
-                raise
-            return None
+            raise no_credential(self.engine, str(error)) from error
+        return kept
 
-    def _refresh(self) -> KeptValue:
-        # An AsyncEngine runs its listeners in a greenlet, which can wait for a coroutine.
-        value: KeptValue = _await(self._kept.refresh()) if isinstance(self._kept, AsyncKept) else self._kept.refresh()
-        return value
+    def _checkout(self, connection: DBAPIConnection, entry: ConnectionPoolEntry, proxy: PoolProxiedConnection) -> None:
+        state = entry.info.get(STATE)
+        if state and state.connector.process != os.getpid():
+            # A server that forks in C doesn't run Python's hooks. Don't let the pool close the parent's session.
+            entry.dbapi_connection = proxy.dbapi_connection = None
+        elif state and state.connector.is_usable(connection, state):
+            return
+        raise DisconnectionError("the connection's user was replaced or revoked")
+
+    def _handle_error(self, context: ExceptionContext) -> None:
+        # Either the user was revoked or the statement isn't allowed. The check at the next checkout tells which.
+        is_denial = sqlstate(context.original_exception) == _INSUFFICIENT_PRIVILEGE
+        if is_denial and context.connection is not None and (state := context.connection.info.get(STATE)):
+            state.checked = None
+
+    def _disposed(self, _engine: Engine) -> None:
+        connector = self._connector
+        if not connector or not isinstance(self._source, tuple):
+            return
+        self._connector, connector.is_stopped = None, True
+        if isinstance(connector.kept, Kept):
+            connector.kept.close()
+        else:
+            # Outside `AsyncEngine.dispose` nothing can wait, so collecting the handle revokes the lease.
+            with suppress(MissingGreenlet):
+                wait_for(connector.kept.close())
 
 
-def _login(credential: KeptValue) -> dict[str, str]:
-    fields = credential.value.expose()
-    if not (isinstance(fields, dict) and fields.keys() >= {"username", "password"}):
-        raise ValueError("the kept value has no username and password: keep a database role, or a secret with these keys")
-    return {"user": fields["username"], "password": fields["password"]}
+def _after_fork() -> None:
+    for binding in list(_bindings):
+        binding.follow_fork()
 
 
-def _sqlstate(error: BaseException) -> str | None:
-    """Returns the error code of psycopg, asyncpg or psycopg2."""
-    return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
+@atexit.register
+def _at_exit() -> None:
+    # A daemon thread must not be inside the native module when the interpreter ends it.
+    for binding in list(_bindings):
+        binding.stop_maintenance()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
