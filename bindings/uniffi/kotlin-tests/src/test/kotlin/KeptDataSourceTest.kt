@@ -12,16 +12,24 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import java.lang.reflect.Proxy
 import java.sql.Connection
+import java.sql.Driver
+import java.sql.DriverManager
 import java.sql.SQLException
+import java.sql.Statement
+import java.util.Properties
+import java.util.concurrent.CopyOnWriteArrayList
 import java.util.concurrent.CopyOnWriteArraySet
 import javax.sql.DataSource
 
 /** A credential that is younger than a second isn't replaced. */
 private const val FRESH_MILLIS = 1_100L
 
+private const val FAKE_URL = "jdbc:fake:app"
+
 @Timeout(120)
 class KeptDataSourceTest {
     private val revoked = CopyOnWriteArraySet<String>()
+    private val logins = CopyOnWriteArrayList<String>()
     private var beforeLogin = {}
 
     @Test
@@ -30,6 +38,7 @@ class KeptDataSourceTest {
         delay(FRESH_MILLIS)
         assertThrows(SQLException::class.java) { pool.connection.use { it.commit() } }
         assertEquals(first, pool.user())
+        assertEquals(listOf(first), logins)
         revoked += first
         assertThrows(SQLException::class.java) { pool.connection.use { it.commit() } }
         assertNotEquals(first, pool.user())
@@ -43,6 +52,38 @@ class KeptDataSourceTest {
             kept.refresh().value.exposeField("username").also { assertNotEquals(it, connection.schema) }
         }
         assertEquals(next, pool.user())
+    }
+
+    @Test
+    fun `previous user serves until the new one can log in`() = withPool { pool, kept ->
+        val first = pool.user()
+        beforeLogin = { revoked += logins - first }
+        delay(FRESH_MILLIS)
+        val next = kept.refresh().value.exposeField("username")
+        assertEquals(first, pool.user())
+        beforeLogin = {}
+        revoked.clear()
+        delay(FRESH_MILLIS)
+        assertEquals(next, pool.user())
+    }
+
+    @Test
+    fun `settings apply until first use`() = withDatabase { client, _ ->
+        var properties = Properties()
+        val driver = fake<Driver> { method, arguments ->
+            if (method == "connect") logIn("any").also { properties = arguments[1] as Properties } else arguments[0] == FAKE_URL
+        }
+        DriverManager.registerDriver(driver)
+        client.keep(ROLE).use { kept ->
+            KeptDataSource(HikariConfig().apply { jdbcUrl = FAKE_URL }, kept).use { pool ->
+                pool.validate()
+                pool.addDataSourceProperty("sslmode", "require")
+                pool.user()
+                assertEquals("require", properties["sslmode"])
+                assertThrows(IllegalStateException::class.java) { pool.addDataSourceProperty("sslmode", "disable") }
+            }
+        }
+        DriverManager.deregisterDriver(driver)
     }
 
     @Test
@@ -62,15 +103,19 @@ class KeptDataSourceTest {
 
     @Test
     fun `login error is reported if the refresh fails`() = withPool { pool, kept ->
-        revoked += kept.current().value.exposeField("username")
+        revoked += pool.user()
         beforeLogin = { kept.close() }
-        assertEquals("28P01", assertThrows(SQLException::class.java) { pool.connection }.sqlState)
+        val database = (pool as KeptDataSource).dataSource
+        assertEquals("28P01", assertThrows(SQLException::class.java) { database.connection }.sqlState)
     }
 
     @Test
     fun `closed handle and conflicting settings are reported`() = withPool { pool, kept ->
         assertThrows(IllegalArgumentException::class.java) { KeptDataSource(config().apply { password = "static" }, kept) }
-        assertThrows(IllegalArgumentException::class.java) { KeptDataSource(HikariConfig(), kept) }
+        assertThrows(IllegalArgumentException::class.java) { KeptDataSource(HikariConfig(), kept).use { it.connection } }
+        assertThrows(IllegalArgumentException::class.java) {
+            KeptDataSource(config(), kept).apply { username = "static" }.use { it.connection }
+        }
         val withUser = config().apply { jdbcUrl = "jdbc:postgresql://127.0.0.1/app?user=static" }
         assertThrows(IllegalArgumentException::class.java) { KeptDataSource(withUser, kept) }
         kept.close()
@@ -90,17 +135,23 @@ class KeptDataSourceTest {
 
     /** Returns a connection whose schema is its user, and on which `commit` is denied. */
     private fun logIn(user: String): Connection {
+        logins += user
         beforeLogin()
         if (user in revoked) throw SQLException("password authentication failed", "28P01")
         return fake { method, _ ->
             when (method) {
                 "getSchema" -> user
+                "createStatement" -> statement(user)
                 "commit" -> throw SQLException("permission denied", "42501")
                 "isValid", "getAutoCommit" -> true
                 "isReadOnly", "isClosed" -> false
                 else -> 0
             }
         }
+    }
+
+    private fun statement(user: String) = fake<Statement> { _, _ ->
+        if (user in revoked) throw SQLException("invalid role OID", "42704") else true
     }
 }
 
