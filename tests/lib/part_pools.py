@@ -20,12 +20,12 @@ if TYPE_CHECKING:
 
 
 def pools(part: Part) -> None:
-    """connection pools in four languages while leases and tokens expire and three leaders are killed"""
+    """connection pools in four languages: on a lagging replica, in an outage, and while three leaders are killed"""
     _run(part, "short")
 
 
 def pools_long(part: Part) -> None:
-    """like pools, with twelve kills, and a time limit for recovering from a revocation"""
+    """like pools, with Flyway, twelve kills, and a time limit for recovering from a revocation"""
     _run(part, "long")
 
 
@@ -44,12 +44,23 @@ def _run(part: Part, form: str) -> None:
     tools.python_pip()
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
         return
-    programs = built.programs("ha-cluster")
+    programs = built.programs("ha-cluster", "baokit-openbao")
     build = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", "pool-driver"]
     if not part.check("build the Rust driver", build, env=built.LINTED):
         return
     drivers = {"deadpool": [str(programs / "examples" / "pool-driver")]}
     drivers |= pools_python.drivers(part) | pools_js.drivers(part) | pools_jvm.drivers(part)
-    options = [word for name, command in drivers.items() for word in ("--pool", name, shlex.join(command))]
-    harness = [sys.executable, "-B", "tests/pools/harness", form, *options]
-    part.check("no query fails, and no user is left", harness, expect=says("pools: ok"), env={"PROGRAMS": str(programs)})
+    python, env = pools_python.python(), {"PROGRAMS": str(programs)}
+    migrations = {"alembic": [*python, "-m", "alembic", "-c", "tests/pools/migrations/alembic.ini", "upgrade", "head"]}
+    if form == "long":
+        migrations |= pools_jvm.migrations(part)
+    scripts = {"lifecycle": [*python, "tests/pools/sqlalchemy_lifecycle.py"]}
+    options = [*_options("--pool", drivers), *_options("--migration", migrations), *_options("--script", scripts)]
+    scenario = [sys.executable, "-B", "tests/pools/harness/behaviour.py", *options]
+    part.check("all pools behave as the guide says", scenario, expect=says("behaviour: ok"), env=env)
+    harness = [sys.executable, "-B", "tests/pools/harness", form, *_options("--pool", drivers)]
+    part.check("no query fails, and no user is left", harness, expect=says("pools: ok"), env=env)
+
+
+def _options(flag: str, commands: dict[str, list[str]]) -> list[str]:
+    return [word for name, command in commands.items() for word in (flag, name, shlex.join(command))]

@@ -13,8 +13,7 @@ from children import ROOT
 if TYPE_CHECKING:
     from report import Part
 
-PROJECT = ROOT / "tests" / "pools" / "hikari"
-CLASS_PATH = part_uniffi.BUILD / "hikari.classpath"
+POOLS = ROOT / "tests" / "pools"
 
 
 def drivers(part: Part) -> dict[str, list[str]]:
@@ -22,8 +21,21 @@ def drivers(part: Part) -> dict[str, list[str]]:
     tools.system_package("mvn", "maven")
     if "uniffi" not in part.finished and not part_uniffi.install(part, built.programs("baokit-bindgen")):
         return {}
-    maven = [*part_uniffi._maven(), "--quiet", "--file", PROJECT, f"-Dbaokit.version={part_release.version()}"]
-    resolve = [*maven, "dependency:build-classpath", f"-Dmdep.outputFile={CLASS_PATH}"]
-    if not part.check("HikariCP's class path", resolve, timeout=part_uniffi.MAVEN_LIMIT):
-        return {}
-    return {"HikariCP": ["java", *part_uniffi.JVM, "-cp", CLASS_PATH.read_text(), str(PROJECT / "Driver.java")]}
+    java = _java(part, "hikari")
+    return {"HikariCP": [*java, str(POOLS / "hikari" / "Driver.java")]} if java else {}
+
+
+def migrations(part: Part) -> dict[str, list[str]]:
+    """Installs Flyway, and returns the command of its recipe. It needs the jar that `drivers` installs."""
+    java = _java(part, "flyway")
+    return {"flyway": [*java, str(POOLS / "flyway" / "Migrate.java"), str(POOLS / "flyway" / "sql")]} if java else {}
+
+
+def _java(part: Part, project: str) -> list[str] | None:
+    """Returns the command of a JVM that has the project's dependencies."""
+    class_path = part_uniffi.BUILD / f"{project}.classpath"
+    maven = [*part_uniffi._maven(), "--quiet", "--file", POOLS / project, f"-Dbaokit.version={part_release.version()}"]
+    resolve = [*maven, "dependency:build-classpath", f"-Dmdep.outputFile={class_path}"]
+    if not part.check(f"the class path of {project}", resolve, timeout=part_uniffi.MAVEN_LIMIT):
+        return None
+    return ["java", *part_uniffi.JVM, "-cp", class_path.read_text()]

@@ -16,9 +16,14 @@ if TYPE_CHECKING:
 
 def drivers(_part: Part) -> dict[str, list[str]]:
     """Returns each driver's command."""
-    packages = tools.python_packages(ROOT / "python" / "tests" / "requirements-pools.txt")
-    python = ["env", f"PYTHONPATH={debug_package()}{os.pathsep}{packages}", sys.executable]
     return {
-        "SQLAlchemy": [*python, "tests/pools/sqlalchemy_sync.py"],
-        "SQLAlchemy async": [*python, "tests/pools/sqlalchemy_async.py"],
+        "SQLAlchemy": [*python(), "tests/pools/sqlalchemy_sync.py", "psycopg"],
+        "SQLAlchemy pg8000": [*python(), "tests/pools/sqlalchemy_sync.py", "pg8000"],
+        "SQLAlchemy async": [*python(), "tests/pools/sqlalchemy_async.py"],
     }
+
+
+def python() -> list[str]:
+    """Returns the command of an interpreter that has baokit and the drivers' dependencies."""
+    packages = tools.python_packages(ROOT / "python" / "tests" / "requirements-pools.txt")
+    return ["env", f"PYTHONPATH={debug_package()}{os.pathsep}{packages}", sys.executable, "-B"]

@@ -5,24 +5,36 @@ import { Client } from "baokit";
 import { createPool } from "baokit/pg";
 import pg from "pg";
 
-const kept = await Client.fromEnv().keep(process.env.POOL_URI);
-const pool = createPool(pg, kept, { max: 4 });
-// `query` checks out its connection with a callback, unlike the code below.
-await pool.query("SELECT 1");
+const { PGHOST, PGPORT, PGDATABASE, POOL_URI, POOL_TIMEOUT } = process.env;
+// Only the connection string may name the port.
+delete process.env.PGPORT;
+const kept = await Client.fromEnv().keep(POOL_URI);
+const pool = createPool(pg, kept, {
+  connectionString: `postgres://${PGHOST}:${PGPORT}/${PGDATABASE}`,
+  connectionTimeoutMillis: POOL_TIMEOUT * 1000,
+  idleTimeoutMillis: 0,
+  max: 4,
+  // A denial on each new connection must not make the pool reconnect.
+  onConnect: (client) => client.query("SELECT FROM pg_authid").catch(() => {}),
+});
 
-async function query(shouldClose) {
+async function respond(command) {
   const connections = [];
   try {
-    while (connections.length < 2) connections.push(await pool.connect());
+    // The second uses a callback, as `pool.query` does.
+    connections.push(await pool.connect());
+    connections.push(await new Promise((resolve, reject) => pool.connect((error, it) => (error ? reject(error) : resolve(it)))));
+    if (command === "insert") await connections[0].query("INSERT INTO items VALUES (2)");
     const results = await Promise.all(connections.map((it) => it.query("SELECT session_user::text FROM items")));
     return `ok ${results.map(({ rows }) => rows[0].session_user).join(" ")}`;
   } catch (error) {
-    return `error ${error.message}`;
+    const isOfPool = error instanceof pg.DatabaseError || error.message === "timeout exceeded when trying to connect";
+    return `error ${isOfPool ? "pool" : ""} ${error.message}`;
   } finally {
-    for (const connection of connections) connection.release(shouldClose);
+    for (const connection of connections) connection.release(command === "reconnect");
   }
 }
 
-for await (const line of createInterface({ input: process.stdin })) console.log(await query(line === "reconnect"));
+for await (const line of createInterface({ input: process.stdin })) console.log(await respond(line));
 await pool.end();
 await kept.close();

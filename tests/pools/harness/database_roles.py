@@ -8,11 +8,16 @@ if TYPE_CHECKING:
     from openbao_server import OpenBao
     from postgres_server import Postgres
 
-SCHEMA = "CREATE ROLE app; CREATE TABLE items AS SELECT 1 AS id; GRANT SELECT ON items TO app"
+# Row-level security rejects every insert.
+SCHEMA = """
+CREATE ROLE app; CREATE TABLE items AS SELECT 1 AS id; GRANT SELECT, INSERT ON items TO app;
+ALTER TABLE items ENABLE ROW LEVEL SECURITY; CREATE POLICY readable ON items FOR SELECT USING (true)
+"""
 CREATION = """CREATE ROLE "{{name}}" LOGIN PASSWORD '{{password}}' VALID UNTIL '{{expiration}}' IN ROLE app"""
 REVOCATION = 'DROP ROLE IF EXISTS "{{name}}"'
 POLICY = """
 path "database/creds/ROLE" { capabilities = ["read"] }
+path "database/static-creds/*" { capabilities = ["read"] }
 path "sys/leases/revoke/database/creds/ROLE/*" { capabilities = ["update"] }
 """
 

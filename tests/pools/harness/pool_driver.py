@@ -28,12 +28,13 @@ class Recovery(NamedTuple):
 class Driver:
     """A running driver, which has the database role `role` to itself."""
 
-    def __init__(self, name: str, role: str, command: list[str], env: dict[str, str]) -> None:
+    def __init__(self, name: str, role: str, command: list[str], env: dict[str, str], pool_timeout: int = 30) -> None:
         self.name, self.role = name, role
         self.users: set[str] = set()
         self.batches = self.failures = 0
         self.longest = 0.0
         self.recoveries: list[Recovery] = []
+        env = env | {"POOL_TIMEOUT": str(pool_timeout)}
         self._process = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
 
     def batch(self, line: str) -> str | None:

@@ -93,7 +93,7 @@ impl Servers {
     }
 
     pub fn pool(&self, credential: &Kept) -> Pool {
-        Pool::builder(Connector { credential: credential.clone(), config: self.address() }).build().unwrap()
+        Pool::builder(Connector::new(credential.clone(), self.address())).build().unwrap()
     }
 
     pub async fn log_in(&self, value: &KeptValue) -> Result<tokio_postgres::Client, tokio_postgres::Error> {

@@ -1,0 +1,230 @@
+"""Checks that every pool has the behaviour that docs/guide/database.md describes, and runs the migration recipes."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shlex
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from database_roles import configure, create_role
+from openbao_server import OpenBao, start_server
+from pool_driver import PAUSE, TIMEOUT, Driver
+from postgres_server import Postgres, start_postgres, start_replica
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+# All times are in seconds.
+LAG, POOL_TIMEOUT, ROTATION_PERIOD, HOUR = 2, 8, 10, 3600
+# A user is replaced when a third of its TTL is left, which must outlast the lag.
+REPLICA_TTL, IDLE_TTL = 18, 12
+# Well above the pool's timeout, and below the client's deadline of 30 s.
+OUTAGE_LIMIT = 22
+# A pool may also fill up, and replace its user once.
+DENIALS, MAX_LOGINS = 30, 12
+# A static role's password expires in the client 5 s after its TTL.
+ROTATION_DELAY = 5
+
+
+@dataclass(frozen=True)
+class Servers:
+    openbao: OpenBao
+    primary: Postgres
+    replica: Postgres
+
+    def users(self, role: str) -> set[str]:
+        return set(self.primary.sql(f"SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%-{role}-%'"))
+
+
+def require(condition: object, problem: str) -> None:
+    if not condition:
+        raise SystemExit(problem)
+
+
+def wait_until(condition: Callable[[], object], seconds: float, problem: str) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        require(time.monotonic() < deadline, problem)
+        time.sleep(0.5)
+
+
+def succeed(driver: Driver, command: str) -> None:
+    error = driver.batch(command)
+    require(not error, f"{command} failed: {error}")
+
+
+def warm_up(driver: Driver) -> None:
+    """Waits for the first result. While all drivers start, a login may exceed the pool's timeout."""
+    wait_until(lambda: not driver.batch("query"), TIMEOUT, "no query succeeded")
+
+
+def lagging_replica(servers: Servers, driver: Driver) -> None:
+    """Neither the first user nor its replacement causes an error or another user."""
+    warm_up(driver)
+    deadline = time.monotonic() + TIMEOUT
+    while len(driver.users) < 2:
+        require(time.monotonic() < deadline, "the user was never replaced")
+        driver.batches += 1
+        succeed(driver, "reconnect" if driver.batches % 5 == 0 else "query")
+        time.sleep(2 * PAUSE)
+    succeed(driver, "reconnect")
+    require(servers.users(driver.role) <= driver.users, "it created users that it never used")
+    driver.close()
+
+
+def denials(servers: Servers, driver: Driver) -> None:
+    """Statements that row-level security rejects cause no logins."""
+    warm_up(driver)
+    before = servers.primary.count_logins(rf"v-\S*-{driver.role}-")
+    for _ in range(DENIALS):
+        error = driver.batch("insert")
+        require("row-level security" in str(error), f"expected a denial, but got {error}")
+    logins = servers.primary.count_logins(rf"v-\S*-{driver.role}-") - before
+    require(logins <= MAX_LOGINS, f"{DENIALS} denials caused {logins} logins")
+
+
+def idle_pool(servers: Servers, driver: Driver) -> None:
+    """An idle pool closes the sessions of an expired user, and survives their termination."""
+    succeed(driver, "query")
+    sessions = f"FROM pg_stat_activity WHERE usename LIKE 'v-%-{driver.role}-%'"
+    # The view has no name for a dropped user, so follow the process IDs.
+    processes = ",".join(["0", *servers.primary.sql(f"SELECT pid {sessions}")])
+    remaining = f"SELECT pid FROM pg_stat_activity WHERE pid IN ({processes})"
+    wait_until(lambda: not servers.primary.sql(remaining), 3 * IDLE_TTL, "the sessions of an expired user stayed open")
+    succeed(driver, "query")
+    servers.primary.sql(f"SELECT pg_terminate_backend(pid) {sessions}")
+    wait_until(lambda: not driver.batch("query"), OUTAGE_LIMIT, "it didn't recover from terminated sessions")
+
+
+def outage(servers: Servers, driver: Driver) -> None:
+    """Without a valid user, a checkout fails with the pool's own timeout and error type."""
+    for user in servers.users(driver.role):
+        servers.primary.sql(f"""ALTER ROLE "{user}" VALID UNTIL '2000-01-01'""")
+    # The first batches use up the open connections.
+    for _ in range(4):
+        start = time.monotonic()
+        if error := driver.batch("reconnect"):
+            seconds = time.monotonic() - start
+            require(seconds < OUTAGE_LIMIT, f"the checkout took {seconds:.0f} s")
+            require(error.startswith("error pool "), f"the error isn't the pool's own: {error}")
+            return
+    raise SystemExit("an expired user could log in")
+
+
+def static_role(driver: Driver, expiry: float) -> None:
+    """The last password keeps working after the rotation that a sealed OpenBao missed."""
+    time.sleep(max(0, expiry - time.monotonic()))
+    for _ in range(2):
+        succeed(driver, "reconnect")
+
+
+def run_script(servers: Servers, role: str, command: list[str], *, is_migration: bool) -> None:
+    """Runs a program, twice if it is a migration. It must leave no user behind."""
+    env = os.environ | servers.primary.environment() | create_role(servers.openbao, role, HOUR, HOUR, HOUR)
+    if is_migration:
+        # Flyway needs an empty schema.
+        servers.primary.sql(f"CREATE DATABASE {role} OWNER app")
+        env["PGDATABASE"] = role
+    for _ in range(2 if is_migration else 1):
+        status = subprocess.call(command, env=env, timeout=TIMEOUT)
+        require(status == 0, f"it exited with {status}")
+        wait_until(lambda: not servers.users(role[:8]), OUTAGE_LIMIT, "its user wasn't dropped")
+        if is_migration:
+            owner = servers.primary.sql(f"SELECT tableowner FROM pg_tables WHERE tablename = '{role}_orders'", role)
+            require(owner == ["app"], f"its table has the owner {owner}")
+
+
+def seal(openbao: OpenBao) -> float:
+    """Seals OpenBao once the clients have had time to read the static role's password. Returns when that expires."""
+
+    def ttl() -> int:
+        return int(openbao.request("GET", "database/static-creds/fixed")["ttl"])
+
+    wait_until(lambda: 1 < ttl() <= ROTATION_PERIOD - 5, TIMEOUT, "the static role isn't rotated")
+    expiry = time.monotonic() + ttl() + ROTATION_DELAY + 1
+    openbao.request("POST", "sys/seal")
+    return expiry
+
+
+class Scenario:
+    """Runs the checks of all pools concurrently, and collects their problems."""
+
+    def __init__(self, servers: Servers, stack: ExitStack) -> None:
+        self.problems: list[str] = []
+        self._servers, self._stack = servers, stack
+
+    def run(self, pools: dict[str, list[str]], migrations: dict[str, list[str]], scripts: dict[str, list[str]]) -> None:
+        servers = self._servers
+        lagging = self._start(pools, "lag", servers.replica, REPLICA_TTL)
+        dynamic = self._start(pools, "idle", servers.primary, IDLE_TTL)
+        static = self._start(pools, "fixed", servers.primary, HOUR, POOL_URI="openbao+database://database/static-creds/fixed")
+
+        def on_primary(driver: Driver) -> None:
+            denials(servers, driver)
+            idle_pool(servers, driver)
+
+        with self._concurrently() as check:
+            for first, second, third in zip(lagging, dynamic, static, strict=True):
+                check(f"{first.name}, lagging replica", lagging_replica, servers, first)
+                check(f"{second.name}, denials and idle pool", on_primary, second)
+                check(f"{third.name}, first query", warm_up, third)
+            for name, command in (migrations | scripts).items():
+                check(name, run_script, servers, name, command, is_migration=name in migrations)
+        if not pools:
+            return
+        expiry = seal(servers.openbao)
+        with self._concurrently() as check:
+            for first, second in zip(dynamic, static, strict=True):
+                check(f"{first.name}, outage", outage, servers, first)
+                check(f"{second.name}, static role while sealed", static_role, second, expiry)
+
+    def _start(self, pools: dict[str, list[str]], prefix: str, postgres: Postgres, ttl: int, **more: str) -> list[Driver]:
+        drivers = []
+        for number, (name, command) in enumerate(pools.items()):
+            role = f"{prefix}{number}"
+            env = os.environ | postgres.environment() | create_role(self._servers.openbao, role, ttl, ttl, HOUR) | more
+            drivers.append(Driver(name, role, command, env, POOL_TIMEOUT))
+            self._stack.callback(drivers[-1].kill)
+        return drivers
+
+    @contextmanager
+    def _concurrently(self) -> Iterator[Callable[..., None]]:
+        start = time.monotonic()
+        with ThreadPoolExecutor(64) as threads:
+            checks = []
+
+            def check(title: str, function: Callable[..., None], /, *arguments: object, **options: object) -> None:
+                checks.append((title, threads.submit(function, *arguments, **options)))
+
+            yield check
+        self.problems += [f"{title}: {future.exception()!r}" for title, future in checks if future.exception()]
+        print(f"{len(checks)} checks in {time.monotonic() - start:.0f} s", flush=True)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    for flag, text in {"pool": "a driver", "migration": "a program that creates NAME_orders", "script": "a test"}.items():
+        parser.add_argument(f"--{flag}", nargs=2, action="append", default=[], metavar=("NAME", "COMMAND"), help=text)
+    given = parser.parse_args()
+    commands = [{name: shlex.split(command) for name, command in it} for it in (given.pool, given.migration, given.script)]
+    with ExitStack() as stack:
+        primary, openbao = stack.enter_context(start_postgres()), stack.enter_context(start_server())
+        configure(openbao, primary)
+        primary.sql("CREATE ROLE fixed LOGIN IN ROLE app")
+        role = {"db_name": "postgres", "username": "fixed", "rotation_period": ROTATION_PERIOD}
+        openbao.request("POST", "database/static-roles/fixed", **role)
+        scenario = Scenario(Servers(openbao, primary, stack.enter_context(start_replica(primary, LAG))), stack)
+        scenario.run(*commands)
+    print("\n".join(scenario.problems) or "behaviour: ok")
+    return int(bool(scenario.problems))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
