@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import plistlib
 import re
 import shutil
 import sys
@@ -59,13 +60,14 @@ def swift_package(part: Part) -> None:
     files = [name for name in part_lint.new_files(".swift") if not name.startswith("tests/released/")]
     lint = ["swift", "format", "lint", "--strict", "--configuration", str(SOURCE / ".swift-format")]
     part.check("swift-format", swift.command(*lint, *files))
-    with tempfile.TemporaryDirectory() as folder:
-        _xctest(part, programs, Path(folder))
-        _quickstarts(part, programs, Path(folder))
+    with tempfile.TemporaryDirectory() as folder, released_servers() as servers:
+        _xctest(part, programs, Path(folder), servers["RELEASED_REAL_URL"])
+        _privacy_manifest(part)
+        _quickstarts(part, programs, Path(folder), servers)
         _generated_sources(part, programs, Path(folder))
 
 
-def _xctest(part: Part, programs: Path, folder: Path) -> None:
+def _xctest(part: Part, programs: Path, folder: Path, real_url: str) -> None:
     project = SOURCE / "tests"
     swift.build(project, "--build-tests")
     tools.system_package("openssl", "openssl")
@@ -80,7 +82,7 @@ def _xctest(part: Part, programs: Path, folder: Path) -> None:
         _listening([sys.executable, project / "faults.py", *pair]) as faults,
     ):
         test = swift.command(swift.SCRATCH / "debug" / "BaokitTestsPackageTests.xctest")
-        environment = {"BAOKIT_FLOWS": flows, "BAOKIT_FAULTS": faults}
+        environment = {"BAOKIT_FLOWS": flows, "BAOKIT_FAULTS": faults, "BAOKIT_REAL_URL": real_url}
         status, text = run([programs / "baokit-devserver", *test], timeout=swift.LIMIT, env=environment)
     cases = TEST_CASE.findall(text)
     for name, outcome in cases:
@@ -88,7 +90,16 @@ def _xctest(part: Part, programs: Path, folder: Path) -> None:
     part.verdict("XCTest", (status != 0 or not cases) and f"exit status {status}")
 
 
-def _quickstarts(part: Part, programs: Path, folder: Path) -> None:
+def _privacy_manifest(part: Part) -> None:
+    """Checks that SwiftPM bundles the manifest from the assembled package, and that it gives a reason for `stat`."""
+    bundled = [*(swift.SCRATCH / "debug").glob("baokit_Baokit.*/**/PrivacyInfo.xcprivacy")]
+    apis = [api for path in bundled for api in plistlib.loads(path.read_bytes())["NSPrivacyAccessedAPITypes"]]
+    reasons = {api["NSPrivacyAccessedAPIType"]: api["NSPrivacyAccessedAPITypeReasons"] for api in apis}
+    is_declared = reasons.get("NSPrivacyAccessedAPICategoryFileTimestamp")
+    part.verdict("PrivacyInfo.xcprivacy", not is_declared and "it isn't bundled, or gives no reason for file timestamps")
+
+
+def _quickstarts(part: Part, programs: Path, folder: Path, servers: dict[str, str]) -> None:
     """Runs the example and the released programs. The released quickstart gets an import, and uses language mode 5."""
     project = folder / "quickstarts"
     for name in ("Example", "Released", "Released9a56cf04"):
@@ -100,9 +111,8 @@ def _quickstarts(part: Part, programs: Path, folder: Path) -> None:
     executables = swift.build(project)
     for name in ("Example", "Released"):
         part.check(name, [programs / "baokit-devserver", *swift.command(executables / name)], expect=ROTATED)
-    with released_servers() as servers:
-        program = swift.command(executables / "Released9a56cf04")
-        part.check(RELEASED_9A56CF04.name, program, env=servers, expect=says("released 9a56cf04: ok"))
+    program = swift.command(executables / "Released9a56cf04")
+    part.check(RELEASED_9A56CF04.name, program, env=servers, expect=says("released 9a56cf04: ok"))
 
 
 def _generated_sources(part: Part, programs: Path, folder: Path) -> None:

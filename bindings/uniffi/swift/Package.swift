@@ -20,6 +20,6 @@ let package = Package(
         library,
         // UniFFI's async callbacks don't compile in language mode 6.
         .target(name: "BaokitGenerated", dependencies: ["baokitFFI"], swiftSettings: [.swiftLanguageMode(.v5)]),
-        .target(name: "Baokit", dependencies: ["BaokitGenerated"]),
+        .target(name: "Baokit", dependencies: ["BaokitGenerated"], resources: [.copy("PrivacyInfo.xcprivacy")]),
     ]
 )

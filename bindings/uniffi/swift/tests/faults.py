@@ -7,6 +7,7 @@ and `GET /URL` returns its events. A request's path selects the response; on an 
 from __future__ import annotations
 
 import json
+import socket
 import ssl
 import sys
 import threading
@@ -17,6 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 RESPONSES = {
     "ok": (200, {"Set-Cookie": "id=1", "Cache-Control": "max-age=600"}),
     "slow": (200, {}),
+    "last": (200, {}),
     "redirect": (307, {"Location": "/v1/ok"}),
     "basic": (401, {"WWW-Authenticate": 'Basic realm="test"'}),
     "bearer": (401, {"WWW-Authenticate": 'Bearer error="invalid_token"'}),
@@ -56,6 +58,10 @@ class Faulty(Handler):
             time.sleep(1.5)
         if path in RESPONSES:
             self.respond(*RESPONSES[path], {})
+            if path == "last":
+                # Like a keep-alive timeout, which the response doesn't announce.
+                self.connection.shutdown(socket.SHUT_RDWR)
+                events.append("closed")
             return
         self.close_connection = True
         if path == "crash":

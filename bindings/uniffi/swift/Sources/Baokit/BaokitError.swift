@@ -17,6 +17,12 @@ extension BaokitError {
 
     /// Whether the same call may succeed later.
     public var isRetryable: Bool { failure.code.retryable }
+
+    /// What to do next, in one line.
+    public var advice: String { failure.code.advice }
+
+    /// The deferred request of `APPROVAL_REQUIRED`. Approvers need its `accessor`; then unwrap its `token` to execute it.
+    public var approval: Wrapped? { failure.approval }
 }
 
 // The generated `errorDescription`, and so `localizedDescription`, returns the debug description.

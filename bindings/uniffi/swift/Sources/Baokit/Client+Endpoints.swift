@@ -42,3 +42,10 @@ extension Client {
         }
     }
 }
+
+extension Sys {
+    /// Consumes a redacted wrapping token, such as that of an error's `approval`, and returns the wrapped response.
+    public func unwrap(token: SecretValue, timeout: Seconds? = nil) async throws -> SecretValue {
+        try await unwrap(token: token.exposeString(), timeout: timeout)
+    }
+}

@@ -24,10 +24,16 @@ public struct Kept: Sendable {
         try await withCancellation { try await generated.refresh(cancellation: $0) }
     }
 
-    /// Closes the handle. Closing the last one for its URI revokes the leases, or warns if that fails. It also does so in
-    /// a cancelled task.
+    /// Closes the handle. Closing the last one for its URI revokes the leases, also in a cancelled task, and waits for
+    /// up to 3 seconds. A lease that isn't revoked by then causes a warning.
     public func close() async {
         await generated.close()
+    }
+
+    /// Like `close()`, but waits for up to `timeout`. The revocation then continues in the background. Throws only if
+    /// `timeout` is invalid.
+    public func close(timeout: Seconds) async throws {
+        try await generated.closeWithin(timeout: timeout)
     }
 
     /// The values of a kept credential. Each iteration starts with the current one.

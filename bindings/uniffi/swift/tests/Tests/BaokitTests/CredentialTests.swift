@@ -37,6 +37,26 @@ final class CredentialTests: XCTestCase {
         try await eventually { revocations.items == [204] }
     }
 
+    func testCloseGivesUpOnARevocationAtItsTimeout() async throws {
+        let transport = ClosureTransport {
+            if $0.url.hasSuffix("/sys/leases/revoke") { try await Task.sleep(nanoseconds: 600_000_000_000) }
+            return try await URLSessionTransport.shared.send(request: $0)
+        }
+        let client = try Client(
+            url: variable("OPENBAO_URL"), token: variable("OPENBAO_TOKEN"), allowedMounts: ["openbao+database:slow"],
+            transport: transport)
+        defer { client.close() }
+        _ = try await client.request(method: "POST", path: "sys/mounts/slow", body: ["type": "database"])
+        _ = try await client.request(method: "POST", path: "slow/roles/app", body: ["default_ttl": 3600])
+        let (kept, warnings) = (try await client.keep(uri: "openbao+database://slow/app"), Log<String>())
+        let expiry = try XCTUnwrap(kept.current().expiresAt)
+        XCTAssertEqual(Double(expiry), Date().timeIntervalSince1970 + 3600, accuracy: 120)
+        try await assertFails("INVALID_VALUE") { try await kept.close(timeout: -1) }
+        setWarningHandler { warnings.append($0) }
+        try await kept.close(timeout: 0.05)
+        XCTAssertTrue(warnings.items.contains { $0.contains("within 50ms") }, "\(warnings.items)")
+    }
+
     func testCancellingATransitCallAbortsItsRequest() async throws {
         let requests = Log<String>()
         let hanging = ClosureTransport {
@@ -71,6 +91,7 @@ final class CredentialTests: XCTestCase {
         let plaintext: Value = "\(Data(canary.utf8).base64EncodedString())"
         let data: Value = [
             "ttl": 3600, "password": "\(canary)", "plaintext": plaintext, "certificate": "", "serial_number": "",
+            "ciphertext": "a",
             "private_key": "\(canary)", "private_key_type": "ec", "expiration": 4_102_444_800,
             "batch_results": [["plaintext": plaintext], ["error": "\(canary)"]],
         ]
@@ -87,6 +108,7 @@ final class CredentialTests: XCTestCase {
         let holders: [Any] = [
             key, decrypted, kept, kept.changes, try kept.current(),
             try await key.decryptBatch(ciphertexts: ["a", "b"]),
+            try await key.dataKey(),
             try await client.lease(uri: role),
             try await client.issue(uri: pki, commonName: "web"),
         ]

@@ -17,21 +17,29 @@
         }
     }
 
-    private typealias Read = @Sendable () async throws -> Void
+    private typealias Read = @Sendable (_ uri: String) async throws -> Void
 
     private let value = String(repeating: "x", count: 1500)
 
+    /// One secret per task, because concurrent reads of one secret share a request.
+    private let uris = (0..<16).map { _ in "\(uniqueUri())#key" }
+
     final class LoadTests: XCTestCase {
+        override func setUp() async throws {
+            let client = try Client.fromEnv()
+            for uri in uris { try await client.write(uri: uri, value: value) }
+        }
+
         func testCallsOnAnInMemoryTransportLeakNothing() async throws {
-            let (uri, responses) = (try await writeSecret(), Log<HttpResponse>())
+            let responses = Log<HttpResponse>()
             let recorder = ClosureTransport {
                 let response = try await URLSessionTransport.shared.send(request: $0)
                 responses.append(response)
                 return response
             }
-            _ = try await Client.fromEnv(transport: recorder).read(uri: uri)
+            _ = try await Client.fromEnv(transport: recorder).read(uri: uris[0])
             let response = try XCTUnwrap(responses.items.last)
-            try await assertNoLeak("in memory", uri: uri, bytesPerCall: 64) { _ in
+            try await assertNoLeak("in memory", bytesPerCall: 64) { _ in
                 try await Task.sleep(nanoseconds: 2_000_000)
                 return response
             }
@@ -39,12 +47,11 @@
 
         func testCallsOnUrlSessionLeakNoResponsesOrConnections() async throws {
             // Linux's URLSession leaks even without baokit, so measure that first.
-            let uri = try await writeSecret()
-            let bare = try await leak("bare URLSession", try bareRead(of: uri))
-            try await assertNoLeak("URLSession", uri: uri, bytesPerCall: bare + 128, URLSessionTransport.shared.send)
+            let bare = try await leak("bare URLSession", try bareRead(of: uris[0]))
+            try await assertNoLeak("URLSession", bytesPerCall: bare + 128, URLSessionTransport.shared.send)
         }
 
-        /// Returns a function that reads the secret with Foundation alone.
+        /// Returns a function that always reads this secret, with Foundation alone.
         private func bareRead(of uri: String) throws -> Read {
             let path = try XCTUnwrap(URL(string: uri)).path
             let url = URL(string: "\(try variable("OPENBAO_URL"))/v1/secret/data\(path)")
@@ -53,7 +60,7 @@
             let configuration = URLSessionConfiguration.ephemeral
             configuration.urlCache = nil
             let session = URLSession(configuration: configuration)
-            return { [request] in
+            return { [request] _ in
                 let (bodies, continuation) = AsyncStream.makeStream(of: Data.self)
                 let task = session.dataTask(with: request) { body, _, _ in continuation.yield(body ?? Data()) }
                 continuation.onTermination = { _ in session.delegateQueue.addOperation { task.cancel() } }
@@ -66,14 +73,8 @@
             }
         }
 
-        private func writeSecret() async throws -> String {
-            let uri = "\(uniqueUri())#key"
-            try await Client.fromEnv().write(uri: uri, value: value)
-            return uri
-        }
-
         private func assertNoLeak(
-            _ name: String, uri: String, bytesPerCall: Int,
+            _ name: String, bytesPerCall: Int,
             _ send: @escaping @Sendable (HttpRequest) async throws -> HttpResponse
         ) async throws {
             weak var retained: ClosureTransport?
@@ -82,7 +83,7 @@
                 retained = transport
                 let client = try Client.fromEnv(transport: transport)
                 let leaked = try await leak(name) {
-                    let read = try await client.read(uri: uri).exposeString()
+                    let read = try await client.read(uri: $0).exposeString()
                     XCTAssertEqual(read, value)
                 }
                 XCTAssertLessThan(leaked, bytesPerCall)
@@ -108,11 +109,11 @@
         /// Reads from 16 tasks, and cancels every fifth call after 0 to 20 ms. Returns how many ended as cancelled.
         private func load(_ read: @escaping Read, callsPerTask: Int) async throws -> Int {
             let cancelled = try await withThrowingTaskGroup(of: Int.self) { group in
-                for _ in 0..<16 {
+                for uri in uris {
                     group.addTask {
                         var cancelled = 0
                         for index in 0..<callsPerTask {
-                            let call = Task { try await read() }
+                            let call = Task { try await read(uri) }
                             if index % 5 == 0 {
                                 try await Task.sleep(nanoseconds: UInt64(index % 100 * (index % 100)) * 2_000)
                                 call.cancel()

@@ -39,6 +39,36 @@ final class TransportTests: XCTestCase {
         }
     }
 
+    func testWriteAfterTheServerClosedAnIdleConnectionSucceeds() async throws {
+        let server = try await Server()
+        let client = try server.client()
+        try await client.send(method: "GET", path: "last")
+        try await eventually { try await server.events.last == "closed" }
+        try await client.send(method: "POST", path: "ok", json: ["n": 1])
+        let events = try await server.events
+        XCTAssertEqual(events, ["GET last", "closed", "POST ok"])
+    }
+
+    func testTlsFailureIsImmediateAndHasThePlatformsAdvice() async throws {
+        // App Transport Security's refusal, which Linux doesn't have.
+        let refusing = ClosureTransport { _ in throw TransportError.Failed(kind: .tls, reason: "cleartext") }
+        let cases = [
+            (try await Server(tls: true).client(), "URLSession's delegate"),
+            (try Client(url: "http://127.0.0.1:1", token: canary, transport: refusing), "App Transport Security"),
+        ]
+        for (client, advice) in cases {
+            let error = try await assertFails("TLS_FAILED") { try await client.lookupSelf() }
+            XCTAssertEqual(error.failure.tries, 1)
+            XCTAssertTrue(error.advice.contains(advice), error.advice)
+            XCTAssertFalse(error.localizedDescription.contains("OPENBAO_CACERT"))
+        }
+    }
+
+    func testServersDateIsPassedOnForTheDpopClock() async throws {
+        let response = try await URLSessionTransport.shared.send(request: request("GET", Server().url, "/v1/bearer"))
+        XCTAssertTrue(response.headers.contains { $0.name.lowercased() == "date" && $0.value.hasSuffix(" GMT") })
+    }
+
     func testRefusedReconnectionDoesNotCountAsUnsent() async throws {
         for body in [Value?.some(["n": 1]), nil] {
             let client = try await Server().client()
