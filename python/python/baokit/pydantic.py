@@ -2,31 +2,44 @@
 
 from __future__ import annotations
 
-from contextlib import nullcontext
-from dataclasses import dataclass
+import json
+from collections.abc import Collection, Mapping
+from contextlib import nullcontext, suppress
+from dataclasses import KW_ONLY, dataclass, is_dataclass
+from enum import Enum
 from typing import Any, get_args
 
-from pydantic import AliasChoices, BaseModel
+from pydantic import AliasChoices, BaseModel, BeforeValidator, Json, PlainValidator, WrapValidator
 from pydantic.fields import FieldInfo
 from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
 
 from . import BaokitError, Client, Secret
+from ._annotations import alternatives, declared, reachable, unwrap
 
 __all__ = ["FromUri", "SecretsSource"]
+
+_ABSENT = ("SECRET_NOT_FOUND", "SECRET_DELETED", "SECRET_DESTROYED", "FRAGMENT_NOT_FOUND")
 
 
 @dataclass(frozen=True)
 class FromUri:
-    """Binds a field to a secret or one key: `password: Annotated[SecretStr, FromUri("openbao+kv2://secret/db#password")]`."""
+    """Binds a field to a secret or one key: `password: Annotated[SecretStr, FromUri("openbao+kv2://secret/db#password")]`.
+
+    With `optional`, a missing or deleted secret or key leaves the field to later sources or its default.
+    """
 
     uri: str
+    _: KW_ONLY
+    optional: bool = False
 
 
 class SecretsSource(PydanticBaseSettingsSource):
     """Reads the fields that have a `FromUri` with one `read_many`, except those that an earlier source has set.
 
+    If an earlier source has set only part of a nested value, as `DB__HOST` does, the secret supplies the rest.
+
     The settings class must set `hide_input_in_errors`. Without `client`, each load uses a temporary `Client.from_env()`.
-    A failed read raises `SettingsError`, even if the field has a default.
+    A failed read raises `SettingsError`, even if the field has a default, unless its binding is optional.
     """
 
     def __init__(self, settings_cls: type[BaseSettings], client: Client | None = None) -> None:
@@ -42,16 +55,47 @@ class SecretsSource(PydanticBaseSettingsSource):
         return None, field_name, False
 
     def __call__(self) -> dict[str, Any]:
-        uris = {name: uri for name, uri in _uris(self.settings_cls).items() if self._key(name) not in self.current_state}
-        if not uris:
+        bindings = {name: it for name, it in _bindings(self.settings_cls).items() if not self._is_set(name)}
+        if not bindings:
             return {}
         with Client.from_env() if self._client is None else nullcontext(self._client) as client:
-            results: dict[str, Secret | BaokitError] = dict(zip(uris, client.read_many(uris.values()), strict=True))
-        errors = {name: result for name, result in results.items() if isinstance(result, BaokitError)}
+            results = dict(zip(bindings, client.read_many(it.uri for it in bindings.values()), strict=True))
+        errors = {
+            name: result
+            for name, result in results.items()
+            if isinstance(result, BaokitError) and not (bindings[name].optional and result.code in _ABSENT)
+        }
         if errors:
             lines = (f"can't read {self.settings_cls.__name__}.{name}: {error}" for name, error in errors.items())
             raise SettingsError("\n".join(lines)) from next(iter(errors.values()))
-        return {self._key(name): result.expose() for name, result in results.items() if not isinstance(result, BaokitError)}
+        return {self._key(name): self._value(name, it) for name, it in results.items() if not isinstance(it, BaokitError)}
+
+    def _is_set(self, name: str) -> bool:
+        """Returns whether earlier sources have set the whole field. pydantic merges a dict with those of later sources."""
+        key = self._key(name)
+        value = self.current_state.get(key)
+        if not isinstance(value, dict):
+            return key in self.current_state
+        kinds = list(alternatives(self.settings_cls.model_fields[name].annotation))
+        if all(isinstance(kind, type) and issubclass(kind, Mapping) and not declared(kind) for kind in kinds):
+            # A plain dict has no fields to compare with, so only a constructor argument counts as complete.
+            return key in self.settings_sources_data.get("InitSettingsSource", {})
+        return all(_is_complete(value, kind) for kind in kinds)
+
+    def _value(self, name: str, secret: Secret) -> object:
+        """Returns the field's input. A string is parsed as JSON if the field is a collection or a model."""
+        value = secret.expose()
+        if isinstance(value, str) and _takes_json(self.settings_cls, name):
+            # Validation reports a string that isn't JSON, without showing it.
+            with suppress(ValueError, RecursionError):
+                value = json.loads(value)
+        if self._key(name) in self.current_state and not isinstance(value, dict):
+            del value  # Tracebacks can show local variables.
+            raise SettingsError(
+                f"{self.settings_cls.__name__}.{name} is partly set by another source, but its secret isn't an object to "
+                "merge with: store an object, or set the whole field"
+            )
+        return value
 
     def _key(self, name: str) -> str:
         """Returns the key under which pydantic expects a field."""
@@ -64,23 +108,70 @@ class SecretsSource(PydanticBaseSettingsSource):
         return key
 
 
-def _uris(model: type[BaseModel]) -> dict[str, str]:
-    """Returns the URI of each bound field."""
+def _bindings(model: type[BaseModel]) -> dict[str, FromUri]:
+    """Returns the binding of each bound field. Fails if a `FromUri` is anywhere else, where it would have no effect."""
+    bindings = {}
     for name, field in model.model_fields.items():
-        if _contains_binding(field.annotation, set()):
+        if _contains_binding(field.annotation):
             raise SettingsError(
                 f"{model.__name__}.{name} has a FromUri inside its type: annotate the whole field, as in "
                 "Annotated[str | None, FromUri(…)]"
             )
-    return {name: it.uri for name, field in model.model_fields.items() for it in field.metadata if isinstance(it, FromUri)}
+        for it in _metadata(field):
+            if isinstance(it, FromUri):
+                bindings[name] = it
+    return bindings
 
 
-def _contains_binding(annotation: object, seen: set[type]) -> bool:
-    parts = list(get_args(annotation))
+def _metadata(field: FieldInfo) -> list[object]:
+    """Returns the field's metadata, after that of the aliases in its type, which pydantic leaves out."""
+    return [*unwrap(field.annotation)[1], *field.metadata]
+
+
+def _contains_binding(annotation: object) -> bool:
+    """Returns whether there is a `FromUri` below the aliases and `Annotated` that wrap the whole annotation."""
+    kind, _ = unwrap(annotation)
+    # Unwrapping a generic alias drops its type arguments.
+    parts = (part for root in (kind, *get_args(annotation)) for part in reachable(root, _field_types))
+    return any(isinstance(part, FromUri) or (isinstance(part, str) and "FromUri(" in part) for part in parts)
+
+
+def _field_types(cls: type) -> list[object]:
     # Nested settings have their own sources.
-    if not parts and isinstance(annotation, type) and issubclass(annotation, BaseModel) and annotation not in seen:
-        seen.add(annotation)
-        model: type[BaseModel] = annotation
-        fields = () if issubclass(model, BaseSettings) else model.model_fields.values()
-        parts = [part for field in fields for part in (field.annotation, *field.metadata)]
-    return isinstance(annotation, FromUri) or any(_contains_binding(part, seen) for part in parts)
+    if issubclass(cls, BaseSettings):
+        return []
+    if issubclass(cls, BaseModel):
+        model: type[BaseModel] = cls
+        return [part for field in model.model_fields.values() for part in (field.annotation, *field.metadata)]
+    return declared(cls)
+
+
+def _is_complete(value: dict[str, Any], kind: object) -> bool:
+    """Returns whether `kind` is a model, and `value` sets all its fields."""
+    if not (isinstance(kind, type) and issubclass(kind, BaseModel)):
+        return False
+    model: type[BaseModel] = kind
+    for name, field in model.model_fields.items():
+        key = field.alias if field.alias in value else name
+        if key not in value:
+            return False
+        if isinstance(value[key], dict) and not all(_is_complete(value[key], it) for it in alternatives(field.annotation)):
+            return False
+    return True
+
+
+def _takes_json(model: type[BaseModel], name: str) -> bool:
+    """Returns whether a field needs a list or an object, and has no validator that may parse a string itself."""
+    field = model.model_fields[name]
+    validators = (it.info for it in model.__pydantic_decorators__.field_validators.values())
+    if any(isinstance(it, (Json, BeforeValidator, PlainValidator, WrapValidator)) for it in _metadata(field)):
+        return False
+    if any(it.mode != "after" and {name, "*"} & set(it.fields) for it in validators):
+        return False
+    return all(_is_structured(kind) for kind in alternatives(field.annotation))
+
+
+def _is_structured(kind: object) -> bool:
+    if not isinstance(kind, type) or issubclass(kind, str | bytes | bytearray | Enum):
+        return False
+    return issubclass(kind, (Collection, BaseModel)) or is_dataclass(kind)

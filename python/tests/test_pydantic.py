@@ -1,0 +1,150 @@
+"""The pydantic-settings source with nested values, type aliases, optional secrets and JSON strings."""
+
+from __future__ import annotations
+
+import json
+import sys
+from dataclasses import dataclass
+from typing import Annotated, Generic, NamedTuple, NewType, TypeVar
+
+import pytest
+from pydantic import BaseModel, BeforeValidator, Json, ValidationError, create_model, field_validator
+from pydantic_settings import BaseSettings, PydanticBaseSettingsSource, SettingsError
+from typing_extensions import TypeAliasType, TypedDict
+
+from baokit import Client
+from baokit.pydantic import FromUri, SecretsSource
+from baokit.testing import DevServer
+
+DB = "openbao+kv2://secret/db"
+Source = PydanticBaseSettingsSource
+T = TypeVar("T")
+Bound = Annotated[str, FromUri(f"{DB}#password")]
+Alias = TypeAliasType("Alias", Bound)
+Many = TypeAliasType("Many", list[T], type_params=(T,))
+
+
+class Base(BaseSettings, hide_input_in_errors=True, env_nested_delimiter="__"):
+    @classmethod
+    def settings_customise_sources(
+        cls, settings_cls: type[BaseSettings], init_settings: Source, env_settings: Source, **_: Source
+    ) -> tuple[Source, ...]:
+        return init_settings, env_settings, SecretsSource(settings_cls)
+
+
+class Database(BaseModel):
+    host: str = "default"
+    password: str = "default"
+
+
+@dataclass
+class InDataclass:
+    password: Bound = "default"
+
+
+@dataclass
+class InGeneric(Generic[T]):
+    password: Alias = "default"
+
+
+class InTypedDict(TypedDict):
+    password: Bound
+
+
+class InTuple(NamedTuple):
+    password: Bound
+
+
+@pytest.fixture
+def server(baokit_server: DevServer, client: Client, monkeypatch: pytest.MonkeyPatch) -> DevServer:
+    client.write(DB, {"host": "stored", "password": "canary"})
+    client.write(f"{DB}-more", {"list": '["a", "b"]', "object": '{"password": "canary"}', "commas": "canary,b"})
+    for name, value in baokit_server.env.items():
+        monkeypatch.setenv(name, value)
+    return baokit_server
+
+
+def load(annotation: object, **arguments: object) -> object:
+    return create_model("Settings", __base__=Base, db=(annotation, ...))(**arguments).db
+
+
+@pytest.mark.usefixtures("server")
+def test_secret_is_merged_with_a_nested_variable(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("DB__HOST", "local")
+    merged = {"host": "local", "password": "canary"}
+    assert load(Annotated[Database, FromUri(DB)]) == Database(**merged)
+    assert load(Annotated[Database | None, FromUri(f"{DB}-more#object")]) == Database(**merged)
+    assert load(Annotated[dict[str, str], FromUri(DB)]) == merged
+    with pytest.raises(SettingsError, match="isn't an object"):
+        load(Annotated[Database, FromUri(f"{DB}#password")])
+
+
+def test_complete_overrides_need_no_client(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert load(Annotated[Database, FromUri(DB)], db=Database()) == Database()
+    assert load(Annotated[dict[str, str], FromUri(DB)], db={"a": "b"}) == {"a": "b"}
+    monkeypatch.setenv("DB__HOST", "local")
+    monkeypatch.setenv("DB__PASSWORD", "local")
+    assert load(Annotated[Database, FromUri(DB)]) == Database(host="local", password="local")
+
+
+@pytest.mark.usefixtures("server")
+def test_alias_binds_the_whole_field() -> None:
+    assert load(Alias) == load(TypeAliasType("Outer", Alias)) == load(NewType("Password", Alias)) == "canary"
+    if sys.version_info >= (3, 12):
+        names = dict(globals())
+        exec("type Password = Bound", names)
+        assert load(names["Password"]) == "canary"
+
+
+@pytest.mark.parametrize(
+    "annotation", [Alias | None, list[Alias], Many[Bound], InDataclass, InDataclass | None, InGeneric[int], InTypedDict, InTuple]
+)
+def test_nested_binding_is_rejected(annotation: object) -> None:
+    with pytest.raises(SettingsError, match="annotate the whole field"):
+        load(annotation)
+
+
+def test_binding_next_to_an_unresolvable_annotation_is_rejected() -> None:
+    class Local(BaseModel):
+        pass
+
+    @dataclass
+    class Login:
+        other: Local | None = None
+        password: Annotated[str, FromUri(f"{DB}#password")] = "default"
+
+    class Settings(Base):
+        login: Login | None = None
+
+    with pytest.raises(SettingsError, match="annotate the whole field"):
+        Settings()
+
+
+def test_optional_secret_may_be_missing_but_not_unreadable(server: DevServer, client: Client) -> None:
+    class Settings(Base):
+        present: Annotated[str, FromUri(f"{DB}#password", optional=True)] = "default"
+        no_key: Annotated[str | None, FromUri(f"{DB}#other", optional=True)] = None
+        no_secret: Annotated[str, FromUri(f"{DB}-other#key", optional=True)] = "default"
+        deleted: Annotated[str, FromUri(f"{DB}-more#list", optional=True)] = "default"
+
+    client.delete(f"{DB}-more")
+    assert Settings().model_dump() == {"present": "canary", "no_key": None, "no_secret": "default", "deleted": "default"}
+    with Client.from_env(server.env, token="wrong") as denied, pytest.raises(SettingsError, match=r"Settings\.no_secret"):
+        SecretsSource(Settings, denied)()
+
+
+@pytest.mark.usefixtures("server")
+def test_json_strings_fill_list_fields() -> None:
+    uri = FromUri(f"{DB}-more#list")
+    for kind in (list[str], list[str] | None, Many[str], Json[list[str]], Annotated[list[str], BeforeValidator(json.loads)]):
+        assert load(Annotated[kind, uri]) == ["a", "b"]
+    assert load(Annotated[str | list[str], uri]) == '["a", "b"]'
+    with pytest.raises(ValidationError) as raised:
+        load(Annotated[list[str], FromUri(f"{DB}-more#commas")])
+    assert "canary" not in str(raised.value)
+
+    class Settings(Base):
+        hosts: Annotated[list[str], FromUri(f"{DB}-more#list")]
+        _parse = field_validator("hosts", mode="before")(lambda text: json.loads(text))
+
+    assert Settings().hosts == ["a", "b"]
