@@ -55,7 +55,7 @@ def postprocess(text: str) -> str:
     text = re.sub(r"    def __(eq|hash|ne|reduce_ex|repr)__.*\n", "", text)
     # These arguments exist only to be rejected with a helpful message.
     text = re.sub(r"\*positional[^,]*, ", "", text)
-    coroutine = r"def (\w+\(.*\btimeout: .*\)|(?:__aenter__|__aexit__|refresh|close)\(.*\)) -> Coroutine\[Any, Any, (.*)\]:"
+    coroutine = r"def (\w+\(.*\btimeout: .*\)|(?:__aenter__|__aexit__|refresh|write_pem)\(.*\)) -> Coroutine\[Any, Any, (.*)\]:"
     text = re.sub(coroutine, r"async def \1 -> \2:", text)
     # In a class with a method named `list`, that name doesn't refer to the type.
     text = text.replace("-> list[Secret ", "-> builtins.list[Secret ")

@@ -165,6 +165,15 @@ direct! {
     Response: ApiResponse::TYPE_HINT, |py, it| ApiResponse::from(it).into_py_any(py);
 }
 
+impl IntoPython for baokit::DataKey {
+    const TYPE: PyStaticExpr = type_hint_identifier!("baokit._answers", "DataKey");
+
+    fn into_python(self, py: Python<'_>) -> ObjectResult {
+        let fields = [("plaintext", self.plaintext.into_python(py)?), ("ciphertext", self.ciphertext.into_python(py)?)];
+        instance(py, "baokit._answers", "DataKey", &fields)
+    }
+}
+
 impl<T: IntoPython> IntoPython for Option<T> {
     const TYPE: PyStaticExpr = type_hint_union!(T::TYPE, NONE);
 

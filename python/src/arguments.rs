@@ -58,7 +58,7 @@ fn bytes_list(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec
     sequence(label, "a list of bytes", value, code, bytes)
 }
 
-/// Converts an iterable of inputs with their signatures.
+/// Converts an iterable of inputs with their signatures or HMACs.
 fn signed_inputs(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Vec<(Vec<u8>, String)>> {
     sequence(label, "a list of (bytes, str) tuples", value, code, |label, pair, code| {
         let wrong = |_| wrong_type(label, "a (bytes, str) tuple", pair, code);
@@ -274,6 +274,9 @@ macro_rules! hint {
     (texts $inner:ty) => {
         type_hint_subscript!(ITERABLE, STR)
     };
+    (file_path $inner:ty) => {
+        type_hint_union!(STR, type_hint_subscript!(type_hint_identifier!("os", "PathLike"), STR))
+    };
     (bytes $inner:ty) => {
         BYTES
     };
@@ -406,7 +409,10 @@ arguments! {
     AltNames(Vec<String>) = texts("alt_names", InvalidValue);
     IpSans(Vec<String>) = texts("ip_sans", InvalidValue);
     UriSans(Vec<String>) = texts("uri_sans", InvalidValue);
+    PemPath(String) = file_path("path", InvalidValue);
     Context(Vec<u8>) = bytes("context", InvalidValue);
+    Contexts(Vec<Vec<u8>>) = bytes_list("contexts", InvalidValue);
+    Bits(u64) = unsigned("bits", InvalidValue);
     AssociatedData(Vec<u8>) = bytes("associated_data", InvalidValue);
     HashAlgorithm(String) = text("hash_algorithm", InvalidValue);
     SignatureAlgorithm(String) = text("signature_algorithm", InvalidValue);
@@ -417,6 +423,7 @@ arguments! {
     Input(Vec<u8>) = bytes("input", InvalidValue);
     Inputs(Vec<Vec<u8>>) = bytes_list("inputs", InvalidValue);
     Signature(String) = text("signature", InvalidValue);
+    Hmac(String) = text("hmac", InvalidValue);
     SignedInputs(Vec<(Vec<u8>, String)>) = signed_inputs("pairs", InvalidValue);
     Timeout(Duration) = seconds("timeout", InvalidValue);
     Every(Duration) = seconds("every", InvalidValue);

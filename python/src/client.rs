@@ -327,7 +327,7 @@ macro_rules! client {
 
             /// Obtains a database credential, a KVv2 secret or, with the arguments of issue, a certificate, and keeps
             /// it valid in the background. All handles for one URI share one credential. timeout also applies to the
-            /// handle's refresh and close.
+            /// handle's refresh.
             #[allow(clippy::too_many_arguments, reason = "they are keyword arguments in Python")]
             #[pyo3(signature = (uri, common_name = None, *, alt_names = None, ip_sans = None, uri_sans = None, ttl = None,
                 timeout = None))]
@@ -345,7 +345,7 @@ macro_rules! client {
                 let request = CertificateOptions { alt_names, ip_sans, uri_sans, ttl }.optional_request(py, common_name)?;
                 let (runtime, causes) = (runtime(py)?, self.0.causes.clone());
                 self.run(py, timeout, |client| async move {
-                    ProcessKept::open(&client, uri.0, request, runtime, causes).await.map($kept)
+                    ProcessKept::open(client, uri.0, request, runtime, causes).await.map($kept)
                 })
             }
 
@@ -397,8 +397,9 @@ macro_rules! client {
             }
 
             /// Returns the transit key at uri, such as openbao+transit://transit/orders. Sends no request. context
-            /// selects a derived key, associated_data applies to encrypt and decrypt, and the algorithms apply to sign
-            /// and verify. An operation fails with INVALID_VALUE if an option doesn't apply to it.
+            /// selects a derived key, and OpenBao ignores it for other keys. associated_data binds a ciphertext or data
+            /// key to its owner. The algorithms apply to signatures, and hash_algorithm also to HMACs. An operation
+            /// fails with INVALID_VALUE if an option doesn't apply to it.
             #[pyo3(signature = (uri, *, context = None, associated_data = None, hash_algorithm = None,
                 signature_algorithm = None))]
             fn transit(

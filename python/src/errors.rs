@@ -11,6 +11,7 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::PyDict;
 
+use crate::answers::IntoPython;
 use crate::values::SecretValue;
 
 type Row = (&'static str, &'static str, u16, bool, &'static str);
@@ -26,8 +27,9 @@ pub fn _error_codes() -> Vec<Row> {
 pub fn raise(py: Python<'_>, error: Error) -> PyErr {
     static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
     let messages = Py::new(py, SecretValue::from(error.server_messages()));
-    let fields =
-        (error.to_string(), error.code().as_str(), error.subject(), error.node(), error.tries(), messages.ok());
+    let approval = error.approval().into_python(py);
+    let (message, code, advice) = (error.to_string(), error.code().as_str(), error.advice());
+    let fields = (message, code, error.subject(), error.node(), error.tries(), messages.ok(), advice, approval.ok());
     let made = MAKE.import(py, "baokit._errors", "make").and_then(|make| make.call1(fields));
     made.map_or_else(|failed| failed, PyErr::from_value)
 }

@@ -1,10 +1,11 @@
 //! `Kept` and `AsyncKept`: credentials that stay valid, and the iterators of their changes.
 
 use std::future::ready;
+use std::path::absolute;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use baokit::{CertificateRequest, KeptValue, NativeHost, Result};
+use baokit::{CertificateRequest, Code, Error, KeptValue, Result};
 use pyo3::exceptions::{PyStopAsyncIteration, PyStopIteration};
 use pyo3::inspect::PyStaticExpr;
 use pyo3::prelude::*;
@@ -13,41 +14,47 @@ use pyo3::{IntoPyObjectExt, PyTypeInfo};
 use tokio::runtime::Handle;
 
 use crate::answers::{Blocking, Coroutine, IntoPython};
+use crate::arguments::{PemPath, Timeout};
 use crate::errors::Causes;
 use crate::process::require_process;
-use crate::run::ObjectResult;
+use crate::run::{ObjectResult, runtime};
 use crate::values::unpicklable;
-
-type CoreKept = baokit_core::Kept<NativeHost>;
 
 /// A kept credential that only the process that created it can use. A forked child has no upkeep task, may have
 /// inherited locked mutexes, and must not revoke its parent's lease.
 #[derive(Clone)]
 pub struct ProcessKept {
     process: u32,
-    kept: Arc<CoreKept>,
+    kept: baokit::Kept,
     causes: Causes,
 }
 
 impl ProcessKept {
-    /// Obtains the credential, and spawns its upkeep on `runtime`. The native client's `keep` might use the runtime of
-    /// blocking calls, where a task that waits for the GIL to log would stall all I/O.
+    /// Obtains the credential in the caller's task, and runs its upkeep on `runtime`. On the runtime of blocking calls,
+    /// a task that waits for the GIL to log would stall all I/O.
     pub async fn open(
-        client: &baokit_core::Client<NativeHost>,
+        client: baokit::Client,
         uri: String,
         certificate: Option<CertificateRequest>,
         runtime: &Handle,
         causes: Causes,
     ) -> Result<Self> {
-        let kept = match certificate {
-            Some(request) => client.keep_certificate(uri, &request).await?,
-            None => client.keep(uri).await?,
+        let core: &baokit_core::Client<_> = &client;
+        let _first = match &certificate {
+            Some(request) => core.keep_certificate(&uri, request).await?,
+            None => core.keep(&uri).await?,
         };
-        runtime.spawn(kept.upkeep());
-        Ok(Self { process: std::process::id(), kept: Arc::new(kept), causes })
+        // This handle shares the first one's credential, so opening it sends no request.
+        let kept = run_on(runtime, async move {
+            match &certificate {
+                Some(request) => client.keep_certificate(&uri, request).await,
+                None => client.keep(&uri).await,
+            }
+        });
+        Ok(Self { process: std::process::id(), kept: kept.await?, causes })
     }
 
-    fn get(&self, py: Python<'_>) -> PyResult<&Arc<CoreKept>> {
+    fn get(&self, py: Python<'_>) -> PyResult<&baokit::Kept> {
         require_process(py, self.process, "kept credential").map(|()| &self.kept)
     }
 
@@ -55,12 +62,33 @@ impl ProcessKept {
         self.process != std::process::id()
     }
 
-    async fn close(self) -> Result<()> {
-        if !self.is_inherited() {
-            self.kept.close().await;
+    async fn close(self, timeout: Option<Timeout>) -> Result<()> {
+        match timeout {
+            _ if self.is_inherited() => {}
+            Some(timeout) => self.kept.close_within(timeout.0).await,
+            None => self.kept.close().await,
         }
         Ok(())
     }
+}
+
+/// Runs `work` on `runtime`, where the tasks that it spawns run too.
+async fn run_on<T: Send + 'static>(
+    runtime: &Handle,
+    work: impl Future<Output = Result<T>> + Send + 'static,
+) -> Result<T> {
+    runtime.spawn(work).await.map_err(|_| Error::new(Code::Internal))?
+}
+
+/// Writes the certificate file, and keeps it up to date until the handle is closed.
+async fn write_pem(kept: baokit::Kept, path: String) -> Result<()> {
+    // The application may change its working directory later.
+    let file = kept.write_pem(absolute(&path).unwrap_or_else(|_| path.into())).await?;
+    tokio::spawn(async move {
+        let _closed = kept.next_change(u64::MAX).await;
+        drop(file);
+    });
+    Ok(())
 }
 
 impl Drop for ProcessKept {
@@ -118,14 +146,23 @@ macro_rules! kept {
                 $of::run_with(py, kept, self.0.causes.clone(), |kept| async move { kept.refresh().await })
             }
 
-            /// Closes the handle. Closing the last one for its URI revokes the leases, or logs a warning if that
-            /// fails. In a forked child, it does nothing.
-            fn close(&self, py: Python<'_>) -> PyResult<$of<()>> {
-                $of::run(py, self.0.clone(), |kept| async move { kept.close().await })
+            /// Writes the private key, the certificate and its CA chain to one PEM file that only its owner can read.
+            /// Until the handle is closed, each new certificate replaces the file atomically. Fails with LOCAL_IO if
+            /// the first write fails; later failures are logged and retried.
+            fn write_pem(&self, py: Python<'_>, path: PemPath) -> PyResult<$of<()>> {
+                let (kept, runtime) = (self.0.get(py)?.clone(), runtime(py)?);
+                $of::run_with(py, kept, self.0.causes.clone(), |kept| run_on(runtime, write_pem(kept, path.0)))
+            }
+
+            /// Closes the handle. Closing the last one for its URI revokes the leases, or logs a warning if that fails
+            /// or takes longer than timeout, by default 3 seconds. In a forked child, it does nothing.
+            #[pyo3(signature = (*, timeout = None))]
+            fn close(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<$of<()>> {
+                $of::run(py, self.0.clone(), |kept| async move { kept.close(timeout).await })
             }
 
             fn __repr__(&self) -> String {
-                format!("{:?}", self.0.kept).replacen("Kept", stringify!($kept), 1)
+                format!("{:?}", *self.0.kept).replacen("Kept", stringify!($kept), 1)
             }
 
             fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -180,7 +217,7 @@ kept! {
 
     #[pyo3(signature = (*_exception: "object"))]
     fn __exit__(&self, py: Python<'_>, _exception: &Bound<'_, PyTuple>) -> PyResult<Blocking<()>> {
-        self.close(py)
+        self.close(py, None)
     }
 }
 
@@ -193,6 +230,6 @@ kept! {
 
     #[pyo3(signature = (*_exception: "object"))]
     fn __aexit__(&self, py: Python<'_>, _exception: &Bound<'_, PyTuple>) -> PyResult<Coroutine<()>> {
-        self.close(py)
+        self.close(py, None)
     }
 }

@@ -9,8 +9,8 @@ use pyo3::types::PyBytes;
 
 use crate::answers::{Blocking, Coroutine, IntoPython};
 use crate::arguments::{
-    AssociatedData, Ciphertext, Ciphertexts, Context, HashAlgorithm, Input, Inputs, PlainBytes, Plaintexts, Signature,
-    SignatureAlgorithm, SignedInputs, Timeout, Uri,
+    AssociatedData, Bits, Ciphertext, Ciphertexts, Context, Contexts, HashAlgorithm, Hmac, Input, Inputs, PlainBytes,
+    Plaintexts, Signature, SignatureAlgorithm, SignedInputs, Timeout, Uri,
 };
 use crate::process::ProcessClient;
 use crate::run::ObjectResult;
@@ -43,13 +43,30 @@ impl Key {
         }
         Ok(transit)
     }
+
+    fn for_batch<'a>(&self, client: &'a baokit::Client, contexts: Option<Contexts>) -> Result<baokit::Transit<'a>> {
+        let transit = self.on(client)?;
+        Ok(match contexts {
+            Some(contexts) => transit.contexts(&contexts.0),
+            None => transit,
+        })
+    }
+
+    fn for_data_key<'a>(&self, client: &'a baokit::Client, bits: Option<Bits>) -> Result<baokit::Transit<'a>> {
+        let transit = self.on(client)?;
+        Ok(match bits {
+            Some(bits) => transit.bits(bits.0.try_into().unwrap_or(u32::MAX)),
+            None => transit,
+        })
+    }
 }
 
 /// Defines a transit key class. `$of` wraps the return types of its methods.
 macro_rules! transit {
     ($transit:ident, $of:ident) => {
         /// A transit key. Ciphertexts and signatures are OpenBao's strings, such as vault:v1:…. Each batch method
-        /// returns one item per input, in order: its result or its BaokitError.
+        /// returns one item per input, in order: its result or its BaokitError. For a derived key, its contexts
+        /// has one context per input.
         #[pyclass(module = "baokit", frozen, dict)]
         pub struct $transit(pub ProcessClient, pub Arc<Key>);
 
@@ -77,7 +94,8 @@ macro_rules! transit {
                 self.run(py, timeout, |(client, key)| async move { key.on(&client)?.encrypt(&plaintext.0).await })
             }
 
-            /// Decrypts a ciphertext. Fails with REQUEST_REJECTED if it, the context or the associated data is wrong.
+            /// Decrypts a ciphertext. Fails with REQUEST_REJECTED if it, the associated data or a derived key's context
+            /// is wrong.
             #[pyo3(signature = (ciphertext, *, timeout = None))]
             fn decrypt(
                 &self,
@@ -121,72 +139,145 @@ macro_rules! transit {
                 )
             }
 
+            /// Computes the HMAC of input with the latest version of the key.
+            #[pyo3(signature = (input, *, timeout = None))]
+            fn hmac(&self, py: Python<'_>, input: Input, timeout: Option<Timeout>) -> PyResult<$of<String>> {
+                self.run(py, timeout, |(client, key)| async move { key.on(&client)?.hmac(&input.0).await })
+            }
+
+            /// Returns whether hmac is valid for input. A malformed HMAC fails with REQUEST_REJECTED.
+            #[pyo3(signature = (input, hmac, *, timeout = None))]
+            fn verify_hmac(
+                &self,
+                py: Python<'_>,
+                input: Input,
+                hmac: Hmac,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<bool>> {
+                self.run(
+                    py,
+                    timeout,
+                    |(client, key)| async move { key.on(&client)?.verify_hmac(&input.0, &hmac.0).await },
+                )
+            }
+
+            /// Generates a data key of 128, 256 (the default) or 512 bits. Store its ciphertext; decrypt returns the
+            /// key again.
+            #[pyo3(signature = (*, bits = None, timeout = None))]
+            fn data_key(
+                &self,
+                py: Python<'_>,
+                bits: Option<Bits>,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<baokit::DataKey>> {
+                self.run(py, timeout, |(client, key)| async move { key.for_data_key(&client, bits)?.data_key().await })
+            }
+
+            /// Generates a data key and returns only its ciphertext, for a process that must not see the key.
+            #[pyo3(signature = (*, bits = None, timeout = None))]
+            fn wrapped_data_key(
+                &self,
+                py: Python<'_>,
+                bits: Option<Bits>,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<String>> {
+                self.run(py, timeout, |(client, key)| async move {
+                    key.for_data_key(&client, bits)?.wrapped_data_key().await
+                })
+            }
+
             /// Encrypts several plaintexts.
-            #[pyo3(signature = (plaintexts, *, timeout = None))]
+            #[pyo3(signature = (plaintexts, *, contexts = None, timeout = None))]
             fn encrypt_batch(
                 &self,
                 py: Python<'_>,
                 plaintexts: Plaintexts,
+                contexts: Option<Contexts>,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Vec<Result<String>>>> {
-                self.run(
-                    py,
-                    timeout,
-                    |(client, key)| async move { key.on(&client)?.encrypt_batch(&plaintexts.0).await },
-                )
+                self.run(py, timeout, |(client, key)| async move {
+                    key.for_batch(&client, contexts)?.encrypt_batch(&plaintexts.0).await
+                })
             }
 
             /// Decrypts several ciphertexts.
-            #[pyo3(signature = (ciphertexts, *, timeout = None))]
+            #[pyo3(signature = (ciphertexts, *, contexts = None, timeout = None))]
             fn decrypt_batch(
                 &self,
                 py: Python<'_>,
                 ciphertexts: Ciphertexts,
+                contexts: Option<Contexts>,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Vec<Result<baokit::Plaintext>>>> {
-                self.run(
-                    py,
-                    timeout,
-                    |(client, key)| async move { key.on(&client)?.decrypt_batch(&ciphertexts.0).await },
-                )
+                self.run(py, timeout, |(client, key)| async move {
+                    key.for_batch(&client, contexts)?.decrypt_batch(&ciphertexts.0).await
+                })
             }
 
             /// Re-encrypts several ciphertexts with the latest version of the key.
-            #[pyo3(signature = (ciphertexts, *, timeout = None))]
+            #[pyo3(signature = (ciphertexts, *, contexts = None, timeout = None))]
             fn rewrap_batch(
                 &self,
                 py: Python<'_>,
                 ciphertexts: Ciphertexts,
+                contexts: Option<Contexts>,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Vec<Result<String>>>> {
-                self.run(
-                    py,
-                    timeout,
-                    |(client, key)| async move { key.on(&client)?.rewrap_batch(&ciphertexts.0).await },
-                )
+                self.run(py, timeout, |(client, key)| async move {
+                    key.for_batch(&client, contexts)?.rewrap_batch(&ciphertexts.0).await
+                })
             }
 
             /// Signs several inputs.
-            #[pyo3(signature = (inputs, *, timeout = None))]
+            #[pyo3(signature = (inputs, *, contexts = None, timeout = None))]
             fn sign_batch(
+                &self,
+                py: Python<'_>,
+                inputs: Inputs,
+                contexts: Option<Contexts>,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<Vec<Result<String>>>> {
+                self.run(py, timeout, |(client, key)| async move {
+                    key.for_batch(&client, contexts)?.sign_batch(&inputs.0).await
+                })
+            }
+
+            /// Verifies several (input, signature) tuples. An item that is an error is falsy, like `False`.
+            #[pyo3(signature = (pairs, *, contexts = None, timeout = None))]
+            fn verify_batch(
+                &self,
+                py: Python<'_>,
+                pairs: SignedInputs,
+                contexts: Option<Contexts>,
+                timeout: Option<Timeout>,
+            ) -> PyResult<$of<Vec<Verified>>> {
+                self.run(py, timeout, |(client, key)| async move {
+                    let results = key.for_batch(&client, contexts)?.verify_batch(&pairs.0).await?;
+                    Ok(results.into_iter().map(Verified).collect())
+                })
+            }
+
+            /// Computes the HMACs of several inputs.
+            #[pyo3(signature = (inputs, *, timeout = None))]
+            fn hmac_batch(
                 &self,
                 py: Python<'_>,
                 inputs: Inputs,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Vec<Result<String>>>> {
-                self.run(py, timeout, |(client, key)| async move { key.on(&client)?.sign_batch(&inputs.0).await })
+                self.run(py, timeout, |(client, key)| async move { key.on(&client)?.hmac_batch(&inputs.0).await })
             }
 
-            /// Verifies several (input, signature) tuples. An item that is an error is falsy, like `False`.
+            /// Verifies several (input, HMAC) tuples. An item that is an error is falsy, like `False`.
             #[pyo3(signature = (pairs, *, timeout = None))]
-            fn verify_batch(
+            fn verify_hmac_batch(
                 &self,
                 py: Python<'_>,
                 pairs: SignedInputs,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Vec<Verified>>> {
                 self.run(py, timeout, |(client, key)| async move {
-                    Ok(key.on(&client)?.verify_batch(&pairs.0).await?.into_iter().map(Verified).collect())
+                    Ok(key.on(&client)?.verify_hmac_batch(&pairs.0).await?.into_iter().map(Verified).collect())
                 })
             }
 
@@ -201,7 +292,7 @@ macro_rules! transit {
     };
 }
 
-/// An item of `verify_batch`. Its error is falsy, so that `all(results)` fails closed.
+/// An item of `verify_batch` or `verify_hmac_batch`. Its error is falsy, so that `all(results)` fails closed.
 pub struct Verified(Result<bool>);
 
 impl IntoPython for Verified {

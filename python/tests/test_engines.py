@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import pickle
+import time
 from collections.abc import Callable, Iterator
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from cryptography import x509
@@ -26,6 +28,7 @@ def root(real_server: str) -> Iterator[Client]:
             "sys/mounts/py-transit": {"type": "transit"},
             "py-transit/keys/aes": {},
             "py-transit/keys/ec": {"type": "ecdsa-p256"},
+            "py-transit/keys/derived": {"derived": True},
             "sys/mounts/py-pki": {"type": "pki"},
             "py-pki/root/generate/internal": {"common_name": "CA", "key_type": "ec", "ttl": "24h"},
             "py-pki/roles/web": {"allow_any_name": True, "allowed_uri_sans": "*", "key_type": "ec", "ttl": "1h"},
@@ -71,6 +74,63 @@ def test_async_batches_return_errors_as_items(real_server: str) -> None:
             assert malformed.code == "REQUEST_REJECTED" and not malformed
 
     asyncio.run(main())
+
+
+def test_data_keys_decrypt_to_their_plaintext(root: Client) -> None:
+    key = root.transit(AES, associated_data=b"row 1")
+    plaintext, ciphertext = data_key = key.data_key()
+    assert (len(plaintext.expose()), key.decrypt(ciphertext).expose()) == (32, plaintext.expose())
+    assert repr(data_key).startswith("DataKey(plaintext=Plaintext([redacted]), ")
+    assert len(key.data_key(bits=128).plaintext.expose()) == 16
+    assert len(key.decrypt(key.wrapped_data_key(bits=512)).expose()) == 64
+    with pytest.raises(BaokitError, match="REQUEST_REJECTED"):
+        key.data_key(bits=2**32 + 256)
+
+
+def test_hmacs_verify(root: Client) -> None:
+    key = root.transit(AES, hash_algorithm="sha2-512")
+    hmac = key.hmac(DATA)
+    assert (key.verify_hmac(DATA, hmac), key.verify_hmac(b"other", hmac), key.hmac_batch([DATA])) == (True, False, [hmac])
+    valid, invalid, malformed = key.verify_hmac_batch([(DATA, hmac), (b"other", hmac), (DATA, "nonsense")])
+    assert (valid, invalid, malformed.code, bool(malformed)) == (True, False, "REQUEST_REJECTED", False)
+
+
+def test_batch_items_have_their_own_contexts(root: Client) -> None:
+    key = root.transit("openbao+transit://py-transit/derived")
+    ciphertexts = key.rewrap_batch(key.encrypt_batch([DATA, DATA], contexts=[b"a", b"b"]), contexts=[b"a", b"b"])
+    first, second = key.decrypt_batch(ciphertexts, contexts=[b"a", b"a"])
+    assert (first.expose(), second.code) == (DATA, "REQUEST_REJECTED")
+    with pytest.raises(BaokitError, match="1 entries for 2 items"):
+        key.sign_batch([DATA, DATA], contexts=[b"a"])
+
+
+def test_pem_file_is_private_and_follows_the_certificate(root: Client, real_server: str, tmp_path: Path) -> None:
+    def expected(value: dict[str, str]) -> str:
+        return "\n".join([value["private_key"], value["certificate"], *value["ca_chain"], ""])
+
+    async def write_once() -> str:
+        async with AsyncClient(url=real_server, token="root", allowed_mounts=MOUNTS) as client:
+            async with await client.keep(WEB, "b.example") as kept:
+                await kept.write_pem(str(tmp_path / "async.pem"))
+                return expected(kept.current().value.expose())
+
+    assert asyncio.run(write_once()) == (tmp_path / "async.pem").read_text()
+    file = tmp_path / "web.pem"
+    with root.keep(WEB, "a.example") as kept:
+        with pytest.raises(BaokitError, match="LOCAL_IO"):
+            kept.write_pem(tmp_path / "missing" / "web.pem")
+        kept.write_pem(file)
+        first, inode = file.read_text(), file.stat().st_ino
+        assert first == expected(kept.current().value.expose())
+        time.sleep(1.1)  # `refresh` keeps a certificate that is less than a second old.
+        second = expected(kept.refresh().value.expose())
+        for _ in range(600):
+            if file.read_text() != first:
+                break
+            time.sleep(0.05)
+    assert (file.read_text(), file.stat().st_mode & 0o777) == (second, 0o600)
+    assert file.stat().st_ino != inode
+    assert sorted(it.name for it in tmp_path.iterdir()) == ["async.pem", "web.pem"]
 
 
 def test_issued_and_kept_certificates_have_their_names_and_keys(root: Client) -> None:

@@ -16,7 +16,7 @@ from unittest import mock
 import pytest
 from conftest import app_role
 
-from baokit import AsyncClient, AsyncKept, BaokitError, Client
+from baokit import AsyncClient, AsyncKept, BaokitError, Client, KeptValue
 from baokit.testing import DevServer
 
 URI = "openbao+database://database/app"
@@ -106,6 +106,33 @@ def test_handle_and_value_are_redacted(env: dict[str, str]) -> None:
                 pickle.dumps(it, 0)
 
 
+def test_expiry_is_an_attribute_outside_the_tuple(env: dict[str, str]) -> None:
+    with Client.from_env(env) as client, client.keep(URI) as kept:
+        value, generation, reason = current = kept.current()
+        assert current.expires_at == pytest.approx(time.time() + 3600, abs=300)
+        assert current._replace(generation=2).expires_at == current.expires_at
+        assert (KeptValue(value, generation, reason).expires_at, KeptValue._make(current).expires_at) == (None, None)
+        client.write("openbao+kv2://secret/app", {})
+        assert client.keep("openbao+kv2://secret/app").current().expires_at is None
+
+
+def test_close_gives_up_after_its_timeout(
+    env: dict[str, str], baokit_server: DevServer, caplog: pytest.LogCaptureFixture
+) -> None:
+    with Client.from_env(env) as client:
+        kept = client.keep(URI)
+        baokit_server.seal()
+        kept.close(timeout=0.1)
+    assert "within 100ms" in caplog.text
+
+
+def test_new_lease_bypasses_a_proxys_cache(env: dict[str, str], baokit_server: DevServer) -> None:
+    with Client.from_env(env) as client:
+        client.lease(URI)
+    (request,) = (it for it in baokit_server.requests if "creds/app" in it.target)
+    assert "x-requested-with" in request.headers
+
+
 def test_certificate_arguments_need_a_common_name_and_a_pki_uri(env: dict[str, str]) -> None:
     with Client.from_env(env) as client:
         with pytest.raises(TypeError, match="pass common_name"):
@@ -117,8 +144,8 @@ def test_certificate_arguments_need_a_common_name_and_a_pki_uri(env: dict[str, s
 
 def test_async_handle_can_be_mocked() -> None:
     fake = mock.create_autospec(AsyncKept, instance=True)
-    names = {name for name in ("current", "changes", "refresh", "close") if inspect.iscoroutinefunction(getattr(fake, name))}
-    assert names == {"refresh", "close"}
+    names = ("current", "changes", "refresh", "write_pem", "close")
+    assert [name for name in names if inspect.iscoroutinefunction(getattr(fake, name))] == ["refresh", "write_pem", "close"]
 
 
 @pytest.mark.parametrize("cls", [Client, AsyncClient])

@@ -25,16 +25,17 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from baokit import AsyncClient, BaokitError, Client, SecretsApiSettings, Settings
+from baokit import ERROR_CODES, AsyncClient, BaokitError, Client, SecretsApiSettings, Settings
 
 URI = "openbao+kv2://secret/app/api"
+SERVER_TIME = 1_700_000_000
 KEY, ES256 = ec.generate_private_key(ec.SECP256R1()), ec.ECDSA(SHA256())
 SPKI = KEY.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
 POINT = KEY.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
 
 
 class Service(ThreadingHTTPServer):
-    """Records the headers of each read, and rejects the token `expired`."""
+    """Records the headers of each read, and rejects the token `expired` and the proofs of `skewed`."""
 
     def __init__(self) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
@@ -47,11 +48,20 @@ class Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         self.server.requests.append(self.headers)
+        if self.headers["authorization"].endswith(" skewed"):
+            return self.reject_proof()
         is_expired = self.headers["authorization"].endswith(" expired")
         self.send_response_only(401 if is_expired else 200)
         self.send_header("content-type", "application/json")
         self.end_headers()
         self.wfile.write(json.dumps({"code": "TOKEN_EXPIRED"} if is_expired else {"value": "one", "version": 1}).encode())
+
+    def reject_proof(self) -> None:
+        self.send_response_only(401)
+        self.send_header("date", self.date_time_string(SERVER_TIME))
+        self.send_header("www-authenticate", 'DPoP error="invalid_dpop_proof"')
+        self.end_headers()
+        self.wfile.write(json.dumps({"code": "AUTHENTICATION_FAILED", "error": "invalid_dpop_proof"}).encode())
 
 
 @pytest.fixture
@@ -84,6 +94,16 @@ def test_each_request_has_a_valid_proof(service: Service, key: Any) -> None:  # 
         raw = urlsafe_b64decode(f"{signature}==")
         der = encode_dss_signature(int.from_bytes(raw[:32], "big"), int.from_bytes(raw[32:], "big"))
         KEY.public_key().verify(der, signed.encode(), ES256)
+
+
+def test_rejected_proof_corrects_the_clock_and_has_its_own_advice(service: Service) -> None:
+    with Client.via_secrets_api(service.url, lambda: "skewed", dpop_signer=signer(sign_der)) as client:
+        with pytest.raises(BaokitError) as raised:
+            client.read(URI)
+    claims = json.loads(urlsafe_b64decode(service.requests[-1]["dpop"].split(".")[1] + "=="))
+    assert claims["iat"] == pytest.approx(SERVER_TIME, abs=60)
+    assert str(raised.value).endswith(raised.value.advice)
+    assert raised.value.advice != ERROR_CODES[raised.value.code]["advice"]
 
 
 def test_async_callbacks_run_on_callers_loop(service: Service) -> None:

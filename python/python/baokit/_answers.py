@@ -2,7 +2,7 @@
 
 from collections import namedtuple
 
-__all__ = ["Change"]
+__all__ = ["Change", "DataKey", "KeptValue"]
 
 
 class Change(namedtuple("Change", "old_version new_version")):
@@ -23,6 +23,37 @@ class Change(namedtuple("Change", "old_version new_version")):
     def __repr__(self):
         created = f", created={self.created!r}" if self.created else ""
         return f"Change(old_version={self.old_version}, new_version={self.new_version}{created})"
+
+
+class DataKey(namedtuple("DataKey", "plaintext ciphertext")):
+    """A new random key. Store its ciphertext; Transit.decrypt returns the plaintext again."""
+
+    __slots__ = ()
+    __module__ = "baokit"
+
+
+class KeptValue(namedtuple("KeptValue", "value generation reason")):
+    """One value of a credential that the client keeps valid: `value, generation, reason = kept.current()`.
+
+    The attribute `expires_at` is when the value expires unless it is renewed, in seconds since the Unix epoch, or None for a
+    KVv2 secret. A renewal postpones it without starting a new generation.
+    """
+
+    __module__ = "baokit"
+    expires_at = None
+
+    def __new__(cls, value, generation, reason, expires_at=None):
+        kept = super().__new__(cls, value, generation, reason)
+        kept.expires_at = expires_at
+        return kept
+
+    def _replace(self, /, **changes):
+        return type(self)(**{**self._asdict(), "expires_at": self.expires_at, **changes})
+
+    __replace__ = _replace
+
+    def __repr__(self):
+        return f"{super().__repr__()[:-1]}, expires_at={self.expires_at})"
 
 
 class Request(namedtuple("Request", "method target headers status")):

@@ -9,15 +9,16 @@ from collections.abc import Mapping
 from typing_extensions import Unpack
 from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, Settings, TokenFunction
 from _typeshed import Incomplete, SupportsGetItem
-from baokit._answers import Change, Request
+from baokit._answers import Change, DataKey, KeptValue, Request
 from baokit._errors import BaokitError
 from baokit._lists import Entries, Names, Search
-from baokit._results import Certificate, Copied, KeptValue, Kv2Config, Leased, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written
+from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written
 from baokit._settings import Value
 from baokit._steps import RotationSteps
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo
 from collections.abc import Coroutine, Iterable, Mapping
 from datetime import timedelta
+from os import PathLike
 from typing import Any, Final, IO, NoReturn, SupportsFloat, SupportsIndex, final
 from typing_extensions import disjoint_base
 
@@ -200,7 +201,7 @@ class AsyncClient:
         """
         Obtains a database credential, a KVv2 secret or, with the arguments of issue, a certificate, and keeps
         it valid in the background. All handles for one URI share one credential. timeout also applies to the
-        handle's refresh and close.
+        handle's refresh.
         """
     def kv2(self, /, mount: str) -> AsyncKv2:
         """
@@ -318,8 +319,9 @@ class AsyncClient:
     def transit(self, /, uri: str, *, context: bytes | None = None, associated_data: bytes | None = None, hash_algorithm: str | None = None, signature_algorithm: str | None = None) -> AsyncTransit:
         """
         Returns the transit key at uri, such as openbao+transit://transit/orders. Sends no request. context
-        selects a derived key, associated_data applies to encrypt and decrypt, and the algorithms apply to sign
-        and verify. An operation fails with INVALID_VALUE if an option doesn't apply to it.
+        selects a derived key, and OpenBao ignores it for other keys. associated_data binds a ciphertext or data
+        key to its owner. The algorithms apply to signatures, and hash_algorithm also to HMACs. An operation
+        fails with INVALID_VALUE if an option doesn't apply to it.
         """
     async def undelete(self, /, uri: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
@@ -362,10 +364,10 @@ class AsyncKept:
         Returns an iterator that yields the current value and then each new one, until the handle is closed. A
         slow consumer gets only the latest.
         """
-    async def close(self, /) -> None:
+    async def close(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
-        Closes the handle. Closing the last one for its URI revokes the leases, or logs a warning if that
-        fails. In a forked child, it does nothing.
+        Closes the handle. Closing the last one for its URI revokes the leases, or logs a warning if that fails
+        or takes longer than timeout, by default 3 seconds. In a forked child, it does nothing.
         """
     def current(self, /) -> KeptValue:
         """
@@ -376,6 +378,12 @@ class AsyncKept:
         """
         Reports that the value was rejected, and waits for a new one. Concurrent calls share one replacement.
         Fails with RATE_LIMITED after five replacements in a row.
+        """
+    async def write_pem(self, /, path: str | PathLike[str]) -> None:
+        """
+        Writes the private key, the certificate and its CA chain to one PEM file that only its owner can read.
+        Until the handle is closed, each new certificate replaces the file atomically. Fails with LOCAL_IO if
+        the first write fails; later failures are logged and retried.
         """
 
 @final
@@ -687,13 +695,20 @@ class AsyncSys:
 class AsyncTransit:
     """
     A transit key. Ciphertexts and signatures are OpenBao's strings, such as vault:v1:…. Each batch method
-    returns one item per input, in order: its result or its BaokitError.
+    returns one item per input, in order: its result or its BaokitError. For a derived key, its contexts
+    has one context per input.
     """
+    async def data_key(self, /, *, bits: int | None = None, timeout: float | timedelta | None = None) -> DataKey:
+        """
+        Generates a data key of 128, 256 (the default) or 512 bits. Store its ciphertext; decrypt returns the
+        key again.
+        """
     async def decrypt(self, /, ciphertext: str, *, timeout: float | timedelta | None = None) -> Plaintext:
         """
-        Decrypts a ciphertext. Fails with REQUEST_REJECTED if it, the context or the associated data is wrong.
+        Decrypts a ciphertext. Fails with REQUEST_REJECTED if it, the associated data or a derived key's context
+        is wrong.
         """
-    async def decrypt_batch(self, /, ciphertexts: Iterable[str], *, timeout: float | timedelta | None = None) -> list[Plaintext | BaokitError]:
+    async def decrypt_batch(self, /, ciphertexts: Iterable[str], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[Plaintext | BaokitError]:
         """
         Decrypts several ciphertexts.
         """
@@ -701,15 +716,23 @@ class AsyncTransit:
         """
         Encrypts plaintext. If the policy has the create capability, a missing key is created.
         """
-    async def encrypt_batch(self, /, plaintexts: Iterable[bytes], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+    async def encrypt_batch(self, /, plaintexts: Iterable[bytes], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
         """
         Encrypts several plaintexts.
+        """
+    async def hmac(self, /, input: bytes, *, timeout: float | timedelta | None = None) -> str:
+        """
+        Computes the HMAC of input with the latest version of the key.
+        """
+    async def hmac_batch(self, /, inputs: Iterable[bytes], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+        """
+        Computes the HMACs of several inputs.
         """
     async def rewrap(self, /, ciphertext: str, *, timeout: float | timedelta | None = None) -> str:
         """
         Re-encrypts a ciphertext with the latest version of the key, without revealing the plaintext.
         """
-    async def rewrap_batch(self, /, ciphertexts: Iterable[str], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+    async def rewrap_batch(self, /, ciphertexts: Iterable[str], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
         """
         Re-encrypts several ciphertexts with the latest version of the key.
         """
@@ -717,7 +740,7 @@ class AsyncTransit:
         """
         Signs input.
         """
-    async def sign_batch(self, /, inputs: Iterable[bytes], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+    async def sign_batch(self, /, inputs: Iterable[bytes], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
         """
         Signs several inputs.
         """
@@ -725,9 +748,21 @@ class AsyncTransit:
         """
         Returns whether signature is valid for input. A malformed signature fails with REQUEST_REJECTED.
         """
-    async def verify_batch(self, /, pairs: Iterable[tuple[bytes, str]], *, timeout: float | timedelta | None = None) -> list[bool | BaokitError]:
+    async def verify_batch(self, /, pairs: Iterable[tuple[bytes, str]], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[bool | BaokitError]:
         """
         Verifies several (input, signature) tuples. An item that is an error is falsy, like `False`.
+        """
+    async def verify_hmac(self, /, input: bytes, hmac: str, *, timeout: float | timedelta | None = None) -> bool:
+        """
+        Returns whether hmac is valid for input. A malformed HMAC fails with REQUEST_REJECTED.
+        """
+    async def verify_hmac_batch(self, /, pairs: Iterable[tuple[bytes, str]], *, timeout: float | timedelta | None = None) -> list[bool | BaokitError]:
+        """
+        Verifies several (input, HMAC) tuples. An item that is an error is falsy, like `False`.
+        """
+    async def wrapped_data_key(self, /, *, bits: int | None = None, timeout: float | timedelta | None = None) -> str:
+        """
+        Generates a data key and returns only its ciphertext, for a process that must not see the key.
         """
 
 @final
@@ -796,7 +831,7 @@ class Client:
         """
         Obtains a database credential, a KVv2 secret or, with the arguments of issue, a certificate, and keeps
         it valid in the background. All handles for one URI share one credential. timeout also applies to the
-        handle's refresh and close.
+        handle's refresh.
         """
     def kv2(self, /, mount: str) -> Kv2:
         """
@@ -914,8 +949,9 @@ class Client:
     def transit(self, /, uri: str, *, context: bytes | None = None, associated_data: bytes | None = None, hash_algorithm: str | None = None, signature_algorithm: str | None = None) -> Transit:
         """
         Returns the transit key at uri, such as openbao+transit://transit/orders. Sends no request. context
-        selects a derived key, associated_data applies to encrypt and decrypt, and the algorithms apply to sign
-        and verify. An operation fails with INVALID_VALUE if an option doesn't apply to it.
+        selects a derived key, and OpenBao ignores it for other keys. associated_data binds a ciphertext or data
+        key to its owner. The algorithms apply to signatures, and hash_algorithm also to HMACs. An operation
+        fails with INVALID_VALUE if an option doesn't apply to it.
         """
     def undelete(self, /, uri: str, versions: Iterable[int], *, timeout: float | timedelta | None = None) -> None:
         """
@@ -1010,10 +1046,10 @@ class Kept:
         Returns an iterator that yields the current value and then each new one, until the handle is closed. A
         slow consumer gets only the latest.
         """
-    def close(self, /) -> None:
+    def close(self, /, *, timeout: float | timedelta | None = None) -> None:
         """
-        Closes the handle. Closing the last one for its URI revokes the leases, or logs a warning if that
-        fails. In a forked child, it does nothing.
+        Closes the handle. Closing the last one for its URI revokes the leases, or logs a warning if that fails
+        or takes longer than timeout, by default 3 seconds. In a forked child, it does nothing.
         """
     def current(self, /) -> KeptValue:
         """
@@ -1024,6 +1060,12 @@ class Kept:
         """
         Reports that the value was rejected, and waits for a new one. Concurrent calls share one replacement.
         Fails with RATE_LIMITED after five replacements in a row.
+        """
+    def write_pem(self, /, path: str | PathLike[str]) -> None:
+        """
+        Writes the private key, the certificate and its CA chain to one PEM file that only its owner can read.
+        Until the handle is closed, each new certificate replaces the file atomically. Fails with LOCAL_IO if
+        the first write fails; later failures are logged and retried.
         """
 
 @final
@@ -1394,13 +1436,20 @@ class Sys:
 class Transit:
     """
     A transit key. Ciphertexts and signatures are OpenBao's strings, such as vault:v1:…. Each batch method
-    returns one item per input, in order: its result or its BaokitError.
+    returns one item per input, in order: its result or its BaokitError. For a derived key, its contexts
+    has one context per input.
     """
+    def data_key(self, /, *, bits: int | None = None, timeout: float | timedelta | None = None) -> DataKey:
+        """
+        Generates a data key of 128, 256 (the default) or 512 bits. Store its ciphertext; decrypt returns the
+        key again.
+        """
     def decrypt(self, /, ciphertext: str, *, timeout: float | timedelta | None = None) -> Plaintext:
         """
-        Decrypts a ciphertext. Fails with REQUEST_REJECTED if it, the context or the associated data is wrong.
+        Decrypts a ciphertext. Fails with REQUEST_REJECTED if it, the associated data or a derived key's context
+        is wrong.
         """
-    def decrypt_batch(self, /, ciphertexts: Iterable[str], *, timeout: float | timedelta | None = None) -> list[Plaintext | BaokitError]:
+    def decrypt_batch(self, /, ciphertexts: Iterable[str], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[Plaintext | BaokitError]:
         """
         Decrypts several ciphertexts.
         """
@@ -1408,15 +1457,23 @@ class Transit:
         """
         Encrypts plaintext. If the policy has the create capability, a missing key is created.
         """
-    def encrypt_batch(self, /, plaintexts: Iterable[bytes], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+    def encrypt_batch(self, /, plaintexts: Iterable[bytes], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
         """
         Encrypts several plaintexts.
+        """
+    def hmac(self, /, input: bytes, *, timeout: float | timedelta | None = None) -> str:
+        """
+        Computes the HMAC of input with the latest version of the key.
+        """
+    def hmac_batch(self, /, inputs: Iterable[bytes], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+        """
+        Computes the HMACs of several inputs.
         """
     def rewrap(self, /, ciphertext: str, *, timeout: float | timedelta | None = None) -> str:
         """
         Re-encrypts a ciphertext with the latest version of the key, without revealing the plaintext.
         """
-    def rewrap_batch(self, /, ciphertexts: Iterable[str], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+    def rewrap_batch(self, /, ciphertexts: Iterable[str], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
         """
         Re-encrypts several ciphertexts with the latest version of the key.
         """
@@ -1424,7 +1481,7 @@ class Transit:
         """
         Signs input.
         """
-    def sign_batch(self, /, inputs: Iterable[bytes], *, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
+    def sign_batch(self, /, inputs: Iterable[bytes], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[str | BaokitError]:
         """
         Signs several inputs.
         """
@@ -1432,9 +1489,21 @@ class Transit:
         """
         Returns whether signature is valid for input. A malformed signature fails with REQUEST_REJECTED.
         """
-    def verify_batch(self, /, pairs: Iterable[tuple[bytes, str]], *, timeout: float | timedelta | None = None) -> list[bool | BaokitError]:
+    def verify_batch(self, /, pairs: Iterable[tuple[bytes, str]], *, contexts: Iterable[bytes] | None = None, timeout: float | timedelta | None = None) -> list[bool | BaokitError]:
         """
         Verifies several (input, signature) tuples. An item that is an error is falsy, like `False`.
+        """
+    def verify_hmac(self, /, input: bytes, hmac: str, *, timeout: float | timedelta | None = None) -> bool:
+        """
+        Returns whether hmac is valid for input. A malformed HMAC fails with REQUEST_REJECTED.
+        """
+    def verify_hmac_batch(self, /, pairs: Iterable[tuple[bytes, str]], *, timeout: float | timedelta | None = None) -> list[bool | BaokitError]:
+        """
+        Verifies several (input, HMAC) tuples. An item that is an error is falsy, like `False`.
+        """
+    def wrapped_data_key(self, /, *, bits: int | None = None, timeout: float | timedelta | None = None) -> str:
+        """
+        Generates a data key and returns only its ciphertext, for a process that must not see the key.
         """
 
 @final

@@ -9,14 +9,19 @@ ERROR_CODES = {code: dict(zip(_COLUMNS, row)) for code, *row in _error_codes()}
 class BaokitError(Exception):
     """A failed call: what failed (code), where (subject, node, tries), and what to do next (advice)."""
 
-    # Beside the attributes, so that nothing prints or pickles it.
-    __slots__ = ("_said",)
+    # Beside the attributes, so that nothing prints or pickles them.
+    __slots__ = ("_said", "_approval")
 
     # An error that Python code makes itself has nothing of this.
     code = family = http_status = retryable = advice = subject = node = tries = None
 
     def __bool__(self):
         return vars(self).get("_truth", True)
+
+    @property
+    def approval(self):
+        """The deferred request of APPROVAL_REQUIRED, or None. Once it is approved, `sys.unwrap(approval.token)` executes it."""
+        return getattr(self, "_approval", None)
 
     def server_messages(self):
         """OpenBao's own error texts. They may quote the request: show them only to people who may see it."""
@@ -37,10 +42,10 @@ globals().update({kind.__name__: kind for kind in _CLASSES.values()})
 __all__ = ["ERROR_CODES", "BaokitError", *(kind.__name__ for kind in _CLASSES.values())]
 
 
-def make(message, code, subject, node, tries, said):
+def make(message, code, subject, node, tries, said, advice=None, approval=None):
     """The exception for an error of core's; called by the Rust half."""
     row = ERROR_CODES[code]
     error = _CLASSES[row["family"]](message)
-    vars(error).update(row, code=code, subject=subject, node=node, tries=tries)
-    error._said = said
+    vars(error).update(row, code=code, subject=subject, node=node, tries=tries, advice=advice or row["advice"])
+    error._said, error._approval = said, approval
     return error

@@ -3,6 +3,7 @@
 from typing import Final, TypedDict
 
 from ._codes import Code
+from .sys import Wrapped
 
 __all__ = ["ERROR_CODES", "BaokitError", "CallerError", "PolicyError", "ServerError", "TransportError", "InternalError"]
 
@@ -25,6 +26,9 @@ class BaokitError(Exception):
     subject: str | None
     node: str | None
     tries: int
+    _approval: Wrapped | None
+    @property
+    def approval(self) -> Wrapped | None: ...
     def server_messages(self) -> list[str]: ...
 
 class CallerError(BaokitError): ...

@@ -80,7 +80,7 @@ def set_up() -> None:
     for cls in (_baokit.AsyncClient, _baokit.AsyncKv2, _baokit.AsyncSys, _baokit.AsyncRaft, _baokit.AsyncAppRole):
         _mark_coroutines(cls)
     _mark_coroutines(_baokit.AsyncTransit)
-    _mark_coroutines(_baokit.AsyncKept, "refresh", "close")
+    _mark_coroutines(_baokit.AsyncKept, "refresh", "write_pem")
     _cache(_baokit.Client, "sys")
     _cache(_baokit.AsyncClient, "sys")
     _cache(_baokit.Sys, "raft")

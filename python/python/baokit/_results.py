@@ -8,7 +8,6 @@ __all__ = [
     "Certificate",
     "Copied",
     "Entry",
-    "KeptValue",
     "Kv2Config",
     "Leased",
     "Metadata",
@@ -243,28 +242,9 @@ class Certificate(NamedTuple):
     """When the certificate expires, in seconds since the Unix epoch."""
 
 
-class KeptValue(NamedTuple):
-    """One value of a credential that the client keeps valid."""
-
-    value: SecretValue
-    """username and password for a database role; certificate, ca_chain, private_key, private_key_type,
-    serial_number and expiration for a certificate; or the value of a KVv2 secret."""
-
-    generation: int
-    """The value's sequence number, starting at 1."""
-
-    reason: Literal["initial", "expiring", "revoked", "rejected", "updated"]
-    """Why it replaced the previous value: initial, expiring, revoked, rejected or updated."""
-
-    expires_at: int | None
-    """When the value expires unless it is renewed, in seconds since the Unix epoch; none for a KVv2 secret. A renewal
-    postpones it without starting a new generation."""
-
-
 Certificate.__module__ = "baokit"
 Copied.__module__ = "baokit"
 Entry.__module__ = "baokit"
-KeptValue.__module__ = "baokit"
 Kv2Config.__module__ = "baokit"
 Leased.__module__ = "baokit"
 Metadata.__module__ = "baokit"

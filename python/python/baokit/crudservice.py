@@ -77,12 +77,16 @@ def _operation(function: Callable[P, Awaitable[T]]) -> Callable[P, Coroutine[Any
             kind = VaultOperationError
             if error.http_status == 404:
                 kind = VaultSecretNotFoundError
+            elif error.code == "APPROVAL_REQUIRED":
+                # Not an authentication error, which callers retry after a login: each retry files another request.
+                kind = VaultOperationError
             elif error.code == "AUTHENTICATION_FAILED" or error.http_status in (401, 403):
                 kind = VaultAuthenticationError
             elif error.code == "DEADLINE_EXCEEDED":
                 kind = VaultTimeoutError
             raised = kind(str(error))
             vars(raised).update(vars(error))
+            raised._approval = error.approval
             # Delete the arguments, which may be secrets, because tracebacks can show local variables.
             del args, kwargs
             raise raised from error.with_traceback(None)
