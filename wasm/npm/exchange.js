@@ -1,5 +1,7 @@
 // Sends one request with `fetch`, and classifies a failure by how far the request got.
 
+import { monotonic } from "./clock.js";
+
 /**
  * @typedef {[name: string, value: string]} Header
  * @typedef {{ method: string, headers: Header[], body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
@@ -10,7 +12,7 @@
  * The part of `fetch` and `Response` that the client uses.
  * @typedef {{ read(): Promise<IteratorResult<Uint8Array<ArrayBuffer>, unknown>>, cancel(): Promise<void> }} Reader
  * @typedef {{ getReader(): Reader } | null} Body
- * @typedef {{ type?: string, status: number, headers: Iterable<Header>, body: Body }} Reply
+ * @typedef {{ type?: string, url?: string, status: number, headers: Iterable<Header>, body: Body }} Reply
  * @typedef {(url: string, init: Init & Omit<RequestInit, keyof Init>) => Promise<Reply>} Fetch
  */
 
@@ -45,6 +47,10 @@ export async function exchange(fetch, address, target, init, limit) {
   if (!fetch) return { failure: "no-fetch", reason: "this environment has no global fetch: pass one as the option fetch" };
   // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it.
   const content = init.method === "GET" || init.method === "HEAD" ? undefined : init.body;
+  if (nextTurn && networked.has(fetch) && monotonic() - polledAt > MAX_UNPOLLED) {
+    await pollSockets();
+    if (init.signal.aborted) return { failure: "before-send", reason: "the call was cancelled" };
+  }
   let response;
   try {
     response = await fetch(url, { ...INIT, ...init, body: content });
@@ -54,6 +60,7 @@ export async function exchange(fetch, address, target, init, limit) {
     }
     return classify(error);
   }
+  if (response?.url) networked.add(fetch);
   // Browsers hide the status and location of a redirect, so report one without a location.
   if (response?.type === "opaqueredirect") return { status: 307, headers: [], body: new Uint8Array() };
   try {
@@ -66,6 +73,25 @@ export async function exchange(fetch, address, target, init, limit) {
   } catch (error) {
     return { failure: "body", reason: name(causes(error).pop()) };
   }
+}
+
+/** Node's own `setImmediate`, which fake timers don't replace. */
+const nextTurn = isNode && /** @type {any} */ (globalThis).process.getBuiltinModule?.("node:timers").setImmediate;
+/** How long after `pollSockets` a request may be sent without calling it again, in milliseconds. */
+const MAX_UNPOLLED = 10;
+let polledAt = Number.NEGATIVE_INFINITY;
+/** The functions that may have idle connections. An in-memory `fetch` has none, and its responses have no URL. @type {WeakSet<Fetch>} */
+const networked = new WeakSet();
+
+/**
+ * Lets Node drop the idle connections that were closed while its event loop was blocked or the process was frozen. A
+ * write on one of them would be `INDETERMINATE`. The first turn may end before the event loop polls its sockets.
+ */
+async function pollSockets() {
+  await new Promise((resolve) => nextTurn(resolve));
+  const start = monotonic();
+  await new Promise((resolve) => nextTurn(resolve));
+  polledAt = start;
 }
 
 /**

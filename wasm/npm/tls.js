@@ -6,6 +6,9 @@ import { warn } from "./host.js";
 
 /** @import { Fetch, Header, Reply } from "./exchange.js" */
 
+/** Closes idle connections after 4 seconds, like `fetch`. Many servers close them after 5, which could race with a write. */
+const KEEP_ALIVE = { keepAlive: true, timeout: 4000 };
+
 /**
  * Returns a `fetch` function over `node:https` with these settings, or `undefined` outside Node. `ca`, `certificate`
  * and `key` are PEM text or file paths; `ca` may also be a folder. If one is unusable, returns which and why, such as
@@ -90,15 +93,16 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
     return context;
   };
   const connect = () => {
-    // Close idle connections after 5 seconds, like Node's default agent. Disable session resumption if files are used:
-    // a resumed session skips certificate verification, so it would outlive a CA that was removed.
-    const agent = new https.Agent({ keepAlive: true, timeout: 5000, servername, rejectUnauthorized, ...(seen && { maxCachedSessions: 0 }) });
+    // Disable session resumption if files are used: a resumed session skips certificate verification, so it would
+    // outlive a CA that was removed.
+    const agent = new https.Agent({ ...KEEP_ALIVE, servername, rejectUnauthorized, ...(seen && { maxCachedSessions: 0 }) });
     const { createConnection } = agent;
     agent.createConnection = (/** @type {object} */ options, /** @type {unknown[]} */ ...rest) =>
       createConnection.call(agent, { ...options, secureContext: current() }, ...rest);
     return agent;
   };
   let agent = connect();
+  const plainAgent = new http.Agent(KEEP_ALIVE);
   return (url, { method, headers, body, signal }) =>
     new Promise((resolve, reject) => {
       const now = combinedStamp(own);
@@ -107,10 +111,10 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
         clientStamp = now;
         agent = connect();
       }
-      const [module, ours] = url.startsWith("https:") ? [https, agent] : [http, undefined];
+      const [module, ours] = url.startsWith("https:") ? [https, agent] : [http, plainAgent];
       const request = module.request(url, { method, headers: { "user-agent": "baokit", ...Object.fromEntries(headers) }, agent: ours });
       signal.addEventListener("abort", () => request.destroy());
-      request.on("error", reject).on("response", (/** @type {any} */ message) => resolve(reply(message, method)));
+      request.on("error", reject).on("response", (/** @type {any} */ message) => resolve({ url, ...reply(message, method) }));
       request.end(body);
     });
 }
