@@ -179,8 +179,9 @@ export class Client {
     });
   }
 
-  close() {
-    if (this.#revokes) return this.logOut().catch((error) => warn(`could not revoke the token, which stays valid until it expires: ${error.message}`));
+  close(options) {
+    checkOptions("client.close", options);
+    if (this.#revokes) return this.logOut(options).catch((error) => warn(`could not revoke the token, which stays valid until it expires: ${error.message}`));
     call(() => this.#raw.close());
   }
 

@@ -35,18 +35,27 @@ export class Kept {
    * Fails with `RATE_LIMITED` after five replacements in a row.
    */
   refresh(options?: Pick<CallOptions, "signal">): Promise<KeptValue>;
-  /** Closes the handle. Closing the last one for its URI revokes the leases, or warns if that fails. */
-  close(): Promise<void>;
+  /**
+   * Writes the private key, the certificate and its CA chain to one PEM file that only its owner can read. Until the handle is
+   * closed, each new certificate replaces the file atomically. Fails with `LOCAL_IO` if the first write fails; later failures
+   * are logged and retried. Outside Node, it fails with `NOT_SUPPORTED`.
+   */
+  writePem(path: string): Promise<void>;
+  /**
+   * Closes the handle. Closing the last one for its URI revokes the leases, or warns if that fails or takes longer than
+   * `timeout`, by default 3 seconds.
+   */
+  close(options?: CallOptions): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** An option that doesn't apply to an operation makes it fail with `INVALID_VALUE`. */
+/** An unknown option throws a `TypeError`. One that doesn't apply to an operation makes it fail with `INVALID_VALUE`. */
 export interface TransitOptions {
-  /** The context from which a derived key is computed, such as a tenant's ID. */
+  /** The context from which a derived key is computed, such as a tenant's ID. OpenBao ignores it if the key isn't derived. */
   context?: Uint8Array | null;
-  /** Data that is authenticated but not encrypted. Decryption needs the same data. */
+  /** Data that is authenticated but not encrypted. Decryption needs the same data, which binds a ciphertext to its owner. */
   associatedData?: Uint8Array | null;
-  /** The hash function for signing and verifying. The default is `sha2-256`. */
+  /** The hash function for signatures and HMACs. The default is `sha2-256`. */
   hashAlgorithm?: string | null;
   /** The padding of RSA signatures: `pss` or `pkcs1v15`. */
   signatureAlgorithm?: string | null;
@@ -54,6 +63,12 @@ export interface TransitOptions {
 
 /** A transit key, returned by `client.transit`. Batches return one result per item, in order. */
 export interface Transit extends Omit<TransitOperations, "free" | typeof Symbol.dispose> {}
+
+/** A new random key. Store its `ciphertext`; `decrypt` returns the key again. */
+export interface DataKey {
+  plaintext: Plaintext;
+  ciphertext: string;
+}
 
 /** Decrypted bytes. Logs, JSON and strings show `[redacted]`. */
 export class Plaintext {

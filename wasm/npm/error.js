@@ -7,8 +7,9 @@ import { camelCase } from "./settings.js";
 export class BaokitError extends Error {
   /** They may quote what was sent, so that nothing prints them. */
   #serverMessages;
+  #approval;
 
-  constructor(message, code, family, httpStatus, retryable, advice, subject, node, tries, serverMessages) {
+  constructor(message, code, family, httpStatus, retryable, advice, subject, node, tries, serverMessages, approval = undefined) {
     super(message);
     this.code = code;
     this.family = family;
@@ -19,6 +20,11 @@ export class BaokitError extends Error {
     this.node = node;
     this.tries = tries;
     this.#serverMessages = serverMessages ?? [];
+    this.#approval = approval;
+  }
+
+  get approval() {
+    return this.#approval;
   }
 
   serverMessages() {
@@ -31,16 +37,21 @@ Object.defineProperty(BaokitError.prototype, "name", { value: "BaokitError", con
 /** The fields of an error from the module. Creating the error captures a stack, so that waits until it is thrown. */
 export class ErrorTemplate {
   #fields;
+  #approval;
 
   constructor(...fields) {
     this.#fields = fields;
+  }
+
+  setApproval(token, accessor, ttl, creationTime, creationPath) {
+    this.#approval = { token, accessor, ttl, creationTime, creationPath };
   }
 
   create() {
     const [message, code, family, httpStatus, retryable, advice, subject, ...others] = this.#fields;
     const start = optionNamesStart(message, code, advice, subject);
     const respelled = message.slice(0, start) + camelCase(message.slice(start));
-    return new BaokitError(respelled, code, family, httpStatus, retryable, camelCase(advice), subject, ...others);
+    return new BaokitError(respelled, code, family, httpStatus, retryable, camelCase(advice), subject, ...others, this.#approval);
   }
 }
 

@@ -150,8 +150,22 @@ export function runInBackground(task) {
   run(task, undefined, undefined, true).catch((error) => warn(`the background upkeep stopped: ${error}`));
 }
 
+/** Whether the next task that starts is a background task. */
+let isNextInBackground = false;
+
+/** Calls `start`, and makes the operation that it starts a background task. */
+export function startInBackground(start) {
+  isNextInBackground = true;
+  try {
+    return start();
+  } finally {
+    isNextInBackground = false;
+  }
+}
+
 /** A promise of a task's result. Aborting the signal drops the task, and with it its request. */
-export function run(task, signal, token, isBackground = false) {
+export function run(task, signal, token, isBackground = isNextInBackground) {
+  isNextInBackground = false;
   const number = (last = (last + 1) % 2 ** 32 || 1);
   return new Promise((resolve, reject) => {
     let busy = false;

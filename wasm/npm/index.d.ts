@@ -6,14 +6,18 @@ import type { Code } from "./codes.js";
 import type { KeepOptions, Kept, RotationSteps, Transit, TransitOptions } from "./engines.js";
 import type { Entry, Rotated, Versions as VersionsFields, Watched } from "./results.js";
 import type { Sys } from "./sys.js";
+import type { Wrapped } from "./sys-results.js";
 import type { Client as ClientOperations, Kv2 as Kv2Operations } from "./wasm/baokit.js";
 export type { Code, Variables };
 export * from "./engines.js";
 export * from "./results.js";
-export type { Lease } from "./sys-results.js";
+export type { Lease, Wrapped } from "./sys-results.js";
 
 /** A value that JSON can hold. */
 export type Json = string | number | boolean | null | Json[] | { [key: string]: Json };
+
+/** The default type of an exposed value: JSON whose keys can be read without a cast. They aren't checked. */
+export type Exposed = Json & { [key: string]: any };
 
 /** A whole number, 0 or more. */
 export type Whole = number | bigint;
@@ -60,6 +64,7 @@ export interface Rotation {
   readonly operationId: string;
 }
 
+/** Any other option throws a `TypeError`. */
 export interface RotationOptions {
   /** The new value; a generated text by default. */
   value?: Json | object;
@@ -114,7 +119,7 @@ export interface Versions extends VersionsFields {}
 export class SecretValue {
   protected constructor();
   /** The value. */
-  expose<T = Json>(): T;
+  expose<T = Exposed>(): T;
   /** The value, if it is a string; else it throws `WRONG_TYPE`. */
   exposeString(): string;
   /** Zeroes this object's copy of the value, which can't be exposed afterwards. Optional: the garbage collector frees the copy. */
@@ -136,7 +141,7 @@ export class ApiResponse extends SecretValue {
   readonly status: number;
   readonly headers: Headers;
   /** The JSON document. Other text, such as PEM, is a string; an empty body is null. */
-  expose<T = Json>(): T;
+  expose<T = Exposed>(): T;
   /** The body, unchanged. */
   exposeBytes(): Uint8Array;
 }
@@ -273,9 +278,9 @@ export class Client {
   send(method: string, path: string, options?: SendOptions): Promise<ApiResponse>;
   /**
    * Wipes token and credential. Later calls fail with `CLIENT_CLOSED`. With `revokeOnClose`, it first revokes a token from
-   * a log-in; await the promise then.
+   * a log-in; await the promise then. The options apply to that request.
    */
-  close(): void | Promise<void>;
+  close(options?: CallOptions): void | Promise<void>;
   [Symbol.dispose](): void;
   [Symbol.asyncDispose](): Promise<void>;
 }
@@ -301,6 +306,8 @@ export class BaokitError extends Error {
   readonly node: string | undefined;
   /** How many requests were sent. */
   readonly tries: number;
+  /** The deferred request of `APPROVAL_REQUIRED`. Once it is approved, `sys().unwrap(approval.token)` executes it. */
+  readonly approval: Wrapped | undefined;
   /** OpenBao's own error texts. They may quote the request: show them only to people who may see it. */
   serverMessages(): string[];
 }

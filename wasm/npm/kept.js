@@ -5,8 +5,10 @@
 
 import { borrow, call, operate, release } from "./boundary.js";
 import { BaokitError } from "./error.js";
+import { startInBackground } from "./host.js";
 import { checkOptions } from "./options.js";
-import { OURS, address, object, ours, signal, string } from "./shapes.js";
+import { writePem } from "./pem.js";
+import { OURS, address, object, ours, seconds, signal, string } from "./shapes.js";
 import { closedHandle } from "./wasm/baokit.js";
 
 /** @typedef {{ raw: any, handles: number, forget(): void }} Shared */
@@ -38,7 +40,7 @@ export class Kept {
   #shared;
   /** Set by the first `close`. @type {Promise<void> | undefined} */
   #closed;
-  /** Stops each running `changes`. @type {Set<AbortController>} */
+  /** Stops each running `changes` and `writePem`. @type {Set<AbortController>} */
   #streams = new Set();
 
   /** @param {symbol} key @param {string} uri @param {Shared} shared */
@@ -84,13 +86,37 @@ export class Kept {
     });
   }
 
-  close() {
+  /** @param {unknown} path */
+  writePem(path) {
+    const next = async (/** @type {number} */ seen) => {
+      const stream = new AbortController();
+      this.#streams.add(stream);
+      try {
+        return await startInBackground(() => this.#raw.nextChange(seen, { signal: stream.signal }));
+      } finally {
+        this.#streams.delete(stream);
+      }
+    };
+    return operate(() => writePem(path, this.#raw.current(), next));
+  }
+
+  /** @param {unknown} [options] */
+  close(options) {
+    return operate(() => {
+      // Check the options first: a mistake must leave the handle open.
+      checkOptions("kept.close", options);
+      return this.#close({ timeout: seconds(options, "timeout"), signal: signal(options) });
+    });
+  }
+
+  /** @param {object} options */
+  #close(options) {
     this.#closed ??= operate(() => {
       for (const stream of this.#streams) stream.abort(closedHandle(this.#uri));
       this.#shared.handles -= 1;
       if (this.#shared.handles > 0) return;
       this.#shared.forget();
-      return borrow(this.#shared.raw, (raw) => raw.close());
+      return borrow(this.#shared.raw, (raw) => raw.close(options));
     });
     return this.#closed;
   }

@@ -44,12 +44,20 @@ const ENGINE_CALLS = {
   "client.issue": { form: "client.issue(uri, commonName, ", options: [...CERTIFICATE, ...COMMON] },
   "client.keep": { form: "client.keep(uri, ", options: ["commonName", ...CERTIFICATE, ...COMMON] },
   "client.transit": { form: "client.transit(uri, ", options: ["context", "associatedData", "hashAlgorithm", "signatureAlgorithm"] },
+  ...Object.fromEntries(["encrypt", "decrypt", "rewrap", "sign", "verify"].map((name) => [
+    `transit.${name}Batch`, { form: `transit(uri).${name}Batch(items, `, options: ["contexts", ...COMMON] },
+  ])),
+  "transit.dataKey": { form: "transit(uri).dataKey(", options: ["bits", ...COMMON] },
+  "transit.wrappedDataKey": { form: "transit(uri).wrappedDataKey(", options: ["bits", ...COMMON] },
   "kept.changes": { form: "kept.changes(", options: ["signal"] },
   "kept.refresh": { form: "kept.refresh(", options: ["signal"] },
 };
 const CALLS = { ...BASIC_CALLS, ...ENGINE_CALLS };
 /** The calls whose URI can select a version. */
 const VERSIONED = ["client.read", "client.delete", "client.copy", "client.move"];
+
+/** The calls that reject every unknown option, because ignoring one could weaken a ciphertext or a generated secret. */
+const STRICT = ["client.transit", "client.rotation"];
 
 /** The unknown options that were already reported. @type {Set<string>} */
 const reported = new Set();
@@ -58,8 +66,8 @@ const MAX_NAME_LENGTH = 64;
 
 /**
  * Throws for a misspelled option or an option of another call. Any other unknown option only logs a warning, once,
- * because applications share options objects with other libraries. An option that is `undefined` or `null` counts as
- * absent.
+ * because applications share options objects with other libraries, except in a `STRICT` call. An option that is
+ * `undefined` or `null` counts as absent.
  * @param {string} call Such as `kv2.read`.
  * @param {unknown} options Only the names are checked here; the types are checked when the options are read.
  */
@@ -70,7 +78,7 @@ export function checkOptions(call, options) {
   for (const name of Object.keys(options)) {
     if (accepted.includes(name) || (Reflect.get(options, name) ?? undefined) === undefined) continue;
     const shown = name.slice(0, MAX_NAME_LENGTH);
-    const advice = correction(call, name, accepted);
+    const advice = correction(call, name, accepted) ?? (STRICT.includes(call) && `it takes ${accepted.join(", ")}`);
     if (advice) throw mistake(`${call}() has no option ${shown}: ${advice}`);
     if (reported.has(shown)) continue;
     if (reported.size >= MAX_REPORTED) reported.clear();
@@ -85,6 +93,8 @@ export function checkOptions(call, options) {
  */
 function correction(call, name, accepted) {
   const own = closest(name, accepted);
+  // In a batch, `context` may mean the option of the key.
+  if (own === "contexts" && name === "context") return "pass one per item as contexts, or use client.transit(uri, { context })";
   if (own) return `did you mean ${own}?`;
   const related = Object.entries(call in ENGINE_CALLS || call.startsWith("transit.") ? CALLS : BASIC_CALLS);
   const option = closest(name, [...new Set(related.flatMap(([, { options }]) => options))]);

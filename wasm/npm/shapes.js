@@ -189,6 +189,9 @@ export function string(value, name, code) {
   return value;
 }
 
+/** Accepts a string, or a secret that contains one. */
+export const secretString = (value, name) => (value instanceof SecretValue ? value.exposeString() : string(value, name));
+
 export function strings(value, name, code) {
   if (!Array.isArray(value)) wrong(name, "an array of strings", code, value);
   return Array.from(value, (item) => string(item, `each of ${name}`, code));

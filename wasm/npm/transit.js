@@ -8,7 +8,11 @@ const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const DISPOSE = Symbol.dispose ?? Symbol.for("Symbol.dispose");
 const IDENTITY = Symbol("identity");
 
-const METHODS = ["encrypt", "decrypt", "rewrap", "sign", "verify"].flatMap((name) => [name, `${name}Batch`]);
+/** The number of arguments of each method, including its options. */
+const METHODS = {
+  encrypt: 2, decrypt: 2, rewrap: 2, sign: 2, verify: 3, hmac: 2, verifyHmac: 3, dataKey: 1, wrappedDataKey: 1,
+  encryptBatch: 2, decryptBatch: 2, rewrapBatch: 2, signBatch: 2, verifyBatch: 2, hmacBatch: 2, verifyHmacBatch: 2,
+};
 
 /**
  * Returns the methods of a transit key. It holds none of the module's memory between calls.
@@ -22,12 +26,12 @@ export function transit(client, uri, options) {
   const key = { context: copy(context, "context"), associatedData: copy(associatedData, "associatedData"), hashAlgorithm, signatureAlgorithm };
   const open = () => client.transit(address(uri), key);
   release(call(open));
-  /** @param {string} name */
-  const method = (name) => (/** @type {unknown[]} */ ...values) => {
-    const withOptions = name === "verify" ? [values[0], values[1], values[2]] : [values[0], values[1]];
+  /** @param {string} name @param {number} length */
+  const method = (name, length) => (/** @type {unknown[]} */ ...values) => {
+    const withOptions = Array.from({ length }, (_, index) => values[index]);
     return operate(() => borrow(open(), (raw) => invoke("transit", raw, name, withOptions)));
   };
-  return Object.freeze(Object.fromEntries(METHODS.map((name) => [name, method(name)])));
+  return Object.freeze(Object.fromEntries(Object.entries(METHODS).map(([name, length]) => [name, method(name, length)])));
 }
 
 /** Decrypted bytes, which only `expose` returns. */
@@ -80,8 +84,11 @@ export function bytes(value, name) {
 /** @param {Record<string, Uint8Array | undefined>} key @param {string} name */
 export const bytesOption = (key, name) => key[name];
 
+/** @param {unknown} options */
+export const contexts = (options) => object(options ?? {}, "options").contexts;
+
 /** @param {unknown} list @param {string} name */
 export const items = (list, name) => (Array.isArray(list) ? list : wrong(name, "an array", undefined, list));
 
 /** @param {unknown} pair @param {number} index */
-export const half = (pair, index) => (Array.isArray(pair) && pair.length === 2 ? pair[index] : wrong("each of pairs", "[input, signature]"));
+export const half = (pair, index) => (Array.isArray(pair) && pair.length === 2 ? pair[index] : wrong("each of pairs", "[input, signature] or [input, hmac]"));

@@ -10,7 +10,7 @@ use wasm_bindgen::prelude::*;
 use crate::client::{Client, Core};
 use crate::engines::certificate_request;
 use crate::results::js_result;
-use crate::shapes::Uri;
+use crate::shapes::{Uri, time};
 
 #[wasm_bindgen]
 impl Client {
@@ -77,10 +77,13 @@ impl RawKept {
 
     /// Closes the handle, and revokes the leases if it is the last.
     #[wasm_bindgen(skip_typescript)]
-    pub fn close(&self) -> Promise {
-        let kept = self.kept.clone();
-        self.client.run(JsValue::UNDEFINED, |_| async move {
-            kept.close().await;
+    pub fn close(&self, options: JsValue) -> Promise {
+        let (kept, timeout) = (self.kept.clone(), time(Some(&options), "timeout")?);
+        self.client.run(options, |_| async move {
+            match timeout {
+                Some(timeout) => kept.close_within(timeout).await,
+                None => kept.close().await,
+            }
             Ok(JsValue::UNDEFINED)
         })
     }

@@ -10,8 +10,8 @@ use wasm_bindgen::prelude::*;
 
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r#"import type {
-  CallOptions, CertificateOptions, Entries, Json, Listed, MetadataChange, Names, Plaintext, Secret, SecretPrefix,
-  SecretUri, SecretValue, Settled, Whole,
+  CallOptions, CertificateOptions, DataKey, Entries, Json, Listed, MetadataChange, Names, Plaintext, Secret,
+  SecretPrefix, SecretUri, SecretValue, Settled, Whole,
 } from "../index.js";"#;
 
 #[wasm_bindgen(raw_module = "../shapes.js")]
@@ -24,6 +24,8 @@ extern "C" {
     pub type Path;
     #[wasm_bindgen(typescript_type = "string")]
     pub type Text;
+    #[wasm_bindgen(typescript_type = "string | SecretValue")]
+    pub type SecretText;
     #[wasm_bindgen(typescript_type = "Json | object")]
     pub type JsonArg;
     #[wasm_bindgen(typescript_type = "MetadataChange")]
@@ -78,6 +80,8 @@ extern "C" {
     fn path(path: &JsValue) -> Result<String, JsValue>;
     #[wasm_bindgen(catch)]
     fn string(text: &JsValue, name: &str) -> Result<String, JsValue>;
+    #[wasm_bindgen(catch, js_name = secretString)]
+    fn secret_string(text: &JsValue, name: &str) -> Result<String, JsValue>;
     /// Serializes a value as JSON. Levels beyond `deepest` may be cut off, because core rejects such a value anyway.
     #[wasm_bindgen(catch)]
     fn json(value: &JsValue, deepest: usize) -> Result<String, JsValue>;
@@ -132,6 +136,13 @@ impl Text {
     /// Converts the argument to a string. `name` identifies it in errors.
     pub fn text(&self, name: &str) -> Result<String, JsValue> {
         string(self, name)
+    }
+}
+
+impl SecretText {
+    /// Converts the argument to a string, exposing it if it is a secret. `name` identifies it in errors.
+    pub fn text(&self, name: &str) -> Result<String, JsValue> {
+        secret_string(self, name)
     }
 }
 

@@ -14,7 +14,7 @@ pub use self::raft::Raft;
 use self::shapes::{MountOptions, Number, mount_config, parse_duration, share_count};
 use crate::client::Client;
 use crate::results::js_result;
-use crate::shapes::{CallOptions, IncrementOptions, JsonArg, Path, Text, time};
+use crate::shapes::{CallOptions, IncrementOptions, JsonArg, Path, SecretText, Text, time};
 
 type Handle = SysHandle<Client>;
 
@@ -287,21 +287,21 @@ impl Sys {
 
     /// Looks up a wrapping token without consuming it.
     #[wasm_bindgen(js_name = wrappingLookup, unchecked_return_type = "Promise<WrappingInfo>")]
-    pub fn wrapping_lookup(&self, token: &Text, options: Option<CallOptions>) -> Promise {
+    pub fn wrapping_lookup(&self, token: &SecretText, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
         self.run(options, async move |sys| js_result(sys.wrapping_lookup(token).await))
     }
 
     /// Exchanges a wrapping token for a new one with the same time to live.
     #[wasm_bindgen(unchecked_return_type = "Promise<Wrapped>")]
-    pub fn rewrap(&self, token: &Text, options: Option<CallOptions>) -> Promise {
+    pub fn rewrap(&self, token: &SecretText, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
         self.run(options, async move |sys| js_result(sys.rewrap(token).await))
     }
 
     /// Consumes a wrapping token and returns the whole wrapped response. An object from `wrap` is in its `data` field.
     #[wasm_bindgen(unchecked_return_type = "Promise<SecretValue>")]
-    pub fn unwrap(&self, token: &Text, options: Option<CallOptions>) -> Promise {
+    pub fn unwrap(&self, token: &SecretText, options: Option<CallOptions>) -> Promise {
         let token = token.text("token")?;
         self.run(options, async move |sys| js_result(sys.unwrap(token).await))
     }

@@ -1,6 +1,6 @@
 // Uses the types of the engines and of baokit/pg, for `tsc --strict`.
 
-import type { Certificate, Client, Code, Kept, Lease, Leased } from "baokit";
+import type { BaokitError, Certificate, Client, Code, DataKey, Json, Kept, Lease, Leased } from "baokit";
 import { createPool } from "baokit/pg";
 import pg from "pg";
 
@@ -15,6 +15,20 @@ export async function database(client: Client, uri: string): Promise<pg.Pool> {
   return createPool(pg, kept, { host: "127.0.0.1", max: 4 });
 }
 
+export async function login(kept: Kept): Promise<[string, string, number | null, Json]> {
+  const { value, expiresAt } = kept.current();
+  const { username, password } = value.expose();
+  const whole = value.expose();
+  if (typeof whole === "string") whole.toUpperCase();
+  // @ts-expect-error: the value itself isn't `any`.
+  whole satisfies number;
+  await kept.writePem("web.pem");
+  await kept.close({ timeout: 1 });
+  return [username, password, expiresAt, whole];
+}
+
+export const finish = (client: Client, { approval }: BaokitError) => approval && client.sys().unwrap(approval.token);
+
 export async function certificate(client: Client, uri: string): Promise<Certificate> {
   await client.keep(uri, { commonName: "a.test", ttl: 60 });
   return client.issue(uri, "a.test", { altNames: ["b.test"] });
@@ -23,6 +37,9 @@ export async function certificate(client: Client, uri: string): Promise<Certific
 export async function transit(client: Client, uri: string, input: Uint8Array): Promise<(Uint8Array | Code)[]> {
   const key = client.transit(uri, { context: input });
   await key.verifyBatch([[input, await key.sign(input)]]);
+  await key.verifyHmacBatch([[input, await key.hmac(input)]]);
+  const { plaintext }: DataKey = await key.dataKey({ bits: 512 });
+  await key.encryptBatch([plaintext.expose()], { contexts: [input] });
   // @ts-expect-error: a plaintext is bytes.
   await key.encrypt("text");
   const results = await key.decryptBatch([await key.encrypt(input)]);

@@ -1,8 +1,11 @@
-// Tests transit and PKI on a real server, and `readMany` and `rotateApplied` on the dev server.
+// Tests transit, PKI and control groups on a real server, and `readMany` and `rotateApplied` on the dev server.
 
 import assert from "node:assert/strict";
 import { X509Certificate, createPrivateKey } from "node:crypto";
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { after, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { BaokitError, Client } from "baokit";
 import { DevServer } from "baokit/testing";
@@ -55,6 +58,26 @@ test("transit signs and verifies", async () => {
   assert.deepEqual(outcomes(await key.verifyBatch([[a, signature], [b, signature], [a, "nonsense"]])), [true, false, "REQUEST_REJECTED"]);
 });
 
+test("data keys decrypt to their plaintext, and HMACs verify", async () => {
+  await client.request("POST", "transit/keys/files", {});
+  const key = client.transit("openbao+transit://transit/files");
+  const { plaintext, ciphertext } = await key.dataKey();
+  assert.deepEqual([plaintext.expose().length, (await key.decrypt(ciphertext)).expose()], [32, plaintext.expose()]);
+  assert.equal((await key.dataKey({ bits: 128 })).plaintext.expose().length, 16);
+  assert.equal((await key.decrypt(await key.wrappedDataKey({ bits: 512 }))).expose().length, 64);
+
+  const [a, b] = [bytes("a"), bytes("b")];
+  const hmac = await key.hmac(a);
+  assert.deepEqual([await key.verifyHmac(a, hmac), await key.verifyHmac(b, hmac), outcomes(await key.hmacBatch([a]))], [true, false, [hmac]]);
+  assert.deepEqual(outcomes(await key.verifyHmacBatch([[a, hmac], [b, hmac], [a, "nonsense"]])), [true, false, "REQUEST_REJECTED"]);
+});
+
+test("batch items have their own contexts", async () => {
+  const [key, a, b] = [client.transit(KEY), bytes("a"), bytes("b")];
+  const ciphertexts = outcomes(await key.encryptBatch([a, b], { contexts: [a, b] }));
+  assert.deepEqual(outcomes(await key.decryptBatch(ciphertexts, { contexts: [a, a] }), (it) => it.expose()), [a, "REQUEST_REJECTED"]);
+});
+
 test("transit rejects invalid arguments without quoting them", async () => {
   const key = client.transit(KEY);
   const cases = [
@@ -63,6 +86,10 @@ test("transit rejects invalid arguments without quoting them", async () => {
     [() => key.encryptBatch(bytes("a")), "plaintexts must be an array"],
     [() => key.verifyBatch([bytes("ab")]), "[input, signature]"],
     [() => key.encrypt(bytes("a"), { context: bytes("b") }), "use client.transit(uri, { context })"],
+    [() => key.encryptBatch([], { context: bytes("b") }), "one per item as contexts, or use client.transit(uri, { context })"],
+    [() => key.encryptBatch([], { contexts: [MARKER] }), "each of contexts must be a Uint8Array"],
+    [() => key.hmacBatch([], { contexts: [] }), "has no option contexts"],
+    [() => key.encrypt(bytes("a"), { bits: 128 }), "use transit(uri).dataKey({ bits })"],
     [() => key.verify(bytes("a"), "b", { timout: 1 }), "did you mean timeout?"],
     [() => client.transit(KEY, { context: MARKER }), "context must be a Uint8Array"],
     [() => client.transit("openbao+transit://other/a"), "TENANT_MOUNT_MISMATCH"],
@@ -88,6 +115,56 @@ test("certificates have the requested names, and a redacted key", async () => {
     assert(parsed.checkPrivateKey(createPrivateKey(key)));
   }
   await Promise.all([kept.close(), other.close()]);
+});
+
+test("writePem keeps a private file up to date, and retries a failed write", { timeout: 60_000 }, async (t) => {
+  const folder = mkdtempSync(`${tmpdir()}/baokit-pem-`);
+  t.after(() => rmSync(folder, { recursive: true }));
+  const warning = new Promise((resolve) => t.mock.method(console, "warn", resolve));
+  const pem = ({ value }) => [value.expose().private_key, value.expose().certificate, ...value.expose().ca_chain, ""].join("\n");
+  const kept = await client.keep("openbao+pki://pki/web", { commonName: "pem.test", ttl: 600 });
+  const file = `${folder}/web.pem`;
+  await assert.rejects(kept.writePem(`${folder}/missing/web.pem`), { code: "LOCAL_IO", message: /ENOENT/ });
+  await kept.writePem(file);
+  assert.equal(readFileSync(file, "utf8"), pem(kept.current()));
+
+  // A folder in its place makes the next write fail.
+  rmSync(file);
+  mkdirSync(file);
+  await sleep(1100);
+  const second = pem(await kept.refresh());
+  assert.match(await warning, /LOCAL_IO.*the write is retried/);
+  rmSync(file, { recursive: true });
+  for (let wait = 0; wait < 600 && !readdirSync(folder).includes("web.pem"); wait += 1) await sleep(50);
+  assert.deepEqual([readFileSync(file, "utf8"), statSync(file).mode & 0o777, readdirSync(folder)], [second, 0o600, ["web.pem"]]);
+  await kept.close();
+  await assert.rejects(kept.writePem(file), { code: "CLIENT_CLOSED" });
+});
+
+test("a request that a control group defers completes after its approval", async () => {
+  const root = new Client({ url, token: "root", allowedMounts: ["secret"] });
+  await root.write(SECRET, { key: "a" });
+  await root.sys().enableAuth("userpass", "userpass");
+  const user = async (username, policy) => {
+    await root.sys().putPolicy(username, policy);
+    await root.request("POST", `auth/userpass/users/${username}`, { password: "password", token_policies: username });
+    return new Client({ url, username, password: "password", allowedMounts: ["secret"] });
+  };
+  const factor = { ops: { controlled_capabilities: ["read"], identity: { group_names: ["ops"], approvals: 1 } } };
+  const guarded = { "secret/data/db": { capabilities: ["read"], control_group: { ttl: "1h", factor } } };
+  const requester = await user("requester", JSON.stringify({ path: guarded }));
+  const approver = await user("approver", 'path "sys/control-group/*" { capabilities = ["update"] }');
+  const { data } = (await approver.request("GET", "auth/token/lookup-self")).expose();
+  await root.request("POST", "identity/group", { name: "ops", member_entity_ids: [data.entity_id] });
+
+  const error = await requester.read(SECRET).catch((error) => error);
+  const { approval } = error;
+  assert.deepEqual([error.code, approval.ttl, approval.creationPath], ["APPROVAL_REQUIRED", 3600, "secret/data/db"]);
+  const shown = inspect([error, approval], { showHidden: true, getters: true, depth: null }) + JSON.stringify([error, approval]);
+  assert(!shown.includes(approval.token.exposeString()));
+  await approver.request("POST", "sys/control-group/authorize", { accessor: approval.accessor });
+  assert.deepEqual((await requester.sys().unwrap(approval.token)).expose().data.data, { key: "a" });
+  assert.equal((await root.read(`${SECRET}-missing`).catch((error) => error)).approval, undefined);
 });
 
 test("readMany returns a result per URI, with one request per secret", async () => {

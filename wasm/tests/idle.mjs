@@ -11,6 +11,8 @@ async function main() {
   for await (const { generation } of (await client.keep("openbao+database://database/app")).changes()) {
     if (generation > 1) break;
   }
+  await client.write("openbao+kv2://secret/tls", { private_key: "key", certificate: "certificate" });
+  await (await client.keep("openbao+kv2://secret/tls")).writePem("idle.pem");
   // The secret was just read, so the background task waits for a second before it reads it again.
   await client.write("openbao+kv2://secret/app#password", "old");
   const kept = await client.keep("openbao+kv2://secret/app#password");

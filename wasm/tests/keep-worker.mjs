@@ -11,6 +11,7 @@ async function respond(route, url) {
   if (route === "/alive") return `${new Client({ ...options, keepTokenAlive: true })}`;
   client ??= new Client(options);
   const kept = await client.keep("openbao+database://database/app");
+  if (route === "/pem") await kept.writePem("unwritten.pem");
   return describe(route === "/refresh" ? await kept.refresh() : kept.current());
 }
 

@@ -90,6 +90,15 @@ describe("in Node", { concurrency: true, timeout: 60_000 }, () => {
     client.close();
   });
 
+  test("a kept value has its expiry, and a new lease bypasses a proxy's cache", async () => {
+    const { client, server } = await start();
+    const kept = await client.keep(URI);
+    assert(Math.abs(kept.current().expiresAt - Date.now() / 1000 - 3600) < 300);
+    assert(server.requests.find(({ target }) => target.includes("creds/app")).headers.includes("x-requested-with"));
+    await assert.rejects(kept.writePem("unwritten.pem"), { code: "WRONG_TYPE" });
+    client.close();
+  });
+
   test("invalid arguments send nothing", async () => {
     const { client, server } = await start();
     server.clearRequests();
@@ -106,7 +115,7 @@ describe("in Node", { concurrency: true, timeout: 60_000 }, () => {
     const { client } = await start();
     await client.write("openbao+kv2://secret/db", { user: "app" });
     const kept = await client.keep("openbao+kv2://secret/db");
-    assert.throws(() => createPool(pg, kept, { connectionString: "postgres://127.0.0.1/app" }), /would override the kept credential/);
+    assert.throws(() => createPool(pg, kept, { connectionString: "postgres://app@127.0.0.1/app" }), /would override the kept credential/);
     assert.throws(() => createPool(pg, Promise.resolve(kept)), /await it first/);
     const pool = createPool(pg, kept);
     await assert.rejects(pool.query("SELECT 1"), /needs the strings username and password/);
@@ -141,6 +150,19 @@ describe("in Node", { concurrency: true, timeout: 60_000 }, () => {
   });
 });
 
+test("close gives up after its timeout, and stays open after an invalid option", async (t) => {
+  const warned = t.mock.method(console, "warn", () => {});
+  const { client, server } = await start();
+  const kept = await client.keep(URI);
+  await assert.rejects(kept.close({ timeout: "1" }), /timeout must be a number/);
+  await assert.rejects(kept.close({ timout: 1 }), /did you mean timeout/);
+  assert.equal(kept.current().generation, 1);
+  server.seal();
+  await kept.close({ timeout: 0.1 });
+  assert.match(warned.mock.calls.map((call) => call.arguments).join(), /within 100ms/);
+  client.close();
+});
+
 test("a credential expires while the system sleeps, but not if the clock is set back", async (t) => {
   const { client } = await start();
   const kept = await client.keep(URI);
@@ -171,6 +193,10 @@ describe("in workerd", async () => {
     await sleep(3000);
     assert.match(await call("user"), /^3 v-app-/);
     assert.deepEqual(workerd.log.filter((line) => /different request|never|hang/i.test(line)), []);
+  });
+
+  test("writePem is rejected", async () => {
+    assert.match(await call("pem"), /^NOT_SUPPORTED: writePem: it needs Node/);
   });
 
   test("keepTokenAlive is rejected", async () => {

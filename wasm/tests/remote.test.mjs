@@ -78,6 +78,16 @@ test("a DPoP-bound token requires its non-extractable key", async () => {
   assert.equal(await code(Client.viaSecretsApi(url, token).read(URI)), "AUTHENTICATION_FAILED");
 });
 
+test("a rejected proof corrects the clock, and has its own advice", async (t) => {
+  const dpopKey = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, false, ["sign", "verify"]);
+  const token = idp.token({ cnf: { jkt: thumbprint({ jwk: await crypto.subtle.exportKey("jwk", dpopKey.publicKey) }) } });
+  const { advice, message } = await Client.viaSecretsApi(url, () => token).read(URI).catch((error) => error);
+  assert(/DPoP/.test(advice) && message.endsWith(advice), advice);
+  const now = Date.now;
+  t.mock.method(Date, "now", () => now() - 600_000);
+  assert.equal((await Client.viaSecretsApi(url, () => token, { dpopKey }).read(`${URI}#token`)).exposeString(), "three");
+});
+
 test("CORS preflight accepts the client's headers from allowed origins only", async () => {
   const preflight = (origin) =>
     fetch(`${url}/api/secrets/value`, {

@@ -8,6 +8,8 @@ use serde_json::Value;
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
+use crate::secrets::secret_value;
+
 #[wasm_bindgen(raw_module = "../error.js")]
 extern "C" {
     /// The fields of a `BaokitError` that JavaScript can throw now or later.
@@ -28,6 +30,10 @@ extern "C" {
         tries: u32,
         server_messages: JsValue,
     ) -> ErrorTemplate;
+
+    /// Adds the fields of a request that a control group deferred.
+    #[wasm_bindgen(method, js_name = setApproval)]
+    fn set_approval(this: &ErrorTemplate, token: JsValue, accessor: &str, ttl: f64, time: &str, path: &str);
 
     /// Creates the `BaokitError`.
     #[wasm_bindgen(method)]
@@ -63,8 +69,14 @@ impl Header {
 }
 
 /// Converts core's error into a `BaokitError`.
+#[allow(clippy::cast_precision_loss, reason = "a TTL is exact up to 2^53")]
 pub fn js_error(error: Error) -> JsValue {
-    error_template(&error).create()
+    let template = error_template(&error);
+    if let Some(approval) = error.approval() {
+        let (token, ttl) = (secret_value(Ok(approval.token)).unwrap_or_default(), approval.ttl as f64);
+        template.set_approval(token, &approval.accessor, ttl, &approval.creation_time, &approval.creation_path);
+    }
+    template.create()
 }
 
 pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
@@ -75,7 +87,7 @@ pub(crate) fn error_template(error: &Error) -> ErrorTemplate {
         code.family().as_str(),
         code.http_status(),
         error.is_retryable(),
-        code.advice(),
+        error.advice(),
         error.subject(),
         error.node(),
         error.tries(),
