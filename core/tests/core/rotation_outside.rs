@@ -43,6 +43,18 @@ fn failed_undo_keeps_staged_value_for_resume() {
 }
 
 #[test]
+fn failed_resume_does_not_rule_out_the_write_of_the_interrupted_call() {
+    let (bao, database, client) = Bao::with_database();
+    let rotation = client.rotation();
+    let resumed = client.resume_rotation(rotation.operation_id());
+    for (call, failures) in [(&rotation, &["test", "undo"][..]), (&resumed, &["apply"])] {
+        database.fails(failures);
+        assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, call, &database))), Code::RotationFailed);
+    }
+    assert_eq!(code(bao.run(client.rotate_applied(PASSWORD, &resumed, &database))), Code::Indeterminate);
+}
+
+#[test]
 fn denied_write_undoes_external_change_and_abandons_rotation() {
     let (bao, database, _) = Bao::with_database();
     let policy = r#"path "secret/data/app" { capabilities = ["read"] }

@@ -261,9 +261,14 @@ impl<'a, H: Host, A: Apply> Protocol<'a, H, A> {
     async fn complete(&self, found: SeenMetadata, intent: Intent) -> Result<Option<Rotated>> {
         let record = intent.record.clone();
         let is_inherited = record.op != self.rotation.op;
+        // The call that was interrupted may have sent a write that is yet to be applied.
+        let may_be_written = !intent.is_new && intent.value.is_some();
         let (phase, result) = match self.run_steps(intent).await {
             Outcome::Written => (Phase::Finished, Ok(())),
             Outcome::Abandoned(error) if error.code() == Code::Indeterminate => (Phase::Unclear, Err(error)),
+            Outcome::Abandoned(error) if may_be_written && error.code() == Code::RotationFailed => {
+                (Phase::Unclear, Err(error))
+            }
             Outcome::Abandoned(error) => (Phase::Abandoned, Err(error)),
             Outcome::Unfinished(error) => return Err(error),
         };
