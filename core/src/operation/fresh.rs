@@ -180,7 +180,9 @@ impl<H: Host> Operation<'_, H> {
     /// Sends a status request. Returns `None` if no node responds, and an error if the response is unusable.
     async fn query<T>(&self, call: Call<T>, node: Option<NodeId>, until: Duration) -> Option<Result<T>> {
         let (response, _) = self.send_to(call.spec.clone(), node, until, false, Routing::default()).await.ok()?;
-        Some(call.parse(response))
+        // A truncated response says nothing about the server or a proxy, so it must not be remembered.
+        let is_truncated = response.response.is_json() && response.response.value().is_err();
+        (!is_truncated).then(|| call.parse(response))
     }
 
     /// Returns the routing of a read with the leader among the listed nodes. The search uses up the read's time for the

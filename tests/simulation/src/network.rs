@@ -196,7 +196,13 @@ async fn send(world: &Rc<World>, client: ClientId, request: Request) -> Result<R
     if target.starts_with("/v1/secret/") && matches!(kind, Some(Kind::Read | Kind::ReadPinned(_) | Kind::Versions)) {
         world.clock.sleep(world.state_of(client, |state| state.latency).unwrap_or_default()).await;
     }
-    let is_served = outcome.as_ref().is_ok_and(|response| matches!(response.status, 200 | 204 | 400 | 404));
+    // A truncated status leaves the client without a way to the leader.
+    let is_truncated =
+        |body| target.starts_with("/v1/sys/") && serde_json::from_slice::<serde_json::Value>(body).is_err();
+    let is_served = outcome.as_ref().is_ok_and(|it| match it.status {
+        200 => !is_truncated(&it.body),
+        status => matches!(status, 204 | 400 | 404),
+    });
     // A search for the leader gets only prompt responses, even if there is none to find.
     if is_served && had_leader && world.cluster.borrow().leader.is_some() && world.now().saturating_sub(sent) < PROMPT {
         world.history.borrow_mut().sent.get_mut(send.0).into_iter().for_each(|sent| sent.is_troubled = false);

@@ -108,7 +108,10 @@ fn newer<'c>(it: &CheckedOp<'c, '_>) -> Option<&'c Observation<'c>> {
     if !is_read(it.op) || of_others {
         return None;
     }
-    let newest = seen_of_key(it, it.op.start).max_by_key(|seen| seen.entry);
+    // The same holds for a fallback, which only has to see the client's own changes.
+    let is_pinned_fallback = matches!(it.op.kind, Kind::ReadPinned(_)) && freshness::may_fall_back(it);
+    let seen = seen_of_key(it, it.op.start).filter(|seen| !is_pinned_fallback || seen.is_deletion);
+    let newest = seen.max_by_key(|seen| seen.entry);
     newest.filter(|newest| !it.matches_since(newest.entry))
 }
 
