@@ -64,9 +64,13 @@ impl Error {
     }
 }
 
+const SEND_WITH_BAO: &str = "send this request with bao, which prints the token to unwrap after the approval";
+
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
-        Self::new(exit_code(error.code()), error)
+        // The command never prints a token, so the usual advice for an approval can't be followed.
+        let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
+        Self::new(exit_code(error.code()), message)
     }
 }
 

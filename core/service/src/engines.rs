@@ -130,27 +130,41 @@ pub(crate) async fn carry_out<H: Host>(
         _ => error.into(),
     };
     let uri = guard.admit_engine(operation.action.engine(), uri.as_str()).map_err(unsupported)?;
-    if operation.action != EngineAction::RevokeLease {
-        return client.call_engine(&uri, operation.action, body).await.map(Outcome::Answer).map_err(unsupported);
-    }
     let lease = body.expose().get("lease_id").and_then(Value::as_str).unwrap_or_default();
-    uri.check_lease(lease)?;
-    if lease_is_gone(client, lease).await? {
-        return Ok(Outcome::Unchanged);
+    let is_revocation = operation.action == EngineAction::RevokeLease;
+    if is_revocation || operation.action == EngineAction::RenewLease {
+        let namespace = uri.check_lease(lease)?;
+        if (is_revocation || !namespace.is_empty()) && !may_exist(client, lease, &namespace).await? {
+            let missing = || Err(baokit_core::Error::new(CoreCode::NotFound).about(uri.to_string()).into());
+            return if is_revocation { Ok(Outcome::Unchanged) } else { missing() };
+        }
+    }
+    if !is_revocation {
+        return client.call_engine(&uri, operation.action, body).await.map(Outcome::Answer).map_err(unsupported);
     }
     client.call_engine(&uri, operation.action, body).await?;
     Ok(Outcome::Done)
 }
 
-/// Returns `true` if the lease no longer exists. Returns `false` if the lookup is denied or its response is lost, so
-/// that revocation is still attempted.
-async fn lease_is_gone<H: Host>(client: &Client<H>, lease: &str) -> Result<bool> {
+/// Returns `false` if the lease no longer exists, or isn't in the `namespace` that its URI names. OpenBao finds a lease
+/// by its ID in any namespace, so a permit for one would otherwise cover all.
+///
+/// Without a namespace, returns `true` if the lookup is denied or its response is lost, so that revocation is attempted.
+async fn may_exist<H: Host>(client: &Client<H>, lease: &str, namespace: &str) -> Result<bool> {
     let body = json!({"lease_id": lease}).into();
     match client.request("POST", "sys/leases/lookup", Some(&body)).await {
-        Err(error) if error.code() == CoreCode::NotFound => Ok(true),
-        Err(error) if !matches!(error.code(), CoreCode::PermissionDenied | CoreCode::Indeterminate) => {
-            Err(error.into())
+        Err(error) if error.code() == CoreCode::NotFound => Ok(false),
+        Err(error)
+            if namespace.is_empty() && matches!(error.code(), CoreCode::PermissionDenied | CoreCode::Indeterminate) =>
+        {
+            Ok(true)
         }
-        _ => Ok(false),
+        Err(error) => Err(error.into()),
+        Ok(found) => {
+            let parent = client.settings().namespace().unwrap_or_default();
+            let expected = format!("{parent}/{namespace}");
+            let found = found.expose().pointer("/data/namespace_path").and_then(Value::as_str);
+            Ok(namespace.is_empty() || found == Some(expected.trim_start_matches('/')))
+        }
     }
 }

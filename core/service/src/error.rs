@@ -172,6 +172,10 @@ impl Error {
             Inner::Own { .. } => return self.to_string(),
             Inner::Core(error) => match (error.code().family(), error.code()) {
                 (Family::Server | Family::Transport, _) => (None, None),
+                // The wrapping token is the service's, so the caller can't finish the request.
+                (_, baokit_core::Code::ApprovalRequired) => {
+                    return format!("{code}: the operator should exempt the service's token from the control group");
+                }
                 (_, baokit_core::Code::InvalidSetting | baokit_core::Code::MissingSetting) => (None, None),
                 // No server was contacted, so the reason only describes the request.
                 _ if error.node().is_none() => return self.to_string(),

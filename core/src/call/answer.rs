@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::object::Object;
-use super::{Bearer, RequestSpec};
+use super::{Bearer, RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
@@ -336,7 +336,7 @@ impl ServerResponse {
 
     /// Checks for success and discards the body.
     pub fn nothing(spec: &RequestSpec, answer: Self) -> Result<()> {
-        Self::whole(spec, answer).map(drop)
+        approval::dropped(spec, Self::whole(spec, answer)?.expose()).map_or(Ok(()), Err)
     }
 }
 

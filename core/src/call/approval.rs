@@ -3,6 +3,8 @@
 //! OpenBao doesn't execute such a request. It responds with 200 and a wrapping token, and unwrapping that token after
 //! the approval executes the request.
 
+use serde_json::Value;
+
 use super::RequestSpec;
 use super::object::Object;
 use crate::error::{Code, Error};
@@ -32,6 +34,19 @@ pub(crate) fn deferral(spec: &RequestSpec, response: &Response) -> Option<Error>
     Some(Error::new(Code::ApprovalRequired).about(spec.path().to_owned()).because(reason))
 }
 
+/// Returns [`Code::ApprovalRequired`] if `document` is the response to a change that a control group without a TTL has
+/// dropped. It has every field of OpenBao's envelope, but no content; an executed change responds with 204 instead.
+pub(super) fn dropped(spec: &RequestSpec, document: &Value) -> Option<Error> {
+    let is_empty =
+        ["data", "wrap_info", "warnings", "auth"].iter().all(|name| document.get(name) == Some(&Value::Null));
+    // Only Vault reports the mount's type.
+    (is_empty && document.get("mount_type").is_none()).then(|| {
+        let error = Error::new(Code::ApprovalRequired).about(spec.path().to_owned());
+        let error = error.because("a control group without a ttl dropped the request");
+        error.with_advice("give the control group a ttl, so that requests can be approved")
+    })
+}
+
 fn wrap_info(body: &[u8]) -> Option<Wrapped> {
     Object::of(read_json(body).ok()?)?.get("wrap_info")
 }
@@ -40,7 +55,7 @@ impl Error {
     /// Returns the deferred request of [`Code::ApprovalRequired`]. Approvers need its `accessor`. After their approval,
     /// passing its `token` to [`Sys::unwrap`](crate::Sys::unwrap) executes the request.
     ///
-    /// Returns `None` for other codes, and through a Secrets API, which doesn't disclose the token.
+    /// Returns `None` for other codes, if the control group has no TTL, and through a Secrets API, which doesn't disclose the token.
     #[must_use]
     pub fn approval(&self) -> Option<Wrapped> {
         wrap_info(self.response_body().filter(|_| self.code() == Code::ApprovalRequired)?)

@@ -333,7 +333,8 @@ pub(crate) fn lookup_self() -> Call<TokenInfo> {
                 renewable,
                 num_uses: num_uses.try_into().unwrap_or(1),
                 full_ttl: creation_ttl.max(period),
-                is_batch: data.get("type") == Some("batch"),
+                // A proxy removes the accessor of any token, rather than emptying it.
+                is_batch: data.get("type") == Some("batch") || data.get("accessor") == Some(""),
                 creation_time: data.get("creation_time").unwrap_or_default(),
             })
         })

@@ -405,15 +405,18 @@ pub(super) fn trust_if_unreadable<T>(unapplied: Result<Option<T>>) -> Result<Opt
 }
 
 /// Returns `true` if the token may not read the secret, or only with an approval.
-fn is_unreadable(error: &Error) -> bool {
+pub(super) fn is_unreadable(error: &Error) -> bool {
     matches!(error.code(), Code::PermissionDenied | Code::ApprovalRequired)
 }
 
-/// Adds the missing capability to the error if the read before a write was denied.
+/// Explains the error if the read before a write was denied or deferred.
 fn explain_denied_read(error: Error) -> Error {
     match error.code() {
         Code::PermissionDenied => error
             .because("the token's policies lack the capability read, and the newest version is read before a write"),
+        Code::ApprovalRequired => error.with_advice(
+            "this is the read before the write, so an approval wouldn't write anything: exempt read from the control group",
+        ),
         _ => error,
     }
 }

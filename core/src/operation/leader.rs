@@ -17,8 +17,9 @@ use crate::request_loop::{CallSummary, Routing};
 use crate::rules::Rule;
 use crate::session::nodes::NodeId;
 
-/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately.
-const WRAP_SECONDS: u64 = 60;
+/// How long OpenBao keeps a wrapped response, in seconds. It is unwrapped immediately. The value is
+/// unusual, because only another TTL reveals that a control group has deferred the read.
+const WRAP_SECONDS: u64 = 61;
 
 /// The time limit of a read at the leader, and the upper bound on a probe's time limit.
 const LEADER_LIMIT: Duration = Duration::from_secs(5);

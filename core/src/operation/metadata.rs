@@ -2,7 +2,7 @@
 //!
 //! As with data writes, a version mismatch is trusted only after a leader read: see [`super::confirm`].
 
-use super::confirm::trust_if_unreadable;
+use super::confirm::{is_unreadable, trust_if_unreadable};
 use super::patch::is_patch_rejected;
 use super::rounds::Rounds;
 use super::{Operation, ReadOptions};
@@ -34,7 +34,7 @@ impl<H: Host> Operation<'_, H> {
         loop {
             let (held, run) = match self.metadata(at, options).await {
                 // The token may be allowed to change metadata but not to read it.
-                Err(error) if error.code() == Code::PermissionDenied => {
+                Err(error) if is_unreadable(&error) => {
                     self.check_mount(at).await?;
                     return self.change_metadata_after(at, change, how, cas).await;
                 }

@@ -8,7 +8,7 @@ use std::fmt::Display;
 
 use serde_json::{Map, Value};
 
-use super::confirm::is_stored_as;
+use super::confirm::{is_stored_as, is_unreadable};
 use super::read::require_data;
 use super::rounds::Rounds;
 use super::{Change, Operation, ReadOptions};
@@ -51,7 +51,7 @@ impl<H: Host> Operation<'_, H> {
         loop {
             let (held, run) = match self.read_version(at, None, options).await {
                 // The token may be allowed to patch but not to read, which rules out a local merge.
-                Err(error) if error.code() == Code::PermissionDenied => {
+                Err(error) if is_unreadable(&error) => {
                     let call = kv2::patch_call(at, changes, cas)?;
                     let base = cas.map(|version| Observation { version, ..Observation::default() });
                     return self.write_version(at, &call, changes, base).await.map(change);

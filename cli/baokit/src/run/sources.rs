@@ -99,7 +99,7 @@ impl<'a> Sources<'a> {
     /// Revokes the leases, and the token if it came from a login.
     pub async fn close(&self) {
         let revoke = async {
-            join_all(self.leases.iter().map(|lease| lease.kept.close())).await;
+            join_all(self.leases.iter().map(|lease| lease.kept.close_within(REVOKE_TIMEOUT))).await;
             self.client.log_out().await
         };
         if !matches!(timeout(REVOKE_TIMEOUT, revoke).await, Ok(Ok(_))) {

@@ -28,7 +28,7 @@ struct Engines {
 fn openbao(seen: &Seen) -> Reply {
     let lease = json!({"lease_id": "database/creds/app/abc", "lease_duration": 3600, "renewable": true});
     let data = match (seen.method, seen.target.as_str()) {
-        (Method::Get, "/v1/sys/internal/ui/mounts/database") => {
+        (Method::Get, "/v1/sys/internal/ui/mounts/database" | "/v1/sys/internal/ui/mounts/team/database") => {
             json!({"data": {"path": "database/", "type": "database"}})
         }
         (Method::Get, "/v1/sys/internal/ui/mounts/secret") => {
@@ -102,6 +102,7 @@ impl Engines {
             "secret",
             "openbao+database:database",
             "openbao+database:old",
+            "openbao+database:team/database",
             "openbao+transit:transit",
             "openbao+pki:team/pki",
         ];
@@ -248,6 +249,22 @@ fn no_database_user_is_created_if_token_lifetime_is_unknown() {
 }
 
 #[test]
+fn lease_must_be_from_the_namespace_that_its_uri_names() {
+    for (namespace, renewal, changed) in [("team/", 200, true), ("other/team/", 404, false)] {
+        let engines = Engines::serving(move |seen| match seen.target.as_str() {
+            "/v1/sys/leases/lookup" => reply(200, json!({"data": {"namespace_path": namespace}}).to_string()),
+            _ => openbao(seen),
+        });
+        let body = json!({"uri": "openbao+database://team/database/app", "lease_id": "database/creds/app/abc.NSID"});
+        let (status, renewed) = engines.send("/api/secrets/lease/renew", body.clone(), "secrets.lease");
+        assert_eq!(status, renewal, "{renewed}");
+        assert_eq!(engines.send("/api/secrets/lease/revoke", body, "secrets.lease").1["changed"], changed);
+        let has_revoked = engines.requests.borrow().iter().any(|(label, _)| label.ends_with("/leases/revoke"));
+        assert_eq!(has_revoked, changed);
+    }
+}
+
+#[test]
 fn transit_and_pki_operations_require_scope_and_are_audited() {
     let engines = Engines::new();
     let (key, role) = ("openbao+transit://transit/orders", "openbao+pki://team/pki/web");
@@ -255,7 +272,7 @@ fn transit_and_pki_operations_require_scope_and_are_audited() {
     let signed = json!({"signature": "vault:v1:BB==", "key_version": 1});
     let certificate = json!({
         "certificate": "PEM", "ca_chain": ["PEM"], "private_key": "KEY", "private_key_type": "rsa", "serial_number": "10:ee",
-        "expiration": 1_797_797_840,
+        "expiration": 1_797_797_840, "lease_duration": 0,
     });
     for (operation, uri, mut body, mut expected) in [
         ("encrypt", key, json!({"plaintext": "aGk="}), sealed),
@@ -306,6 +323,7 @@ fn enforcer_check_reports_mount_with_wrong_engine() {
         ("secret", true),
         ("openbao+database:database", true),
         ("openbao+database:old", false),
+        ("openbao+database:team/database", true),
         ("openbao+transit:transit", true),
         ("openbao+pki:team/pki", true),
     ];

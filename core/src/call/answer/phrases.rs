@@ -44,6 +44,9 @@ pub(super) const BATCH_TOKEN: Phrase = explained(
     "a batch token can't be revoked; it stays valid until it expires",
 );
 
+const SQL_REJECTED: &str =
+    "the database rejected the role's SQL: check its statements, and the privileges of OpenBao's database user";
+
 /// The known phrases. The first match wins.
 pub(super) static PHRASES: &[Phrase] = &[
     INLINE_MFA,
@@ -65,11 +68,10 @@ pub(super) static PHRASES: &[Phrase] = &[
     // A standby returns this until it learns that the leader has finished the upgrade.
     refused("Waiting for the primary to upgrade from non-versioned to versioned data", Code::ServerError),
     // The database's own message follows, and could contain any of the phrases below.
-    explained(
-        "(SQLSTATE 42",
-        Code::RequestRejected,
-        "the database rejected the role's SQL: check its statements, and the privileges of OpenBao's database user",
-    ),
+    explained("failed to execute query: ERROR", Code::RequestRejected, SQL_REJECTED),
+    // MySQL's class of syntax and access errors.
+    explained(" (42000): ", Code::RequestRejected, SQL_REJECTED),
+    explained("(SQLSTATE 28P01)", Code::RequestRejected, "the database rejected the password of OpenBao's own user"),
     explained("is not an allowed role", Code::RequestRejected, "the role isn't in its connection's allowed_roles"),
     explained(
         "beyond the expiration of the CA certificate",
@@ -90,7 +92,9 @@ pub(super) static PHRASES: &[Phrase] = &[
         Code::RequestRejected,
         "signature_algorithm must be pss or pkcs1v15",
     ),
-    explained("crypto/rsa: ", Code::RequestRejected, "the hash algorithm or the input doesn't suit the RSA key"),
+    explained("crypto/rsa: message too long", Code::RequestRejected, "the RSA key is too short for the hash algorithm"),
+    phrase("crypto/rsa: input must be hashed", Code::RequestRejected),
+    phrase("crypto/rsa: unsupported hash function", Code::RequestRejected),
     explained(
         "missing 'context' for key derivation",
         Code::RequestRejected,

@@ -8,7 +8,12 @@ use crate::secret::from_json;
 
 /// The reason and the advice for each of the service's access checks, by the response's `code` or `error`. They replace
 /// the advice of the client's code, which is about OpenBao.
-const REJECTIONS: [(&str, &str, &str); 9] = [
+const REJECTIONS: [(&str, &str, &str); 10] = [
+    (
+        "APPROVAL_REQUIRED",
+        "a control group deferred the service's request to OpenBao",
+        "ask the operator to exempt the service's token from the control group",
+    ),
     ("TOKEN_MISSING", "the Secrets API requires an access token", "set a token or a token function"),
     ("TOKEN_EXPIRED", "the access token has expired", "use a token function that returns a current access token"),
     (

@@ -158,17 +158,19 @@ impl<H: Host> Operation<'_, H> {
 impl EngineUri {
     /// Rejects other roles' leases, which the tenant guard and the Secrets API's permit don't cover. It is public for the
     /// Secrets API, and isn't part of the stable API.
+    ///
+    /// Returns the start of the mount that the ID omits, such as `team/`. It must be the lease's namespace, which only a
+    /// lookup can verify.
     #[doc(hidden)]
-    pub fn check_lease(&self, lease_id: &str) -> Result<()> {
+    pub fn check_lease(&self, lease_id: &str) -> Result<String> {
         // A lease ID is the path that issued it, and one more segment. In a namespace, the path is relative to it, and
         // the segment ends in a dot and the namespace's ID.
         let (path, id) = lease_id.rsplit_once('/').unwrap_or_default();
-        let is_own = unescape(&self.path("creds")).strip_suffix(path).is_some_and(|namespace| {
-            namespace.is_empty() || (namespace.ends_with('/') && id.contains('.') && path.contains("/creds/"))
-        });
-        if is_own && !matches!(id, "" | "." | "..") && !self.is_static_role() {
-            return Ok(());
+        let is_namespace = |start: &&str| start.ends_with('/') && id.contains('.') && path.contains("/creds/");
+        let creds = self.path("creds");
+        match unescape(&creds).strip_suffix(path).filter(|start| start.is_empty() || is_namespace(start)) {
+            Some(start) if !matches!(id, "" | "." | "..") && !self.is_static_role() => Ok(start.to_owned()),
+            _ => Err(Error::new(Code::NotFound).about(self.to_string()).because("the lease belongs to another URI")),
         }
-        Err(Error::new(Code::NotFound).about(self.to_string()).because("the lease belongs to another URI"))
     }
 }

@@ -95,13 +95,20 @@ impl<H: Host> Operation<'_, H> {
         Ok(token)
     }
 
-    /// Returns the remaining lifetime of the token `generation`: zero if it was replaced, and `None` if it never expires
-    /// or can't be looked up.
+    /// Returns the remaining lifetime of the token `generation`: zero if it was replaced or the lookup may be
+    /// retried, and `None` if it never expires. If the token can't be looked up at all, warns and returns `None`.
     pub(super) async fn token_lifetime(&self, generation: Option<Generation>) -> Option<Duration> {
         let now = || self.client.host.now().monotonic;
         let remaining = match self.session(|session| session.tokens.usable_until()) {
             Some((_, until)) => Some(until.saturating_sub(now())),
-            None => self.look_up_token().await.ok().and_then(|token| token.remaining(now())),
+            None => match self.look_up_token().await {
+                Ok(token) => token.remaining(now()),
+                Err(error) if error.is_retryable() => Some(Duration::ZERO),
+                Err(error) => {
+                    self.client.host.notice(&Notice::UpkeepFailed { name: "the token", error: &error.to_string() });
+                    None
+                }
+            },
         };
         if self.session(|session| session.tokens.is_current(generation)) { remaining } else { Some(Duration::ZERO) }
     }

@@ -38,7 +38,8 @@ impl<H: Host> Sys<'_, H> {
     pub async fn renew_lease(self, lease_id: &str, increment: Option<Duration>) -> Result<Lease> {
         // Safe to retry: the increment is measured from the time of renewal. 0 requests the default duration.
         let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, whole_seconds) });
-        self.run(Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?).await
+        self.run(Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?.bypassing_cache())
+            .await
     }
 
     /// Revokes a lease and its resource, such as a database user. The server does this asynchronously, and retries on

@@ -203,11 +203,15 @@ impl Upkeep {
 
     /// Returns a valid value, an error for a caller that has waited `since` then, or `None` to keep waiting.
     pub fn any_value(&self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
-        self.newer_than(0, now).or_else(|| self.gives_up(since))
+        self.newer_than(0, now).or_else(|| self.gives_up(since, now))
     }
 
     /// Like [`Self::any_value`], but replaces a value that the application could have rejected at `since`.
     pub fn replacement(&mut self, since: Duration, now: Duration) -> Option<Result<Arc<KeptValue>>> {
+        // The control group may have been removed, so let the application request another attempt.
+        if self.awaits_approval(now).is_some_and(|failure| failure.at < since) && self.replacements.take(now).is_ok() {
+            (self.not_before, self.has_changed) = (now, true);
+        }
         if self.valid(now).is_none_or(|held| since <= held.fresh_until) {
             return self.any_value(since, now);
         }
@@ -220,12 +224,18 @@ impl Upkeep {
             }
             (self.wanted, self.has_changed) = (Some(ChangeReason::Rejected), true);
         }
-        self.gives_up(since)
+        self.gives_up(since, now)
     }
 
-    fn gives_up<T>(&self, since: Duration) -> Option<Result<T>> {
+    /// Returns the last failure while the upkeep pauses because a job needs an approval.
+    fn awaits_approval(&self, now: Duration) -> Option<&Failure> {
+        self.failure.as_ref().filter(|failure| failure.error.code() == Code::ApprovalRequired && now < self.not_before)
+    }
+
+    fn gives_up<T>(&self, since: Duration, now: Duration) -> Option<Result<T>> {
         let is_final = |failure: &&Failure| !is_transient(&failure.error) || failure.count >= PATIENCE;
-        self.failure.as_ref().filter(|failure| failure.at >= since).filter(is_final).map(|it| Err(it.error.clone()))
+        let failure = self.failure.as_ref().filter(|failure| failure.at >= since).filter(is_final);
+        failure.or(self.awaits_approval(now)).map(|failure| Err(failure.error.clone()))
     }
 
     /// Returns the error for a caller whose deadline has passed.

@@ -66,4 +66,8 @@ async fn deferred_request_is_reported_once_and_executed_after_its_approval() {
     post(&approver, "sys/control-group/authorize", json!({"accessor": approval.accessor})).await;
     requester.sys().unwrap(approval.token).await.unwrap();
     assert_error(root.read(APP).await, Code::SecretDestroyed, &[]);
+
+    assert_error(requester.write(APP, json!({"key": "new"})).await, Code::ApprovalRequired, &["the read before"]);
+    root.sys().put_policy("requester", &policy.replace(r#"ttl = "1h""#, "")).await.unwrap();
+    assert_error(requester.sys().put_policy("new", "# none").await, Code::ApprovalRequired, &["without a ttl"]);
 }
