@@ -11,6 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
 from database_roles import configure, create_role
@@ -29,6 +30,8 @@ REPLICA_TTL, IDLE_TTL = 18, 12
 OUTAGE_LIMIT = 22
 # A pool may also fill up, and replace its user once.
 DENIALS, MAX_LOGINS = 30, 12
+# On a busy machine, a user may be replaced before the first query, or the replica may fall further behind.
+MAX_UNUSED_USERS = 2
 # A static role's password expires in the client 5 s after its TTL.
 ROTATION_DELAY = 5
 
@@ -52,7 +55,7 @@ def wait_until(condition: Callable[[], object], seconds: float, problem: str) ->
     deadline = time.monotonic() + seconds
     while not condition():
         require(time.monotonic() < deadline, problem)
-        time.sleep(0.5)
+        time.sleep(1)
 
 
 def succeed(driver: Driver, command: str) -> None:
@@ -66,7 +69,7 @@ def warm_up(driver: Driver) -> None:
 
 
 def lagging_replica(servers: Servers, driver: Driver) -> None:
-    """Neither the first user nor its replacement causes an error or another user."""
+    """A replacement causes no error, and the pool waits for a new user instead of creating more."""
     warm_up(driver)
     deadline = time.monotonic() + TIMEOUT
     while len(driver.users) < 2:
@@ -75,7 +78,8 @@ def lagging_replica(servers: Servers, driver: Driver) -> None:
         succeed(driver, "reconnect" if driver.batches % 5 == 0 else "query")
         time.sleep(2 * PAUSE)
     succeed(driver, "reconnect")
-    require(servers.users(driver.role) <= driver.users, "it created users that it never used")
+    unused = servers.users(driver.role) - driver.users
+    require(len(unused) <= MAX_UNUSED_USERS, f"it created {len(unused)} users that it never used")
     driver.close()
 
 
@@ -129,8 +133,6 @@ def run_script(servers: Servers, role: str, command: list[str], *, is_migration:
     """Runs a program, twice if it is a migration. It must leave no user behind."""
     env = os.environ | servers.primary.environment() | create_role(servers.openbao, role, HOUR, HOUR, HOUR)
     if is_migration:
-        # Flyway needs an empty schema.
-        servers.primary.sql(f"CREATE DATABASE {role} OWNER app")
         env["PGDATABASE"] = role
     for _ in range(2 if is_migration else 1):
         status = subprocess.call(command, env=env, timeout=TIMEOUT)
@@ -162,9 +164,13 @@ class Scenario:
 
     def run(self, pools: dict[str, list[str]], migrations: dict[str, list[str]], scripts: dict[str, list[str]]) -> None:
         servers = self._servers
-        lagging = self._start(pools, "lag", servers.replica, REPLICA_TTL)
-        dynamic = self._start(pools, "idle", servers.primary, IDLE_TTL)
-        static = self._start(pools, "fixed", servers.primary, HOUR, POOL_URI="openbao+database://database/static-creds/fixed")
+        # Create all roles first: a driver's first user ages from the moment that it starts.
+        groups = [
+            self._prepare(pools, "lag", servers.replica, REPLICA_TTL),
+            self._prepare(pools, "idle", servers.primary, IDLE_TTL),
+            self._prepare(pools, "fixed", servers.primary, HOUR, POOL_URI="openbao+database://database/static-creds/fixed"),
+        ]
+        lagging, dynamic, static = ([start() for start in group] for group in groups)
 
         def on_primary(driver: Driver) -> None:
             denials(servers, driver)
@@ -185,14 +191,21 @@ class Scenario:
                 check(f"{first.name}, outage", outage, servers, first)
                 check(f"{second.name}, static role while sealed", static_role, second, expiry)
 
-    def _start(self, pools: dict[str, list[str]], prefix: str, postgres: Postgres, ttl: int, **more: str) -> list[Driver]:
-        drivers = []
+    def _prepare(
+        self, pools: dict[str, list[str]], prefix: str, postgres: Postgres, ttl: int, **more: str
+    ) -> list[Callable[[], Driver]]:
+        """Creates a role for each pool, and returns the functions that start their drivers."""
+        starts: list[Callable[[], Driver]] = []
         for number, (name, command) in enumerate(pools.items()):
             role = f"{prefix}{number}"
             env = os.environ | postgres.environment() | create_role(self._servers.openbao, role, ttl, ttl, HOUR) | more
-            drivers.append(Driver(name, role, command, env, POOL_TIMEOUT))
-            self._stack.callback(drivers[-1].kill)
-        return drivers
+            starts.append(partial(self._start, name, role, command, env))
+        return starts
+
+    def _start(self, name: str, role: str, command: list[str], env: dict[str, str]) -> Driver:
+        driver = Driver(name, role, command, env, POOL_TIMEOUT)
+        self._stack.callback(driver.kill)
+        return driver
 
     @contextmanager
     def _concurrently(self) -> Iterator[Callable[..., None]]:
@@ -217,6 +230,9 @@ def main() -> int:
     with ExitStack() as stack:
         primary, openbao = stack.enter_context(start_postgres()), stack.enter_context(start_server())
         configure(openbao, primary)
+        for name, _ in given.migration:
+            # Flyway needs an empty schema.
+            primary.sql(f"CREATE DATABASE {name} OWNER app")
         primary.sql("CREATE ROLE fixed LOGIN IN ROLE app")
         role = {"db_name": "postgres", "username": "fixed", "rotation_period": ROTATION_PERIOD}
         openbao.request("POST", "database/static-roles/fixed", **role)

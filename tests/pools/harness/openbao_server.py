@@ -33,7 +33,9 @@ class OpenBao:
 
     def request(self, method: str, path: str, **body: object) -> dict[str, Any]:
         """Sends an idempotent request as root, and returns its `data`, which is empty for a missing list."""
-        tls = ssl.create_default_context(cafile=self.environment.get("OPENBAO_CACERT"))
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if ca := self.environment.get("OPENBAO_CACERT"):
+            tls.load_verify_locations(ca)
         opener = build_opener(ProxyHandler({}), HTTPSHandler(context=tls))
         data = json.dumps(body).encode() if body else None
         request = Request(f"{self.url}/v1/{path}", data, {"X-Vault-Token": self.root_token}, method=method)
