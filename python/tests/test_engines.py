@@ -124,10 +124,8 @@ def test_pem_file_is_private_and_follows_the_certificate(root: Client, real_serv
         assert first == expected(kept.current().value.expose())
         time.sleep(1.1)  # `refresh` keeps a certificate that is less than a second old.
         second = expected(kept.refresh().value.expose())
-        for _ in range(600):
-            if file.read_text() != first:
-                break
-            time.sleep(0.05)
+        next(kept.changes())
+        assert file.read_text() == second
     assert (file.read_text(), file.stat().st_mode & 0o777) == (second, 0o600)
     assert file.stat().st_ino != inode
     assert sorted(it.name for it in tmp_path.iterdir()) == ["async.pem", "web.pem"]

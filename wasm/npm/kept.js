@@ -42,6 +42,8 @@ export class Kept {
   #closed;
   /** Stops each running `changes` and `writePem`. @type {Set<AbortController>} */
   #streams = new Set();
+  /** Updates each file of `writePem`. @type {((value: any) => Promise<void>)[]} */
+  #files = [];
 
   /** @param {symbol} key @param {string} uri @param {Shared} shared */
   constructor(key, uri, shared) {
@@ -69,6 +71,8 @@ export class Kept {
       for (let seen = 0; ; ) {
         const value = await operate(() => this.#raw.nextChange(seen, { signal: either }));
         seen = value.generation;
+        // A failed write is reported and retried in the background.
+        if (this.#files.length > 0) await Promise.allSettled(this.#files.map((write) => write(value)));
         yield value;
       }
     } catch (error) {
@@ -97,7 +101,9 @@ export class Kept {
         this.#streams.delete(stream);
       }
     };
-    return operate(() => writePem(path, this.#raw.current(), next));
+    return operate(async () => {
+      this.#files.push(await writePem(path, this.#raw.current(), next));
+    });
   }
 
   /** @param {unknown} [options] */

@@ -11,7 +11,8 @@ import { string } from "./shapes.js";
 const RETRY_DELAY = 1000;
 
 /**
- * Writes the current certificate, and then each new one in the background.
+ * Writes the current certificate, and then each new one in the background. Returns a function that writes a value now,
+ * unless the file has it.
  * @param {unknown} path @param {KeptValue} current
  * @param {(seen: number) => Promise<KeptValue>} next Waits for a later generation, and rejects once the handle is closed.
  */
@@ -22,10 +23,19 @@ export async function writePem(path, current, next) {
   }
   // The application may change its working directory later.
   const file = load("node:path").resolve(string(path, "path"));
-  const write = (/** @type {KeptValue} */ value) => replace(load("node:fs").promises, file, pem(value));
+  let [written, queue] = [0, Promise.resolve()];
+  const write = (/** @type {KeptValue} */ value) => {
+    const result = queue.then(async () => {
+      if (value.generation > written) await replace(load("node:fs").promises, file, pem(value));
+      written = Math.max(written, value.generation);
+    });
+    queue = result.catch(() => {});
+    return result;
+  };
   await write(current);
   // The only rejection is the close of the handle or the client.
   follow(current.generation, next, write).catch(() => {});
+  return write;
 }
 
 /**

@@ -2,13 +2,15 @@
 
 mod certificate;
 
+use std::fmt;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use baokit_core::{CertificateRequest, Code, Error, KeptValue, Result};
 use futures_util::Stream;
 use futures_util::stream::unfold;
 use tokio::runtime::Handle;
+use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
 use crate::client::Client;
@@ -52,13 +54,38 @@ impl Client {
 ///
 /// `current`, `refresh` and `close` come from [`baokit_core::Kept`] through `Deref`. Call `close` before the runtime
 /// shuts down: dropping the handle also revokes its leases, but doesn't wait for that.
-#[derive(Clone, Debug)]
-pub struct Kept(Arc<baokit_core::Kept<NativeHost>>);
+#[derive(Clone)]
+pub struct Kept {
+    core: Arc<baokit_core::Kept<NativeHost>>,
+    /// For each file of [`Kept::write_pem`], the last generation that it has written or failed to write.
+    files: Arc<Mutex<Vec<watch::Receiver<u64>>>>,
+}
 
 impl Kept {
     fn start(kept: baokit_core::Kept<NativeHost>) -> Result<Self> {
         runtime("keep")?.spawn(kept.upkeep());
-        Ok(Self(Arc::new(kept)))
+        Ok(Self { core: Arc::new(kept), files: Arc::default() })
+    }
+
+    /// Waits for a later generation than `seen`, like [`baokit_core::Kept::next_change`], and then until the files of
+    /// [`Kept::write_pem`] have it.
+    ///
+    /// # Errors
+    /// [`Code::ClientClosed`] once the handle or the client is closed.
+    pub async fn next_change(&self, seen: u64) -> Result<Arc<KeptValue>> {
+        let value = self.core.next_change(seen).await?;
+        let files = self.files().clone();
+        for mut file in files {
+            // An error means that the file is no longer updated.
+            drop(file.wait_for(|generation| *generation >= value.generation).await);
+        }
+        Ok(value)
+    }
+
+    fn files(&self) -> MutexGuard<'_, Vec<watch::Receiver<u64>>> {
+        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        files.retain(|file| file.has_changed().is_ok());
+        files
     }
 
     /// Returns a stream that yields the current value and then each new one. A slow consumer gets only the latest. The
@@ -76,7 +103,13 @@ impl Deref for Kept {
     type Target = baokit_core::Kept<NativeHost>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
+        &self.core
+    }
+}
+
+impl fmt::Debug for Kept {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.core.fmt(f)
     }
 }
 

@@ -13,6 +13,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
+use tokio::sync::watch;
 use zeroize::Zeroizing;
 
 use super::{AbortOnDrop, Kept, runtime};
@@ -41,7 +42,7 @@ impl Kept {
     }
 
     /// Writes the private key, the certificate and its CA chain to one PEM file, and replaces the file atomically with
-    /// each new certificate. On Unix, only its owner can read it.
+    /// each new certificate. On Unix, only its owner can read it. [`Kept::changes`] yields after the file is written.
     ///
     /// Give a server this path as both its certificate and its key: two separate files can't be replaced together.
     ///
@@ -50,10 +51,14 @@ impl Kept {
     pub async fn write_pem(&self, path: impl Into<PathBuf>) -> Result<CertificateFile> {
         let (runtime, kept, path) = (runtime("write_pem")?, self.clone(), path.into());
         let mut written = write(&path, &*self.current()?).await?;
+        let (attempted, file) = watch::channel(written);
+        self.files().push(file);
         let task = runtime.spawn(async move {
             let mut has_warned = false;
-            while let Ok(value) = kept.next_change(written).await {
-                match write(&path, &value).await {
+            while let Ok(value) = kept.core.next_change(written).await {
+                let result = write(&path, &value).await;
+                attempted.send_replace(value.generation);
+                match result {
                     Ok(generation) => (written, has_warned) = (generation, false),
                     Err(error) => {
                         if !std::mem::replace(&mut has_warned, true) {

@@ -7,6 +7,7 @@ package org.baokit
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.delay
+import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.localIo
@@ -24,7 +25,7 @@ private val OWNER_ONLY = PosixFilePermissions.asFileAttribute(PosixFilePermissio
 
 /**
  * Writes the private key, the certificate and its CA chain to one PEM file, and replaces the file atomically with each new
- * certificate. On Unix, only its owner can read it.
+ * certificate. On Unix, only its owner can read it. [Kept.changes] emits after the file is written.
  *
  * Give a server this path as both its certificate and its key: two separate files can't be replaced together.
  *
@@ -41,7 +42,15 @@ public fun BlockingKept.writePem(path: Path): CertificateFile = kept.writePem(pa
 /** Keeps a certificate file up to date until it or its [Kept] is closed. The file remains. */
 public class CertificateFile internal constructor(private val kept: Kept, private val path: Path) : AutoCloseable {
     private var written = write(kept.current())
+    private val attempted = MutableStateFlow(written).also { kept.files.add(it) }
     private val updates = CoroutineScope(threads).launch { follow() }
+
+    init {
+        updates.invokeOnCompletion {
+            attempted.value = ULong.MAX_VALUE
+            kept.files.remove(attempted)
+        }
+    }
 
     /** Stops the updates, and waits for a write that is in progress. */
     override fun close(): Unit = runBlocking { updates.cancelAndJoin() }
@@ -54,10 +63,12 @@ public class CertificateFile internal constructor(private val kept: Kept, privat
             val value = kept.nextChange(written) ?: return
             try {
                 written = write(value)
+                attempted.value = written
                 hasWarned = false
             } catch (error: BaokitException) {
                 if (!hasWarned) logWarning("${error.message}; the file keeps the previous certificate, and the write is retried")
                 hasWarned = true
+                attempted.value = value.generation
                 delay(RETRY_DELAY)
             }
         }

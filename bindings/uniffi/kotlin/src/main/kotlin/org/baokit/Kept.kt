@@ -5,9 +5,11 @@ package org.baokit
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.async
 import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.threads
+import java.util.concurrent.CopyOnWriteArrayList
 import kotlin.time.Duration
 import org.baokit.ffi.Kept as NativeKept
 
@@ -18,12 +20,16 @@ import org.baokit.ffi.Kept as NativeKept
  * Hold a reference for as long as the credential is in use: a handle that is garbage-collected is closed.
  */
 public class Kept internal constructor(private val native: NativeKept, private val uri: String) : AutoCloseable {
+    /** For each certificate file, the last generation that it has written or failed to write. */
+    internal val files: MutableList<Flow<ULong>> = CopyOnWriteArrayList()
+
     /** Emits the current value and then each new one, until the handle is closed. A slow collector gets only the latest. */
     public val changes: Flow<KeptValue> = flow {
         var seen = 0UL
         while (true) {
             val value = nextChange(seen) ?: break
             seen = value.generation
+            for (file in files) file.first { it >= seen }
             emit(value)
         }
     }
