@@ -11,7 +11,7 @@ from unittest import mock
 
 import pytest
 from sqlalchemy import Engine, QueuePool, create_engine, text
-from sqlalchemy.exc import OperationalError
+from sqlalchemy.exc import DatabaseError, OperationalError
 
 from baokit import AsyncKept, BaokitError, Client, Kept
 from baokit.sqlalchemy import use_credential
@@ -177,3 +177,25 @@ def test_client_obtains_the_credential_at_first_use_and_dispose_revokes_it(fake:
     assert fake.user() == 1
     fake.engine.dispose()
     fake.kept.close.assert_called_once()
+
+
+def test_deferred_credential_is_not_requested_at_each_checkout(fake: Fake) -> None:
+    client = mock.Mock(spec=Client, **{"keep.side_effect": failure("APPROVAL_REQUIRED")})
+    use_credential(fake.engine, client, "openbao+database://database/app")
+    for _ in range(3):
+        with pytest.raises(OperationalError, match="APPROVAL_REQUIRED"):
+            fake.user()
+    client.keep.assert_called_once()
+
+
+def test_revocation_fails_one_query_instead_of_one_per_connection(fake: Fake) -> None:
+    def deny(*_: object) -> None:
+        raise sqlite3.DatabaseError({"C": "42501"})
+
+    with fake.engine.connect(), fake.engine.connect(), fake.engine.connect():
+        pass
+    fake.rejected.add(1)
+    # SQLite has no pg_roles, so the check fails as it does for a dropped user.
+    with mock.patch.object(fake.engine.dialect, "do_execute", deny), pytest.raises(DatabaseError):
+        fake.user()
+    assert fake.user() == 2

@@ -66,7 +66,7 @@ export function createPool(pg, kept, config = {}) {
       this.connection.once("readyForQuery", () => {
         logins.accept(login);
         this.connection.off("errorMessage", onRejection);
-        // Either the user was revoked or the statement isn't allowed. The check at the next checkout tells which.
+        // Either the user was revoked or the statement isn't allowed. The check on its return tells which.
         this.connection.on("errorMessage", (/** @type {{ code: string }} */ error) => {
           if (error.code === PERMISSION_DENIED) state.checked = undefined;
         });
@@ -76,12 +76,23 @@ export function createPool(pg, kept, config = {}) {
 
   class Pool extends pg.Pool {
     #timer = /** @type {any} */ (setInterval(() => this.#maintain(), PAUSE));
+    /** The check of a connection that was returned after a denial. @type {Promise<unknown> | undefined} */
+    #checking;
 
     constructor() {
       super({ ...config, Client });
       this.#timer.unref?.();
       // The pool has already removed the idle connection that failed.
       this.on("error", ignore);
+      // Check a denied connection now, or each of the others would fail a query before its next checkout.
+      this.on("release", (/** @type {unknown} */ error, /** @type {any} */ client) => {
+        if (error || states.get(client)?.checked !== undefined) return;
+        const check = within(performance.now() + PROBE_LIMIT, undefined, () => this.#check(client)).catch(ignore);
+        this.#checking = check;
+        check.then(() => {
+          if (this.#checking === check) this.#checking = undefined;
+        });
+      });
       this.#maintain();
     }
 
@@ -146,9 +157,15 @@ export function createPool(pg, kept, config = {}) {
         await within(performance.now() + limit, undefined, () => this.#probe(probed)).catch(ignore);
       }
       if (logins.isRetired(state.login)) return false;
-      if (state.checked === failedChecks) return true;
+      if (this.#checking) await within(deadline, undefined, async () => this.#checking);
+      return state.checked === failedChecks || within(deadline, undefined, () => this.#check(client));
+    }
+
+    /** Returns `true` if the connection's user still exists. @param {any} client @returns {Promise<boolean>} */
+    async #check(client) {
+      const state = /** @type {State} */ (states.get(client));
       state.checked = failedChecks;
-      const works = await within(deadline, undefined, () => client.query(CHECK).then(() => true, () => false));
+      const works = await client.query(CHECK).then(() => true, () => false);
       // The other connections probably have the same user, so this makes each of them due for a check.
       if (!works) failedChecks += 1;
       return works;

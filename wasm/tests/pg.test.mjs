@@ -56,7 +56,8 @@ test("permission denied checks only that connection, and only a revoked user is 
   assert.deepEqual([checked.length, checked[0] === denied, logins.length], [1, true, 2]);
   revoked.add("user1");
   deny(denied);
-  for (const client of [other, denied]) client.release();
+  // The other connection is next, and must not fail a query first.
+  for (const client of [denied, other]) client.release();
   assert.equal(await user(pool), "user2");
 });
 

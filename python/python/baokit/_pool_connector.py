@@ -111,7 +111,7 @@ class Connector:
                 self._log_in(login).close()
         if self._logins.is_retired(state.generation):
             return False
-        return state.checked == self._failed_checks or self._check(connection, state)
+        return state.checked == self._failed_checks or self.check(connection, state)
 
     def _open(self, entry: ConnectionPoolEntry, login: Login) -> DBAPIConnection:
         connection = self._log_in(login)
@@ -126,7 +126,8 @@ class Connector:
         self._logins.accept(login)
         return connection
 
-    def _check(self, connection: DBAPIConnection, state: State) -> bool:
+    def check(self, connection: DBAPIConnection, state: State) -> bool:
+        """Returns `True` if the connection's user still exists."""
         state.checked = self._failed_checks
         try:
             with closing(connection.cursor()) as cursor:

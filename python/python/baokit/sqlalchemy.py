@@ -36,6 +36,8 @@ _LOGIN_KEYS = {"user", "password"}
 _INSUFFICIENT_PRIVILEGE = "42501"
 # The seconds that a login may wait for a credential: at least, and if the pool has no `pool_timeout`.
 _MIN_TIMEOUT, _DEFAULT_TIMEOUT = 1.0, 30.0
+# The seconds between two attempts that a control group defers, since each files a request for approval.
+_APPROVAL_PAUSE = 300
 
 _bindings: weakref.WeakSet[_Binding] = weakref.WeakSet()
 # A forked child keeps its parent's pools, because a driver may end a session when its connection is collected.
@@ -88,6 +90,7 @@ class _Binding:
         self._bind(source)
         event.listen(engine, "do_connect", self._connect)
         event.listen(engine, "checkout", self._checkout)
+        event.listen(engine, "checkin", self._checkin)
         event.listen(engine, "handle_error", self._handle_error)
         event.listen(engine, "engine_disposed", self._disposed)
 
@@ -111,6 +114,8 @@ class _Binding:
 
     def _bind(self, source: _Source) -> None:
         self._source = source
+        # Until when no credential is requested, and why.
+        self._pause = (0.0, "")
         self._connector = None if isinstance(source, tuple) else Connector(self.engine, source)
 
     def _connect(self, _dialect: Dialect, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any]) -> object:
@@ -132,11 +137,16 @@ class _Binding:
             return self._connector
 
     def _keep(self, client: Client | AsyncClient, uri: str, timeout: float) -> Kept | AsyncKept:
+        until, reason = self._pause
+        if time.monotonic() < until:
+            raise no_credential(self.engine, reason)
         try:
             if isinstance(client, Client):
                 return client.keep(uri, timeout=timeout)
             kept: AsyncKept = wait_for(client.keep(uri, timeout=timeout))
         except BaokitError as error:
+            if error.code == "APPROVAL_REQUIRED":
+                self._pause = (time.monotonic() + _APPROVAL_PAUSE, str(error))
             raise no_credential(self.engine, str(error)) from error
         return kept
 
@@ -149,8 +159,14 @@ class _Binding:
             return
         raise DisconnectionError("the connection's user was replaced or revoked")
 
+    def _checkin(self, connection: DBAPIConnection | None, entry: ConnectionPoolEntry) -> None:
+        # Check a denied connection now, or each of the others would fail a query before its next checkout.
+        state = entry.info.get(STATE)
+        if connection is not None and state and state.checked is None and state.connector.process == os.getpid():
+            state.connector.check(connection, state)
+
     def _handle_error(self, context: ExceptionContext) -> None:
-        # Either the user was revoked or the statement isn't allowed. The check at the next checkout tells which.
+        # Either the user was revoked or the statement isn't allowed. The check on its return tells which.
         is_denial = sqlstate(context.original_exception) == _INSUFFICIENT_PRIVILEGE
         if is_denial and context.connection is not None and (state := context.connection.info.get(STATE)):
             state.checked = None
