@@ -57,7 +57,7 @@ const CALLS = { ...BASIC_CALLS, ...ENGINE_CALLS };
 const VERSIONED = ["client.read", "client.delete", "client.copy", "client.move"];
 
 /** The calls that reject every unknown option, because ignoring one could weaken a ciphertext or a generated secret. */
-const STRICT = ["client.transit", "client.rotation"];
+const STRICT = /^(client\.transit|client\.rotation|transit\..*)$/;
 
 /** The unknown options that were already reported. @type {Set<string>} */
 const reported = new Set();
@@ -78,7 +78,7 @@ export function checkOptions(call, options) {
   for (const name of Object.keys(options)) {
     if (accepted.includes(name) || (Reflect.get(options, name) ?? undefined) === undefined) continue;
     const shown = name.slice(0, MAX_NAME_LENGTH);
-    const advice = correction(call, name, accepted) ?? (STRICT.includes(call) && `it takes ${accepted.join(", ")}`);
+    const advice = correction(call, name, accepted) ?? (STRICT.test(call) && `it takes ${accepted.join(", ")}`);
     if (advice) throw mistake(`${call}() has no option ${shown}: ${advice}`);
     if (reported.has(shown)) continue;
     if (reported.size >= MAX_REPORTED) reported.clear();

@@ -79,6 +79,7 @@ test("batch items have their own contexts", async () => {
 });
 
 test("transit rejects invalid arguments without quoting them", async () => {
+  await assert.rejects(client.transit(KEY).encrypt(new Uint8Array(1), { aad: 1 }), /has no option aad/);
   const key = client.transit(KEY);
   const cases = [
     [() => key.encrypt(MARKER), "plaintext must be a Uint8Array, not a string"],
@@ -137,6 +138,11 @@ test("writePem keeps a private file up to date, and retries a failed write", { t
   rmSync(file, { recursive: true });
   for (let wait = 0; wait < 600 && !readdirSync(folder).includes("web.pem"); wait += 1) await sleep(50);
   assert.deepEqual([readFileSync(file, "utf8"), statSync(file).mode & 0o777, readdirSync(folder)], [second, 0o600, ["web.pem"]]);
+
+  await sleep(1100);
+  const third = pem(await kept.refresh());
+  await kept.changes().next();
+  assert.equal(readFileSync(file, "utf8"), third);
   await kept.close();
   await assert.rejects(kept.writePem(file), { code: "CLIENT_CLOSED" });
 });
