@@ -13,7 +13,9 @@ use super::{Bearer, RequestSpec, approval};
 use crate::error::{Code, Error, Reason, Result};
 use crate::http::{Method, Response};
 use crate::secret::{JsonError, SecretValue, from_json, read_json};
-use phrases::{BATCH_ITEMS, BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, PHRASES, Phrase};
+use phrases::{
+    BATCH_ITEMS, BATCH_TOKEN, INLINE, INLINE_MFA, INLINE_REFUSED, NO_SUCH_PATH, NO_TRANSACTION, PHRASES, Phrase,
+};
 
 /// A body larger than this isn't treated as an OpenBao error.
 const MAX_ERROR_BYTES: usize = 64 * 1024;
@@ -107,10 +109,11 @@ impl ErrorResponse {
         }
     }
 
-    /// Returns `true` if a retry can't help despite a 5xx status: the request is invalid, or the namespace is sealed.
+    /// Returns `true` if a retry can't help despite a 5xx status: the request is invalid, the namespace is sealed,
+    /// or an engine's database is down.
     pub fn is_final_refusal(self) -> bool {
         let is_final = |phrase: &Phrase| matches!(phrase.code, Code::RequestRejected | Code::NamespaceSealed);
-        matches!(self, Self::Phrase { phrase, .. } if is_final(phrase) || *phrase == INLINE_MFA)
+        matches!(self, Self::Phrase { phrase, .. } if is_final(phrase) || [INLINE_MFA, NO_TRANSACTION].contains(phrase))
     }
 
     /// Returns `true` if the response reports an authentication failure.

@@ -422,6 +422,11 @@ impl Tokens {
         matches!(self.credential, Some(Credential::Inline(..)))
     }
 
+    /// Returns `true` if an Agent or Proxy adds its own token.
+    pub fn is_auto_auth(&self) -> bool {
+        matches!(self.credential, Some(Credential::AutoAuth))
+    }
+
     /// Returns `true` if the client can log in whenever it needs a new token.
     pub fn logs_in(&self) -> bool {
         self.credential.as_ref().is_some_and(Credential::logs_in)

@@ -44,6 +44,11 @@ pub(super) const BATCH_TOKEN: Phrase = explained(
     "a batch token can't be revoked; it stays valid until it expires",
 );
 
+/// The database engine couldn't reach its database, so it created no user.
+pub(super) const NO_TRANSACTION: Phrase = explained("unable to start transaction", Code::ServerError, NO_DATABASE);
+
+const NO_DATABASE: &str = "OpenBao can't connect to the database";
+
 const SQL_REJECTED: &str =
     "the database rejected the role's SQL: check its statements, and the privileges of OpenBao's database user";
 
@@ -72,6 +77,11 @@ pub(super) static PHRASES: &[Phrase] = &[
     // MySQL's class of syntax and access errors.
     explained(" (42000): ", Code::RequestRejected, SQL_REJECTED),
     explained("(SQLSTATE 28P01)", Code::RequestRejected, "the database rejected the password of OpenBao's own user"),
+    NO_TRANSACTION,
+    explained("failed to connect to `", Code::ServerError, NO_DATABASE),
+    // An election interrupted a renewal or revocation, which OpenBao reports as 400. Both are safe to repeat.
+    refused("failed to persist lease entry", Code::ServerError),
+    refused("failed to delete lease entry", Code::ServerError),
     explained("is not an allowed role", Code::RequestRejected, "the role isn't in its connection's allowed_roles"),
     explained(
         "beyond the expiration of the CA certificate",

@@ -55,7 +55,8 @@ impl<H: Host> Client<H> {
     ///
     /// # Errors
     /// [`NotFound`](Code::NotFound) if the lease was revoked or belongs to another role;
-    /// [`RequestRejected`](Code::RequestRejected) if it can't be renewed or the database is down.
+    /// [`RequestRejected`](Code::RequestRejected) if it can't be renewed; [`ServerError`](Code::ServerError) if
+    /// PostgreSQL is down.
     pub async fn renew_lease(
         &self,
         uri: impl AsRef<str>,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::call::auth::lookup_self;
+use crate::call::auth::{lookup_self, renew_self};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::operation::{Client, Operation};
@@ -75,6 +75,12 @@ impl<H: Host> Operation<'_, H> {
             let before = usable_until();
             match self.session(|session| session.leases.needs_refresh(&token, now).then(|| session.tokens.refresh(now)))
             {
+                // A proxy renews its token so late that the lease would be replaced each time.
+                Some(Refresh::Impossible) if self.session(|session| session.tokens.is_auto_auth()) => {
+                    if self.run(renew_self(None)?).await.is_err() {
+                        break;
+                    }
+                }
                 None | Some(Refresh::Impossible) => return Ok(token),
                 Some(Refresh::InFlight(waiter, limit)) => {
                     waiter.wait(host, limit.min(self.deadline.saturating_sub(now))).await;

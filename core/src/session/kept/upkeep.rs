@@ -352,7 +352,11 @@ impl Upkeep {
                 self.retire();
                 self.wanted = Some(ChangeReason::Revoked);
             }
-            (Err(error), Job::Renew(_)) if !is_transient(&error) => self.want_replacement(),
+            (Err(error), Job::Renew(_)) if !is_transient(&error) => {
+                self.want_replacement();
+                // Replacing works too, but a missing permission is worth one warning.
+                return (error.code() == Code::PermissionDenied && self.generation == 1).then_some(error);
+            }
             (Err(error), _) => return self.back_off(error, now, jitter),
         }
         None

@@ -1,5 +1,6 @@
 //! Leases with unusual roles, in a namespace, and behind `bao proxy`.
 
+use std::net::TcpListener;
 use std::time::Duration;
 
 use baokit::{ChangeReason, Client, Code, Credential};
@@ -24,6 +25,30 @@ async fn errors_of_the_database_and_its_connection_are_rejections() {
         let error = client.lease(URI).await.unwrap_err();
         assert!(error.code() == Code::RequestRejected && error.to_string().contains(cause), "{error}");
     }
+}
+
+#[tokio::test]
+async fn unreachable_database_is_a_server_error() {
+    let servers = Servers::start().await;
+    let client = servers.client(&[MAY_LEASE], json!({})).await;
+    let lease = client.lease(URI).await.unwrap().lease_id;
+    let closed_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let config = json!({"connection_url": format!("postgresql://{closed_port}/postgres"), "verify_connection": false});
+    servers.post("database/config/db", config).await;
+    for error in [client.lease(URI).await.unwrap_err(), client.renew_lease(URI, &lease, None).await.unwrap_err()] {
+        assert!(error.code() == Code::ServerError && error.to_string().contains("connect to the database"), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn lease_outlives_the_period_of_a_proxys_token() {
+    let servers = Servers::start().await;
+    let proxy = servers.proxy(json!({"token_period": 30}), json!({})).await;
+    let client = client(&proxy.url(), Credential::AutoAuth);
+    let lease = client.lease(URI).await.unwrap().lease_id;
+    // The proxy's own renewal isn't due yet.
+    tokio::time::sleep(Duration::from_secs(12)).await;
+    assert!(client.renew_lease(URI, &lease, None).await.unwrap().lease_duration > 18);
 }
 
 #[tokio::test]
