@@ -55,16 +55,18 @@ impl Client {
 /// `current`, `refresh` and `close` come from [`baokit_core::Kept`] through `Deref`. Call `close` before the runtime
 /// shuts down: dropping the handle also revokes its leases, but doesn't wait for that.
 #[derive(Clone)]
-pub struct Kept {
-    core: Arc<baokit_core::Kept<NativeHost>>,
+pub struct Kept(Arc<Shared>);
+
+struct Shared {
+    core: baokit_core::Kept<NativeHost>,
     /// For each file of [`Kept::write_pem`], the last generation that it has written or failed to write.
-    files: Arc<Mutex<Vec<watch::Receiver<u64>>>>,
+    files: Mutex<Vec<watch::Receiver<u64>>>,
 }
 
 impl Kept {
     fn start(kept: baokit_core::Kept<NativeHost>) -> Result<Self> {
         runtime("keep")?.spawn(kept.upkeep());
-        Ok(Self { core: Arc::new(kept), files: Arc::default() })
+        Ok(Self(Arc::new(Shared { core: kept, files: Mutex::default() })))
     }
 
     /// Waits for a later generation than `seen`, like [`baokit_core::Kept::next_change`], and then until the files of
@@ -73,7 +75,7 @@ impl Kept {
     /// # Errors
     /// [`Code::ClientClosed`] once the handle or the client is closed.
     pub async fn next_change(&self, seen: u64) -> Result<Arc<KeptValue>> {
-        let value = self.core.next_change(seen).await?;
+        let value = self.0.core.next_change(seen).await?;
         let files = self.files().clone();
         for mut file in files {
             // An error means that the file is no longer updated.
@@ -83,7 +85,7 @@ impl Kept {
     }
 
     fn files(&self) -> MutexGuard<'_, Vec<watch::Receiver<u64>>> {
-        let mut files = self.files.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.0.files.lock().unwrap_or_else(PoisonError::into_inner);
         files.retain(|file| file.has_changed().is_ok());
         files
     }
@@ -103,13 +105,13 @@ impl Deref for Kept {
     type Target = baokit_core::Kept<NativeHost>;
 
     fn deref(&self) -> &Self::Target {
-        &self.core
+        &self.0.core
     }
 }
 
 impl fmt::Debug for Kept {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.core.fmt(f)
+        self.0.core.fmt(f)
     }
 }
 

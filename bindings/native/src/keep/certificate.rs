@@ -55,7 +55,7 @@ impl Kept {
         self.files().push(file);
         let task = runtime.spawn(async move {
             let mut has_warned = false;
-            while let Ok(value) = kept.core.next_change(written).await {
+            while let Ok(value) = kept.0.core.next_change(written).await {
                 let result = write(&path, &value).await;
                 attempted.send_replace(value.generation);
                 match result {

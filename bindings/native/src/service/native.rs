@@ -290,6 +290,13 @@ fn providers(settings: &Settings, strategies: Vec<(String, Arc<dyn Strategy>)>) 
     if !settings.allowed_files.is_empty() {
         providers = providers.with("file", Arc::new(super::FileStrategy::new(settings)))?;
     }
+    // Without `openat`, a link that is created during a read could leave the store's folder.
+    #[cfg(not(unix))]
+    if !settings.allowed_files.is_empty() && !strategies.iter().any(|(name, _)| name == "file") {
+        let reason = "file pointers need Unix, where a read can't be redirected out of the store's folder: remove \
+                      this setting, and keep the secrets in OpenBao";
+        return Err(crate::Error::new(crate::Code::InvalidSetting).about("FILE_ALLOWED_NAMES").because(reason));
+    }
     if settings.yaml_file.is_some() {
         providers = providers.with("yaml", Arc::new(super::YamlStrategy::new(settings)?))?;
     }
