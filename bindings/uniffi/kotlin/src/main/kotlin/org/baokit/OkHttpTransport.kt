@@ -177,9 +177,11 @@ private class Attempt(client: OkHttpClient, dns: Dns, private val idle: IdleConn
     private fun readBody(response: Response): ByteArray {
         val body = response.body ?: return ByteArray(0)
         val limit = request.maxResponseBytes.toLong()
+        val length = body.contentLength()
         try {
-            // Take the buffer: reading the exhausted source again fails if its HTTP/2 connection has closed.
-            if (body.contentLength() <= limit && !body.source().request(limit + 1)) return body.source().buffer.readByteArray()
+            // Never read past the end: OkHttp may close the HTTP/2 connection after the last byte, which fails the next read.
+            if (length in 0..limit) return body.source().readByteArray(length)
+            if (length < 0 && !body.source().request(limit + 1)) return body.source().buffer.readByteArray()
         } catch (error: IOException) {
             throw TransportFailure(FailureKind.BODY, "the response ended early", error)
         }
