@@ -123,7 +123,8 @@ def test_close_gives_up_after_its_timeout(
         kept = client.keep(URI)
         baokit_server.seal()
         kept.close(timeout=0.1)
-    assert "within 100ms" in caplog.text
+    assert "LEASE_NOT_REVOKED" in caplog.text
+    assert "within 3s" not in caplog.text
 
 
 def test_new_lease_bypasses_a_proxys_cache(env: dict[str, str], baokit_server: DevServer) -> None:

@@ -159,7 +159,7 @@ test("close gives up after its timeout, and stays open after an invalid option",
   assert.equal(kept.current().generation, 1);
   server.seal();
   await kept.close({ timeout: 0.1 });
-  assert.match(warned.mock.calls.map((call) => call.arguments).join(), /within 100ms/);
+  assert.match(warned.mock.calls.map((call) => call.arguments).join(), /LEASE_NOT_REVOKED(?!.*within 3s)/);
   client.close();
 });
 

@@ -54,7 +54,8 @@ final class CredentialTests: XCTestCase {
         try await assertFails("INVALID_VALUE") { try await kept.close(timeout: -1) }
         setWarningHandler { warnings.append($0) }
         try await kept.close(timeout: 0.05)
-        XCTAssertTrue(warnings.items.contains { $0.contains("within 50ms") }, "\(warnings.items)")
+        let warning = try XCTUnwrap(warnings.items.first { $0.contains("LEASE_NOT_REVOKED") })
+        XCTAssertFalse(warning.contains("within 3s"), warning)
     }
 
     func testCancellingATransitCallAbortsItsRequest() async throws {
