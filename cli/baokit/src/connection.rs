@@ -1,15 +1,17 @@
 //! Creates the client from the environment, the `bao` CLI's login, a Secrets API or an in-memory server.
 
 mod bao_login;
-mod mounts;
+pub mod mounts;
+pub mod token;
 
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
 
-use baokit::{Builder, Client, Code, Provider};
+use baokit::{Builder, Client, Code, Credential, Family, Origin, Provider, Settings};
 use baokit_devserver::DevServer;
 
 use crate::environment::Environment;
-use crate::error::{Error, Result};
+use crate::error::{Error, FAILURE, Result};
 use bao_login::BaoLogin;
 
 /// The variable with the access token for a Secrets API.
@@ -31,6 +33,9 @@ pub struct Options {
     /// Goes through a Secrets API, with the access token in BAOKIT_ACCESS_TOKEN [env: BAOKIT_SECRETS_API]
     #[arg(long, global = true, value_name = "URL")]
     pub secrets_api: Option<String>,
+    /// Whether the stored login is read again after a rejection.
+    #[arg(skip)]
+    pub follows_login: bool,
 }
 
 /// A client, and the in-memory server that it may depend on.
@@ -38,6 +43,8 @@ pub struct Connection {
     pub client: Client,
     /// With `--dev`. It stops when dropped.
     pub server: Option<DevServer>,
+    /// The login to use if an agent turns out not to add its own token.
+    fallback: Option<StoredLogin>,
 }
 
 impl Options {
@@ -53,17 +60,24 @@ impl Options {
         self.open(environment, mounts::provider(uris))
     }
 
-    /// The second half of [`Self::connect`]: applies `--seed`, and finds the mounts.
+    /// The second half of [`Self::connect`]: chooses an agent's token, applies `--seed`, and finds the mounts.
     pub async fn prepare(&self, connection: Connection, uris: &[impl AsRef<str>]) -> Result<Connection> {
-        let Connection { mut client, server } = connection;
+        let Connection { mut client, server, fallback } = connection;
+        if let Some(login) = fallback
+            && client.lookup_self().await.is_err_and(|error| error.code().family() == Family::Policy)
+        {
+            client = login.client(self.follows_login)?.unwrap_or(client);
+        }
         if let Some(file) = &self.seed {
             crate::transfer::seed(&client, file).await?;
         }
         let settings = client.settings();
-        if settings.tenant().mounts().is_empty() && !settings.is_via_secrets_api() {
-            client = mounts::discover(&client, uris).await?;
+        match settings.tenant() {
+            _ if settings.is_via_secrets_api() => {}
+            tenant if tenant.mounts().is_empty() => client = mounts::discover(&client, uris).await?,
+            tenant => mounts::reject_roles(tenant, uris)?,
         }
-        Ok(Connection { client, server })
+        Ok(Connection { client, server, fallback: None })
     }
 
     /// Creates a client with the mounts of `TENANT_ALLOWED_MOUNTS` only. Sends no request.
@@ -72,47 +86,90 @@ impl Options {
             let server = DevServer::start_blocking().map_err(|error| Error::io("the in-memory server", error))?;
             let tenant = |name: &str| environment.text(name).filter(|_| name.starts_with("TENANT_"));
             let client = Builder::from_lookup(provider, tenant).url(server.url()).token(server.root_token()).build()?;
-            return Ok(Connection { client, server: Some(server) });
+            return Ok(Connection { client, server: Some(server), fallback: None });
         }
-        let builder = Builder::from_lookup(provider, |name| environment.text(name));
-        let client = match self.secrets_api.clone().or_else(|| environment.text(SECRETS_API)) {
-            Some(url) => {
-                let missing = || Error::usage(format!("{ACCESS_TOKEN} isn't set: a Secrets API needs an access token"));
-                builder.secrets_api(url).token(environment.text(ACCESS_TOKEN).ok_or_else(missing)?).build()?
-            }
-            None => with_bao_login(environment, provider)?,
+        let Some(url) = self.secrets_api.clone().or_else(|| environment.text(SECRETS_API)) else {
+            return self.with_bao_login(environment, provider);
         };
-        Ok(Connection { client, server: None })
+        let missing = || Error::usage(format!("{ACCESS_TOKEN} isn't set: a Secrets API needs an access token"));
+        let builder = Builder::from_lookup(provider, |name| environment.text(name)).secrets_api(url);
+        let client = builder.token(environment.text(ACCESS_TOKEN).ok_or_else(missing)?).build()?;
+        Ok(Connection { client, server: None, fallback: None })
+    }
+
+    /// Falls back to what `bao login` stored if the environment has no credential, and to `bao`'s default address.
+    fn with_bao_login(&self, environment: &Environment, provider: Provider) -> Result<Connection> {
+        // An invalid configuration is reported only if its token is needed.
+        let login = BaoLogin::configured(environment);
+        // As in `bao`, a token helper takes the place of the token file.
+        let is_replaced = |name: &str| {
+            matches!(name, "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH") && !matches!(login, Ok(BaoLogin::File(_)))
+        };
+        let lookup = |name: &str| environment.text(name).filter(|_| !is_replaced(name));
+        let is_missing = |error: &baokit::Error, setting: &str| {
+            error.code() == Code::MissingSetting && error.subject().is_some_and(|subject| subject.contains(setting))
+        };
+        let lacks_address = Settings::from_lookup(provider, lookup).is_err_and(|error| is_missing(&error, "_URL"));
+        let lookup = |name: &str| match name.ends_with("_URL") && lacks_address {
+            true => Some(DEFAULT_ADDRESS.to_owned()).filter(|_| matches!(name, "OPENBAO_URL" | "HASHICORP_URL")),
+            false => lookup(name),
+        };
+        let builder = Builder::from_lookup(provider, lookup);
+        let settings = baokit::SettingsBuilder::from_lookup(provider, lookup).without_credential().build();
+        let stored = |login| {
+            let address = settings.ok().and_then(|it| Some(as_written(it.nodes().first()?, environment)));
+            StoredLogin { builder: builder.clone(), login, address: address.unwrap_or_default() }
+        };
+        match builder.clone().build() {
+            Ok(client) => {
+                let is_agent = matches!(client.settings().credential(), Some(Credential::AutoAuth));
+                let fallback = login.ok().filter(|login| is_agent && login.may_exist()).map(stored);
+                Ok(Connection { client, server: None, fallback })
+            }
+            Err(error) if is_missing(&error, "_TOKEN, or") => match stored(login?).client(self.follows_login)? {
+                Some(client) => Ok(Connection { client, server: None, fallback: None }),
+                None if lacks_address => {
+                    Err(Error::usage("no server is configured: set BAO_ADDR and run `bao login`, or add --dev"))
+                }
+                None => Err(Error::usage("there is no credential: run `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN")),
+            },
+            Err(error) => Err(error.into()),
+        }
     }
 }
 
-/// Falls back to what `bao login` stored if the environment has no credential, and then to `bao`'s default address.
-fn with_bao_login(environment: &Environment, provider: Provider) -> Result<Client> {
-    // An invalid configuration is reported only if its token is needed.
-    let login = BaoLogin::configured(environment);
-    // As in `bao`, a token helper takes the place of the token file.
-    let is_replaced =
-        |name: &str| matches!(name, "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH") && !matches!(login, Ok(BaoLogin::File(_)));
-    let lookup = |name: &str| environment.text(name).filter(|_| !is_replaced(name));
-    let is_missing = |result: &baokit::Result<Client>, setting: &str| {
-        let is_it = |error: &baokit::Error| error.subject().is_some_and(|subject| subject.contains(setting));
-        result.as_ref().is_err_and(|error| error.code() == Code::MissingSetting && is_it(error))
-    };
-    let mut builder = Builder::from_lookup(provider, lookup);
-    let mut client = builder.clone().build();
-    let lacks_address = is_missing(&client, "_URL");
-    if lacks_address {
-        builder = builder.url(DEFAULT_ADDRESS);
-        client = builder.clone().build();
-    }
-    if !is_missing(&client, "_TOKEN, or") {
-        return Ok(client?);
-    }
-    match login?.token()? {
-        Some(token) => Ok(builder.token(token.as_str()).build()?),
-        None if lacks_address => {
-            Err(Error::usage("no server is configured: set BAO_ADDR and run `bao login`, or add --dev"))
+/// Returns the address as the user spelt it, because a token helper may store its tokens by that string.
+fn as_written(node: &Origin, environment: &Environment) -> String {
+    let names = ["BAO_AGENT_ADDR", "VAULT_AGENT_ADDR", "BAO_ADDR", "VAULT_ADDR", "OPENBAO_URL", "HASHICORP_URL"];
+    let mut addresses = names.into_iter().filter_map(|name| environment.text(name));
+    addresses.find(|text| Origin::parse(text).is_ok_and(|it| it == *node)).unwrap_or_else(|| node.to_string())
+}
+
+/// A client that lacks only the token of `bao login`.
+struct StoredLogin {
+    builder: Builder,
+    login: BaoLogin,
+    address: String,
+}
+
+impl StoredLogin {
+    /// Returns `None` if nobody has logged in.
+    fn client(self, follows_login: bool) -> Result<Option<Client>> {
+        let Self { builder, login, address } = self;
+        let Some(token) = login.token(&address)? else { return Ok(None) };
+        if !follows_login {
+            return Ok(Some(builder.token(token.as_str()).build()?));
         }
-        None => Err(Error::usage("there is no credential: run `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN")),
+        let first = Mutex::new(Some(token));
+        let load = Arc::new(move || {
+            let first = first.lock().ok().and_then(|mut first| first.take());
+            let token = first.map_or_else(|| login.token(&address), |token| Ok(Some(token)))?;
+            token.map(|token| token.to_string()).ok_or_else(|| Error::usage("there is no login: run `bao login`"))
+        });
+        let token = move || {
+            let load = Arc::clone(&load);
+            async { tokio::task::spawn_blocking(move || load()).await.map_err(|error| Error::new(FAILURE, error))? }
+        };
+        Ok(Some(builder.token_from(token).build()?))
     }
 }

@@ -11,8 +11,9 @@ pub const FAILURE: u8 = 1;
 pub const USAGE: u8 = 2;
 pub const NOT_FOUND: u8 = 3;
 const DENIED: u8 = 4;
-const UNAVAILABLE: u8 = 5;
+pub const UNAVAILABLE: u8 = 5;
 const INDETERMINATE: u8 = 6;
+pub const INTERRUPTED: u8 = 130;
 
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -60,23 +61,44 @@ impl Error {
             // A failure to print has nowhere to be reported.
             let _ = writeln!(io::stderr(), "baokit: {}", printable_lines(&self.message));
         }
-        self.exit_code
+        if self.exit_code == INTERRUPTED { interrupted() } else { self.exit_code }
     }
+}
+
+/// Ends the process as Ctrl-C would have. If that is impossible, returns the exit code that stands for it.
+pub fn interrupted() -> u8 {
+    #[cfg(unix)]
+    crate::signals::die_of_interrupt();
+    INTERRUPTED
 }
 
 const SEND_WITH_BAO: &str = "send this request with bao, which prints the token to unwrap after the approval";
 
 impl From<baokit::Error> for Error {
     fn from(error: baokit::Error) -> Self {
+        if let Some(message) = rejected_token(&error) {
+            return Self::new(DENIED, message);
+        }
         // The command never prints a token, so the usual advice for an approval can't be followed.
         let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
         Self::new(exit_code(error.code()), message)
     }
 }
 
+/// Shortens the error for an invalid token. The client's advice covers every kind of credential.
+fn rejected_token(error: &baokit::Error) -> Option<String> {
+    let reason = error.reason().filter(|_| error.code() == Code::AuthenticationFailed)?;
+    if !reason.starts_with("the server rejected the token") && !reason.contains("a token that the server rejects") {
+        return None;
+    }
+    let (code, server) = (error.code(), error.node().unwrap_or("the server"));
+    Some(format!("{code}: {server} rejected the token, which may have expired: run `bao login`, or set a new token"))
+}
+
 /// Returns `true` if the error means that a secret, key or version doesn't exist.
 pub fn is_missing(error: &baokit::Error) -> bool {
-    exit_code(error.code()) == NOT_FOUND && error.code() != Code::MountNotFound
+    // `NotFound` is about a path of the API, such as an unknown namespace.
+    exit_code(error.code()) == NOT_FOUND && !matches!(error.code(), Code::MountNotFound | Code::NotFound)
 }
 
 fn exit_code(code: Code) -> u8 {

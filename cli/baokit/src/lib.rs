@@ -10,6 +10,7 @@ mod run;
 mod signals;
 mod tools;
 mod transfer;
+mod uri;
 mod variables;
 mod warnings;
 
@@ -23,6 +24,8 @@ use crate::error::Result;
 pub use crate::warnings::Warnings;
 
 const AFTER_HELP: &str = "\
+A URI is openbao+kv2://secret/db#password, or in arguments just secret/db#password.
+
 After `bao login`, no further setup is needed. To try a command without OpenBao, add --dev.
 
 Exit codes: 2 wrong usage, 3 not found, 4 denied, 5 unavailable, 6 a change may have been applied, 1 any other failure.";
@@ -40,7 +43,9 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Runs a command with secrets in its environment
-    Run(run::Arguments),
+    Run(Box<run::Arguments>),
+    /// Fills the placeholders of a template with secrets
+    Inject(run::inject::Arguments),
     #[command(flatten)]
     Operation(operations::Command),
     #[command(flatten)]
@@ -84,7 +89,8 @@ fn execute(Cli { command, connection }: Cli) -> Result<u8> {
     let environment = Environment::of_process();
     let result = runtime.block_on(async {
         match command {
-            Command::Run(arguments) => run::execute(arguments, &connection, environment).await,
+            Command::Run(arguments) => run::execute(*arguments, connection, environment).await,
+            Command::Inject(arguments) => run::inject::execute(arguments, &connection, &environment).await.map(|()| 0),
             Command::Operation(command) => operations::execute(command, &connection, &environment).await.map(|()| 0),
             Command::Transfer(command) => transfer::execute(command, &connection, &environment).await.map(|()| 0),
             Command::Tool(command) => tools::execute(command, &connection, &environment).await,

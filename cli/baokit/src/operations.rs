@@ -15,31 +15,32 @@ use serde_json::Value;
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::Result;
-use crate::output;
+use crate::{output, uri};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     /// Prints a key's exact value, or a secret as JSON. A terminal shows masked values
-    #[command(after_help = "Example: baokit read openbao+kv2://secret/tls#key > key.pem")]
+    #[command(after_help = "Example: baokit read secret/tls#key > key.pem")]
     Read(read::Arguments),
     /// Sets a key, or replaces a secret with JSON, from standard input, a file or a prompt
-    #[command(after_help = "Example: baokit write openbao+kv2://secret/tls#key --file key.pem")]
+    #[command(after_help = "Example: baokit write secret/tls#key --file key.pem")]
     Write(write::Arguments),
     /// Merges JSON into an existing secret; null removes a key
-    #[command(after_help = r#"Example: echo '{"port": 5433, "old": null}' | baokit patch openbao+kv2://secret/db"#)]
+    #[command(after_help = r#"Example: echo '{"port": 5433, "old": null}' | baokit patch secret/db"#)]
     Patch(write::Arguments),
     /// Replaces an existing value, and fails on a concurrent write
-    #[command(after_help = "Example: baokit rotate openbao+kv2://secret/db#password --generate")]
+    #[command(after_help = "Example: baokit rotate secret/db#password --generate")]
     Rotate(write::Rotate),
     /// Deletes a secret's newest version, which `undelete` can restore
     Delete {
         /// A secret; ?version=N selects another version
+        #[arg(value_parser = crate::uri::argument)]
         uri: String,
     },
     /// Restores deleted versions
     Undelete(delete::Selection),
     /// Permanently destroys versions
-    #[command(after_help = "Example: baokit destroy openbao+kv2://secret/db 1 2")]
+    #[command(after_help = "Example: baokit destroy secret/db 1 2")]
     Destroy {
         #[command(flatten)]
         selection: delete::Selection,
@@ -50,20 +51,23 @@ pub enum Command {
     /// Lists a secret's versions
     Versions {
         /// A secret
+        #[arg(value_parser = crate::uri::argument)]
         uri: String,
         #[command(flatten)]
         format: Format,
     },
-    /// Lists the names in a folder
+    /// Lists the names in a folder, or the mounts
     List {
-        /// A folder, such as openbao+kv2://secret/app/
-        folder: String,
+        /// A folder, such as secret/app/. Without it, the mounts are listed
+        #[arg(value_parser = crate::uri::argument)]
+        folder: Option<String>,
         #[command(flatten)]
         format: Format,
     },
     /// Finds the secrets below a folder by path or owner
     Search {
-        /// A folder, such as openbao+kv2://secret/app/
+        /// A folder, such as secret/app/
+        #[arg(value_parser = crate::uri::argument)]
         folder: String,
         /// A part of the path or owner, in any case. Without it, every secret matches
         text: Option<String>,
@@ -77,6 +81,7 @@ pub enum Command {
     /// Prints a secret's version number, and a line for each change
     Watch {
         /// A secret
+        #[arg(value_parser = crate::uri::argument)]
         uri: String,
         /// The time between polls
         #[arg(long, value_name = "SECONDS", default_value_t = 30)]
@@ -95,7 +100,11 @@ pub struct Format {
 }
 
 pub async fn execute(command: Command, options: &Options, environment: &Environment) -> Result<()> {
-    let connection = options.connect(environment, &command.uris()).await?;
+    let uris = command.uris();
+    if let Some((engine, uri)) = uris.iter().find_map(|uri| Some((uri::issuer(uri)?, uri))) {
+        return Err(uri::not_stored(engine, uri::names(uri)));
+    }
+    let connection = options.connect(environment, &uris).await?;
     let client = &connection.client;
     match &command {
         Command::Read(arguments) => read::execute(client, arguments).await,
@@ -108,7 +117,8 @@ pub async fn execute(command: Command, options: &Options, environment: &Environm
         Command::Undelete(selection) => delete::undelete(client, selection).await,
         Command::Destroy { selection, yes } => delete::destroy(client, selection, *yes).await,
         Command::Versions { uri, format } => list::versions(client, uri, *format).await,
-        Command::List { folder, format } => list::list(client, folder, *format).await,
+        Command::List { folder: None, format } => list::mounts(client, *format).await,
+        Command::List { folder: Some(folder), format } => list::list(client, folder, *format).await,
         Command::Search { folder, text, format } => {
             list::search(client, folder, text.as_deref().unwrap_or_default(), *format).await
         }
@@ -130,7 +140,8 @@ impl Command {
             | Self::Destroy { selection: delete::Selection { uri, .. }, .. }
             | Self::Versions { uri, .. }
             | Self::Watch { uri, .. } => vec![uri],
-            Self::List { folder, .. } | Self::Search { folder, .. } => vec![folder],
+            Self::List { folder, .. } => folder.iter().collect(),
+            Self::Search { folder, .. } => vec![folder],
             Self::Copy(transfer) | Self::Move(transfer) => vec![&transfer.from, &transfer.to],
         }
     }

@@ -7,9 +7,9 @@ use zeroize::Zeroizing;
 use crate::error::{Error, Result};
 
 /// Writes `text` unchanged. If the reader has closed the pipe, the error ends the command quietly.
-pub fn print(text: &str) -> Result<()> {
+pub fn print(text: impl AsRef<[u8]>) -> Result<()> {
     let mut stdout = io::stdout().lock();
-    stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()).map_err(|error| match error.kind() {
+    stdout.write_all(text.as_ref()).and_then(|()| stdout.flush()).map_err(|error| match error.kind() {
         ErrorKind::BrokenPipe => Error::silent(0),
         _ => Error::io("standard output", error),
     })
@@ -17,7 +17,7 @@ pub fn print(text: &str) -> Result<()> {
 
 /// Writes `text` and a newline, with control characters escaped.
 pub fn print_line(text: &str) -> Result<()> {
-    print(&Zeroizing::new(printable(text)))?;
+    print(Zeroizing::new(printable(text)))?;
     print("\n")
 }
 
@@ -44,7 +44,7 @@ pub fn print_table<const N: usize>(header: [&str; N], rows: impl IntoIterator<It
     for row in &rows {
         for (column, (cell, width)) in (1..).zip(row.iter().zip(widths)) {
             print(cell)?;
-            print(&if column == N { "\n".to_owned() } else { " ".repeat(width - cell.chars().count() + 2) })?;
+            print(if column == N { "\n".to_owned() } else { " ".repeat(width - cell.chars().count() + 2) })?;
         }
     }
     Ok(())

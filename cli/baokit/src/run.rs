@@ -4,29 +4,35 @@
 
 mod credentials;
 mod delivery;
+mod env_files;
 mod files;
+pub mod inject;
+mod layers;
+mod outputs;
 mod process;
 mod program;
-mod references;
+mod reference;
 mod sources;
 mod supervisor;
+mod template;
 mod waiting;
 
-use std::collections::BTreeMap;
-use std::ffi::{OsStr, OsString};
-use std::path::{Path, PathBuf};
+use std::ffi::OsString;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::connection::{Connection, Options};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
-use crate::variables;
-use delivery::Layout;
+use delivery::{Layout, Naming};
+use files::{Access, Files};
+use layers::Layers;
+use outputs::Output;
 use process::Process;
 use program::Program;
-use references::{Reference, Target};
-use sources::{Sources, Values};
-use supervisor::{Reload, Supervisor};
+use sources::{Sources, Values, Wanted};
+use supervisor::{Policy, Reload, Supervisor};
+use template::Content;
 use waiting::Waiting;
 
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -42,28 +48,24 @@ A variable that holds a URI gets the secret's value:
   PGPASSWORD=openbao+database://database/app#password
   TLS_KEY=openbao+pki://pki/web?common_name=app.example.com#private_key
 
-With leases, certificates, --file or --watch, baokit stays as a supervisor and restarts the command if a variable changes.
+Env files, templates and the variables of --render may have placeholders, with the filters url, json, shell, base64 \
+and base64-decode:
+
+  REDIS_URL=redis://:{{ openbao+kv2://secret/redis#password | url }}@cache
+
+With leases, certificates, files or --watch, baokit stays as a supervisor and restarts the command if a variable changes.
 
 The exit code is the command's: 128 + N if signal N killed it, 127 if it wasn't found, 126 if it couldn't be started.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct Arguments {
-    /// Adds variables, references and baokit's settings from a file. They replace those that are set
-    #[arg(long, value_name = "FILE")]
-    env_file: Vec<PathBuf>,
-    /// Sets a variable for each key of a secret, in upper case
-    #[arg(long, value_name = "[PREFIX=]URI")]
-    from: Vec<String>,
-    /// Lets --from set a variable such as PATH or LD_PRELOAD
-    #[arg(long, value_name = "NAME", value_parser = variable_name, requires = "from")]
-    allow: Vec<String>,
-    /// Writes a secret to a 0600 file that is removed on exit, and sets NAME to its path. A NAME with a slash is the path
-    #[arg(long, value_name = "NAME=URI")]
-    file: Vec<String>,
-    /// Leaves the URI in this variable unresolved
-    #[arg(long, value_name = "NAME")]
-    literal: Vec<String>,
+    #[command(flatten)]
+    layers: Layers,
+    #[command(flatten)]
+    naming: Naming,
+    #[command(flatten)]
+    access: Access,
     /// Passes baokit's own credentials to the command. With --dev, lets it use the in-memory server
     #[arg(long)]
     keep_credentials: bool,
@@ -74,8 +76,11 @@ pub struct Arguments {
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "watch")]
     interval: Option<Duration>,
     /// What the command gets if only files changed [default: HUP]
-    #[arg(long, ignore_case = true, requires = "file")]
+    #[arg(long, ignore_case = true, requires = "files")]
     signal: Option<Reload>,
+    /// Stops the command if a lease or a certificate has expired and can't be replaced
+    #[arg(long)]
+    exit_on_failure: bool,
     /// The time between SIGTERM and SIGKILL. Implies a supervisor [default: 10s]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     stop_timeout: Option<Duration>,
@@ -84,18 +89,28 @@ pub struct Arguments {
     command: Vec<OsString>,
 }
 
-pub async fn execute(arguments: Arguments, options: &Options, mut environment: Environment) -> Result<u8> {
-    let mut assigned = references::load_env_files(&mut environment, &arguments.env_file)?;
-    let references = arguments.take_references(&mut environment)?;
-    assigned.retain(|name, _| environment.0.contains_key(OsStr::new(name)));
-    let can_change = arguments.watch || references.iter().any(|reference| reference.engine().is_some());
+pub async fn execute(arguments: Arguments, mut options: Options, mut environment: Environment) -> Result<u8> {
+    let outputs = arguments.layers.load(&mut environment)?;
+    let mut wanted = Wanted::new();
+    for output in &outputs {
+        for reference in output.references() {
+            wanted.entry(reference.clone()).or_insert_with(|| output.to_string());
+        }
+    }
+    let can_expire = wanted.keys().any(|reference| reference.issuer().is_some());
+    let can_change = arguments.watch || can_expire;
     if arguments.signal.is_some() && !can_change {
         return Err(Error::usage("--signal has no effect, because the files never change: add --watch"));
     }
+    if arguments.exit_on_failure && !can_expire {
+        return Err(Error::usage("--exit-on-failure has no effect, because only leases and certificates expire"));
+    }
     let serves_command = options.dev && arguments.keep_credentials;
-    let supervises = can_change || serves_command || !arguments.file.is_empty() || arguments.stop_timeout.is_some();
+    let supervises =
+        can_change || serves_command || outputs.iter().any(Output::is_file) || arguments.stop_timeout.is_some();
 
-    let uris: Vec<_> = references.iter().map(|reference| &reference.uri).collect();
+    options.follows_login = can_change;
+    let uris: Vec<_> = wanted.keys().map(|reference| &reference.uri).collect();
     let mut waiting = None;
     let connection = match uris.is_empty() && !options.dev {
         true => None,
@@ -113,16 +128,15 @@ pub async fn execute(arguments: Arguments, options: &Options, mut environment: E
         _ => credentials::remove(&mut environment),
     }
     let interval = arguments.watch.then(|| arguments.interval.unwrap_or(INTERVAL));
-    let sources = connection.as_ref().map(|it| Sources::new(it.client.clone(), &references, interval, waiting));
+    let sources = connection.as_ref().map(|it| Sources::new(it.client.clone(), &wanted, interval, waiting));
 
     // Take over the signals before there is anything to clean up.
     let process = supervises.then(Process::new).transpose().map_err(|error| Error::io("the supervisor", error))?;
-    let needs_directory = references.iter().any(|reference| matches!(reference.target, Target::TemporaryFile(_)));
-    let directory = needs_directory.then(|| files::private_directory(&environment)).transpose()?;
+    let needs_directory = outputs.iter().any(|output| matches!(output, Output::TemporaryFile(..)));
+    let directory = needs_directory.then(|| files::private_directory(&environment, arguments.access)).transpose()?;
     let layout = Layout {
-        references: &references,
-        allowed: &arguments.allow,
-        assigned: &assigned,
+        outputs: &outputs,
+        naming: &arguments.naming,
         directory: directory.as_ref().map_or(Path::new(""), |directory| directory.path()),
     };
     let program = Program::new(arguments.command, environment);
@@ -134,37 +148,36 @@ pub async fn execute(arguments: Arguments, options: &Options, mut environment: E
         };
         return process::exec(program.command(&layout.fill(&values)?)).await.map_err(|error| program.failure(&error));
     };
-    let reload = arguments.signal.unwrap_or(Reload::Hup);
-    let stop_timeout = arguments.stop_timeout.unwrap_or(STOP_TIMEOUT);
-    Supervisor { program, layout, sources, process, reload, stop_timeout }.run().await
+    let policy = Policy {
+        reload: arguments.signal.unwrap_or(Reload::Hup),
+        stop_timeout: arguments.stop_timeout.unwrap_or(STOP_TIMEOUT),
+        exits_on_failure: arguments.exit_on_failure,
+    };
+    let exit = Supervisor { program, layout, sources, process, policy }.run(Files::new(arguments.access)).await?;
+    drop(directory);
+    Ok(exit.finish())
 }
 
 /// Supervises a command that has no secrets, and returns its exit code.
 pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Result<u8> {
     let process = Process::new().map_err(|error| Error::io("the supervisor", error))?;
-    let layout = Layout { references: &[], allowed: &[], assigned: &BTreeMap::new(), directory: Path::new("") };
+    let layout = Layout { outputs: &[], naming: &Naming::default(), directory: Path::new("") };
     let program = Program::new(command, environment);
-    Supervisor { program, layout, sources: None, process, reload: Reload::Nothing, stop_timeout: STOP_TIMEOUT }
-        .run()
-        .await
+    let policy = Policy { reload: Reload::Nothing, stop_timeout: STOP_TIMEOUT, exits_on_failure: false };
+    Ok(Supervisor { program, layout, sources: None, process, policy }.run(Files::default()).await?.finish())
 }
 
-impl Arguments {
-    /// Returns all references. Their variables are removed from `environment`.
-    fn take_references(&self, environment: &mut Environment) -> Result<Vec<Reference>> {
-        let keys = self.from.iter().map(|argument| Reference::parse_keys(argument));
-        let files = self.file.iter().map(|argument| Reference::parse_file(argument));
-        references::take(environment, &self.literal).into_iter().map(Ok).chain(keys).chain(files).collect()
-    }
+/// Returns `true` if `run` would resolve `value` in an env file.
+pub fn is_resolved(value: &str) -> bool {
+    reference::is_reference(value) || template::has_placeholder(value)
 }
 
-fn variable_name(key: &str) -> Result<String> {
-    let name = variables::name_of(key);
-    variables::check_name(&name).map(|()| name)
+/// Parses seconds, or a duration such as `1h30m`.
+fn parse_duration(text: &str) -> Option<Duration> {
+    text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text)).ok()
 }
 
 fn duration(text: &str) -> Result<Duration, &'static str> {
-    let duration = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
     let is_valid = |duration: &Duration| (Duration::from_secs(1)..=MAX_DURATION).contains(duration);
-    duration.ok().filter(is_valid).ok_or("use a duration from 1s to 24h, such as 30s or 5m")
+    parse_duration(text).filter(is_valid).ok_or("use a duration from 1s to 24h, such as 30s or 5m")
 }

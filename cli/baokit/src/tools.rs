@@ -28,6 +28,7 @@ Exit status: 0 if there are at most notes, 1 for errors or warnings, 2 if a chec
     /// Shows how a URI and the settings are parsed, without sending requests or printing credentials
     Resolve {
         /// A secret's URI
+        #[arg(value_parser = crate::uri::argument)]
         uri: String,
     },
     /// Writes, reads and rotates secret/baokit/quickstart on the server at OPENBAO_URL, or on an in-memory server

@@ -6,6 +6,7 @@ mod destination;
 mod encode;
 mod export;
 mod format;
+mod github;
 mod import;
 mod interruption;
 mod location;
@@ -18,8 +19,12 @@ use std::io::{self, Write};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
+pub use self::destination::Replacement;
+pub use self::encode::{inline as inline_json, members, qualified, text};
 pub use self::import::seed;
-pub use self::misread::require_exact_integers;
+pub use self::location::{Entry, Location};
+pub use self::misread::{require_exact_integers, without_envelope};
+pub use self::shell::quote as shell_quote;
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::Result;
@@ -31,7 +36,7 @@ const MAX_DOCUMENT: usize = 64 * 1024 * 1024;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Writes a secret or a folder as dotenv, shell, JSON or YAML
+    /// Writes a secret or a folder as dotenv, shell, JSON or YAML, or for Docker or GitHub Actions
     Export(export::Arguments),
     /// Stores a secret or a folder from dotenv, shell, JSON or YAML, skipping unchanged secrets
     Import(import::Arguments),

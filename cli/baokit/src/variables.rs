@@ -1,9 +1,11 @@
 //! Turns the keys of secrets into environment variables, for `run --from` and `export`.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 
 use baokit::doctor::dotenv;
 
+use crate::environment::identity;
 use crate::error::{Error, Result};
 
 /// Variables that decide which code a process loads or runs, or which servers it trusts with its token.
@@ -13,40 +15,51 @@ const RESERVED: &str = "\
     HOSTALIASES HTTPS_PROXY HTTP_PROXY IFS JAVA_HOME JAVA_OPTS JAVA_TOOL_OPTIONS JDK_JAVA_OPTIONS LESSOPEN LOCPATH \
     LUA_CPATH LUA_INIT LUA_PATH NODE_EXTRA_CA_CERTS NODE_OPTIONS NODE_PATH NODE_TLS_REJECT_UNAUTHORIZED OPENSSL_CONF \
     OPENSSL_ENGINES OPENSSL_MODULES PAGER PATH PATHEXT PERL5DB PERL5LIB PERL5OPT PERLLIB PHPRC PHP_INI_SCAN_DIR \
-    PROMPT_COMMAND PS0 PS1 PS2 PS4 PYTHONHOME PYTHONPATH PYTHONSTARTUP PYTHONUSERBASE PYTHONWARNINGS \
+    PROMPT_COMMAND PS0 PS1 PS2 PS4 PSMODULEPATH \
+    PYTHONHOME PYTHONPATH PYTHONSTARTUP PYTHONUSERBASE PYTHONWARNINGS \
     REQUESTS_CA_BUNDLE RUBYLIB RUBYOPT SHELL SHELLOPTS SSH_ASKPASS SSL_CERT_DIR SSL_CERT_FILE VISUAL XDG_CONFIG_HOME \
     ZDOTDIR _JAVA_OPTIONS";
 const RESERVED_PREFIXES: &str = "\
-    BAOKIT_ BAO_ BASH_FUNC_ CORECLR_ DYLD_ GIT_CONFIG HASHICORP_ LD_ NPM_CONFIG_ OPENBAO_ VAULT_";
+    BAOKIT_ BAO_ BASH_FUNC_ COMPLUS_ CORECLR_ COR_ DYLD_ GIT_CONFIG HASHICORP_ LD_ NPM_CONFIG_ OPENBAO_ VAULT_";
 
 /// Assigns variable names to keys, and detects collisions.
-#[derive(Default)]
 pub struct Names {
-    origins: BTreeMap<String, String>,
+    origins: BTreeMap<OsString, String>,
+    keeps_case: bool,
+    /// What else resolves a collision.
+    alternative: &'static str,
 }
 
 impl Names {
+    pub fn new(keeps_case: bool, alternative: &'static str) -> Self {
+        Self { origins: BTreeMap::new(), keeps_case, alternative }
+    }
+
     /// Returns [`name_of`] `key`, if it is valid and unused. Include any prefix in `key`.
     ///
     /// `origin` identifies the key in errors, for example by its URI.
     pub fn assign(&mut self, key: &str, origin: &str) -> Result<String> {
-        let name = name_of(key);
+        let name = name_of(key, self.keeps_case);
         check_name(&name).map_err(|error| error.context(origin))?;
         self.claim(&name, origin).map(|()| name)
     }
 
     /// Records that `origin` sets the variable `name`.
     pub fn claim(&mut self, name: &str, origin: &str) -> Result<()> {
-        match self.origins.insert(name.to_owned(), origin.to_owned()) {
-            Some(other) => Err(Error::usage(format!("{other} and {origin} would both set {name}: rename one of them"))),
+        match self.origins.insert(identity(name), origin.to_owned()) {
+            Some(other) => Err(Error::usage(format!(
+                "{other} and {origin} would both set {name}: rename one of them{}",
+                self.alternative
+            ))),
             None => Ok(()),
         }
     }
 }
 
-/// Converts `key` to upper case, with `_` for `-`, `.` and `/`.
-pub fn name_of(key: &str) -> String {
-    key.replace(['-', '.', '/'], "_").to_ascii_uppercase()
+/// Replaces `-`, `.` and `/` in `key` with `_`, and converts it to upper case unless `keeps_case` is set.
+pub fn name_of(key: &str, keeps_case: bool) -> String {
+    let name = key.replace(['-', '.', '/'], "_");
+    if keeps_case { name } else { name.to_ascii_uppercase() }
 }
 
 /// Checks that a shell accepts `name` as a variable.
@@ -69,5 +82,7 @@ pub fn check_value(value: &str, origin: &str) -> Result<()> {
 
 /// Returns `true` for `PATH`, `LD_PRELOAD` and their like, which would let a secret's writer control the process.
 pub fn is_reserved(name: &str) -> bool {
+    // Windows ignores the case, and elsewhere tools read `https_proxy` and `npm_config_…`.
+    let name = name.to_ascii_uppercase();
     RESERVED.split(' ').any(|reserved| reserved == name) || RESERVED_PREFIXES.split(' ').any(|it| name.starts_with(it))
 }

@@ -1,10 +1,13 @@
 //! Prints the client's warnings.
 
 use std::io::{self, Write};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
 
 use crate::output::printable;
+
+static HELD: Mutex<Option<Vec<String>>> = Mutex::new(None);
 
 /// The logger that prints warnings to standard error.
 pub struct Warnings;
@@ -16,8 +19,11 @@ impl Log for Warnings {
 
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
-            // A failure to print has nowhere to be reported.
-            let _ = writeln!(io::stderr(), "baokit: warning: {}", printable(&record.args().to_string()));
+            let message = record.args().to_string();
+            match &mut *held() {
+                Some(held) => held.push(message),
+                None => print(&message),
+            }
         }
     }
 
@@ -29,4 +35,37 @@ pub fn print_to_stderr() {
     if log::set_logger(&Warnings).is_ok() {
         log::set_max_level(LevelFilter::Warn);
     }
+}
+
+/// Delays warnings until the result is dropped, because a later step may resolve them.
+pub fn hold() -> Hold {
+    *held() = Some(Vec::new());
+    Hold(())
+}
+
+pub struct Hold(());
+
+impl Hold {
+    pub fn is_empty(&self) -> bool {
+        held().as_ref().is_none_or(Vec::is_empty)
+    }
+
+    pub fn discard(&mut self) {
+        *held() = None;
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        held().take().iter().flatten().for_each(|message| print(message));
+    }
+}
+
+fn held() -> MutexGuard<'static, Option<Vec<String>>> {
+    HELD.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn print(message: &str) {
+    // A failure to print has nowhere to be reported.
+    let _ = writeln!(io::stderr(), "baokit: warning: {}", printable(message));
 }

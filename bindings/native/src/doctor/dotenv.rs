@@ -1,4 +1,4 @@
-//! The env file parser that `doctor` and the `baokit` command share. It never expands `$`.
+//! The env file parser that `doctor` and the `baokit` command share. It expands nothing.
 //!
 //! An unquoted value is trimmed, and ends at a `#` that follows whitespace. A quoted value may span lines. Single
 //! quotes are literal, and double quotes support the escapes `\n`, `\r`, `\t`, `\\`, `\"`, `\$` and `` \` ``.
@@ -11,9 +11,12 @@ use zeroize::Zeroizing;
 
 const MAX_FILE: usize = 1024 * 1024;
 
+const NO_VALUE: &str = "there is no =";
+const INVALID_NAME: &str = "the text before the = is not a valid name";
+
 /// One `NAME=value`. It has no `Debug`, because the value may be secret.
 pub struct Assignment {
-    /// The variable's name, which satisfies [`is_name`].
+    /// The variable's name. From [`parse`], it satisfies [`is_name`].
     pub name: String,
     /// The value, with quotes and escapes resolved.
     pub value: Zeroizing<String>,
@@ -23,6 +26,35 @@ pub struct Assignment {
     pub(super) source: Zeroizing<String>,
     /// `true` if a comment follows `source`.
     pub(super) has_comment: bool,
+    variables: Vec<usize>,
+}
+
+impl Assignment {
+    /// Returns the offset in the value of each `${` that isn't escaped or in single quotes.
+    #[must_use]
+    pub fn variables(&self) -> &[usize] {
+        &self.variables
+    }
+
+    /// Returns a warning if other tools read another value.
+    #[must_use]
+    pub fn ambiguity(&self) -> Option<&'static str> {
+        let warning = "backticks are a part of the value here, but quotes or a command elsewhere; use single quotes";
+        self.source.starts_with('`').then_some(warning)
+    }
+}
+
+/// A line of [`parse_lines`].
+pub enum Line {
+    /// `NAME=value`, where the name may also contain `.` and `-`.
+    Assignment(Assignment),
+    /// A name without a value, which Docker takes from its own environment.
+    Name {
+        /// The variable's name.
+        name: String,
+        /// The line, counted from 1.
+        line: usize,
+    },
 }
 
 /// A line that can't be parsed. It never quotes the line.
@@ -86,6 +118,16 @@ fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Zeroizing<Stri
 
 /// Returns the assignments and the invalid lines, in order. A name may occur more than once.
 pub fn parse(text: &str) -> Vec<Result<Assignment, Problem>> {
+    let portable = |line: Result<Line, Problem>| match line? {
+        Line::Assignment(assignment) if is_name(&assignment.name) => Ok(assignment),
+        Line::Assignment(Assignment { line, .. }) => Err(Problem { line, reason: INVALID_NAME }),
+        Line::Name { line, .. } => Err(Problem { line, reason: NO_VALUE }),
+    };
+    parse_lines(text).into_iter().map(portable).collect()
+}
+
+/// Like [`parse`], but also accepts the lines that Docker does and systemd doesn't.
+pub fn parse_lines(text: &str) -> Vec<Result<Line, Problem>> {
     let mut lines = text.trim_start_matches('\u{feff}').lines().zip(1..);
     let mut all = Vec::new();
     while let Some((text, line)) = lines.next() {
@@ -106,36 +148,40 @@ pub fn is_name(text: &str) -> bool {
 }
 
 /// Parses the assignment that starts with `text`. A multi-line value consumes lines from `following`.
-fn assignment<'a>(
-    text: &'a str,
-    line: usize,
-    following: impl Iterator<Item = &'a str>,
-) -> Result<Assignment, &'static str> {
+fn assignment<'a>(text: &'a str, line: usize, following: impl Iterator<Item = &'a str>) -> Result<Line, &'static str> {
     const YAML: &str = "this is YAML, not NAME=value";
-    let Some((name, after)) = text.strip_prefix("export ").unwrap_or(text).split_once('=') else {
-        return Err(if text.contains(':') { YAML } else { "there is no =" });
+    let is_valid = |name: &str| !name.starts_with(['-', '.']) && is_name(&name.replace(['-', '.'], "_"));
+    let text = text.strip_prefix("export ").unwrap_or(text);
+    let Some((name, after)) = text.split_once('=') else {
+        return match split_comment(text).0 {
+            name if is_valid(name) => Ok(Line::Name { name: name.to_owned(), line }),
+            _ => Err(if text.contains(':') { YAML } else { NO_VALUE }),
+        };
     };
     let name = name.trim();
-    if !is_name(name) {
-        return Err(if name.starts_with('-') { YAML } else { "the text before the = is not a valid name" });
+    if !is_valid(name) {
+        return Err(if name.starts_with('-') { YAML } else { INVALID_NAME });
     }
     let start = after.trim_start();
+    let mut variables = Vec::new();
     let (source, value, rest) = match start.chars().next() {
         Some(quote @ ('"' | '\'')) => {
             let (source, rest) = quoted(start, quote, following).ok_or("the value's opening quote isn't closed")?;
-            let value = unquote(&source, quote);
+            let value = unquote(&source, quote, &mut variables);
             (source, value, rest)
         }
         _ => {
             let (source, rest) = split_comment(start);
-            (Zeroizing::new(source.to_owned()), Zeroizing::new(split_comment(after).0.to_owned()), rest)
+            let value = split_comment(after).0;
+            variables.extend(value.match_indices("${").map(|(offset, _)| offset));
+            (Zeroizing::new(source.to_owned()), Zeroizing::new(value.to_owned()), rest)
         }
     };
     let has_comment = rest.trim_start().starts_with('#');
     if !has_comment && !rest.trim().is_empty() {
         return Err("there is text after the closing quote");
     }
-    Ok(Assignment { name: name.to_owned(), value, line, source, has_comment })
+    Ok(Line::Assignment(Assignment { name: name.to_owned(), value, line, source, has_comment, variables }))
 }
 
 /// Splits unquoted text into its trimmed value and its comment.
@@ -167,12 +213,15 @@ fn quoted<'a>(
     None
 }
 
-fn unquote(source: &str, quote: char) -> Zeroizing<String> {
+fn unquote(source: &str, quote: char, variables: &mut Vec<usize>) -> Zeroizing<String> {
     let mut value = Zeroizing::new(String::with_capacity(source.len()));
     let mut chars = source.chars();
     chars.next();
     chars.next_back();
     while let Some(c) = chars.next() {
+        if c == '$' && quote == '"' && chars.as_str().starts_with('{') {
+            variables.push(value.len());
+        }
         match (c == '\\' && quote == '"').then(|| chars.next()).flatten() {
             None => value.push(c),
             Some('n') => value.push('\n'),

@@ -16,7 +16,8 @@ const MAX_TOKEN: usize = MAX_CREDENTIAL + "\r\n".len();
 pub enum BaoLogin {
     /// `None` without a home directory.
     File(Option<PathBuf>),
-    Helper(PathBuf),
+    /// The helper's path, and the shell that runs it.
+    Helper(PathBuf, Option<PathBuf>),
 }
 
 impl BaoLogin {
@@ -29,17 +30,25 @@ impl BaoLogin {
             && let Some(config) = read(&path, MAX_CONFIG)?
             && let Some(helper) = token_helper(&config).map_err(|error| error.context(path.display()))?
         {
-            return Ok(Self::Helper(helper));
+            return Ok(Self::Helper(helper, environment.path("SHELL")));
         }
         Ok(Self::File(home.map(|home| home.join(".vault-token"))))
     }
 
-    /// Returns the stored token, or `None` if nobody has logged in.
-    pub fn token(&self) -> Result<Option<Zeroizing<String>>> {
+    /// Returns `false` if it is certain that nobody has logged in.
+    pub fn may_exist(&self) -> bool {
+        match self {
+            Self::File(path) => path.as_ref().is_some_and(|path| path.exists()),
+            Self::Helper(..) => true,
+        }
+    }
+
+    /// Returns the token that is stored for `address`, or `None` if nobody has logged in.
+    pub fn token(&self, address: &str) -> Result<Option<Zeroizing<String>>> {
         let text = match self {
             Self::File(None) => None,
             Self::File(Some(path)) => read(path, MAX_TOKEN)?,
-            Self::Helper(helper) => Some(run(helper)?),
+            Self::Helper(helper, shell) => Some(run(helper, command(helper, shell.as_deref(), "get", address))?),
         };
         let token = text.map(|text| Zeroizing::new(text.trim_start_matches('\u{feff}').trim().to_owned()));
         Ok(token.filter(|token| !token.is_empty()))
@@ -78,9 +87,26 @@ fn token_helper(config: &str) -> Result<Option<PathBuf>> {
     }
 }
 
-fn run(helper: &Path) -> Result<Zeroizing<String>> {
+/// Builds the command as `bao` does. A helper may have no `#!` line, and may store a token for each address.
+fn command(helper: &Path, shell: Option<&Path>, operation: &str, address: &str) -> Command {
+    let mut command;
+    if cfg!(windows) {
+        // The standard library runs batch files through cmd.
+        command = Command::new(helper);
+        command.arg(operation);
+    } else {
+        let mut script = String::new();
+        crate::transfer::shell_quote(&mut script, &helper.to_string_lossy());
+        command = Command::new(shell.unwrap_or(Path::new("/bin/sh")));
+        command.arg("-c").arg(format!("{script} {operation}"));
+    }
+    command.envs([("BAO_ADDR", address), ("VAULT_ADDR", address)]);
+    command
+}
+
+fn run(helper: &Path, command: Command) -> Result<Zeroizing<String>> {
     let subject = format!("the token helper {}", helper.display());
-    let (status, stdout) = get(helper).map_err(|error| Error::io(&subject, error))?;
+    let (status, stdout) = get(command).map_err(|error| Error::io(&subject, error))?;
     match std::str::from_utf8(&stdout) {
         Ok(token) if status.success() => Ok(Zeroizing::new(token.to_owned())),
         Ok(_) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `bao login`"))),
@@ -88,9 +114,9 @@ fn run(helper: &Path) -> Result<Zeroizing<String>> {
     }
 }
 
-fn get(helper: &Path) -> io::Result<(ExitStatus, Zeroizing<Vec<u8>>)> {
+fn get(mut command: Command) -> io::Result<(ExitStatus, Zeroizing<Vec<u8>>)> {
     // The helper may prompt on standard error, but standard input belongs to the command.
-    let mut child = Command::new(helper).arg("get").stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     // A reallocation would leave a copy of the token behind.
     let mut stdout = Zeroizing::new(Vec::with_capacity(MAX_TOKEN + 2));
     if let Some(pipe) = &mut child.stdout {

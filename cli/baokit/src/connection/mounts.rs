@@ -1,9 +1,19 @@
-//! Finds the mounts, so that `openbao+kv2://team/kv/app` works without `TENANT_ALLOWED_MOUNTS`.
+//! Finds the mounts, so that `team/kv/app` works without `TENANT_ALLOWED_MOUNTS`, and explains a wrong engine.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use baokit::uri::Engine;
+use baokit::uri::path::SecretPath;
 use baokit::{Client, Code, ParseOptions, Provider, TenantGuard};
 use serde_json::Value;
 
 use crate::error::{Error, Result};
+use crate::uri;
+
+const ENDPOINT: &str = "sys/internal/ui/mounts";
+
+/// The type of each mount, such as `kv2` or `database`, by its path as a URI spells it.
+pub type Mounts = BTreeMap<String, String>;
 
 /// Returns the provider of the first KV URI, by default OpenBao.
 pub fn provider(uris: &[impl AsRef<str>]) -> Provider {
@@ -14,9 +24,9 @@ pub fn provider(uris: &[impl AsRef<str>]) -> Provider {
 /// Returns a clone of `client` that may use `uris`. The server's policies still apply.
 pub async fn discover(client: &Client, uris: &[impl AsRef<str>]) -> Result<Client> {
     let tenant = client.settings().tenant().tenant();
-    let (mut entries, mut needs_list) = (Vec::new(), false);
-    for (scheme, names) in uris.iter().filter_map(|uri| uri.as_ref().split_once("://")) {
-        let names = names.split(['#', '?']).next().unwrap_or_default();
+    let (mut entries, mut paths) = (BTreeSet::new(), BTreeSet::new());
+    for uri in uris.iter().map(AsRef::as_ref) {
+        let (Some((scheme, _)), names) = (uri.split_once("://"), uri::names(uri)) else { continue };
         if scheme.parse::<Provider>().is_ok() {
             let first = names.split('/').next().unwrap_or_default();
             let is_valid = ParseOptions::new().parse_prefix(&format!("{scheme}://{first}/")).is_ok();
@@ -26,32 +36,117 @@ pub async fn discover(client: &Client, uris: &[impl AsRef<str>]) -> Result<Clien
                 ));
             }
             // Allow the first segment too, so that the server reports a missing mount or permission.
-            entries.push(first.to_owned());
-            needs_list = true;
+            entries.insert(first.to_owned());
+            paths.insert(names);
         } else if let Some((mount, _)) = names.rsplit_once('/') {
             let mount = mount.strip_suffix("/static-creds").unwrap_or(mount);
-            entries.push(format!("{}:{mount}", scheme.to_ascii_lowercase()));
+            entries.insert(format!("{}:{mount}", scheme.to_ascii_lowercase()));
         }
     }
-    if needs_list {
-        entries.extend(nested_mounts(client).await?);
-    }
+    entries.extend(containing(client, paths).await?);
     // An invalid mount is left out, and the URI's own error is reported when it is used.
     entries.retain(|entry| TenantGuard::new(tenant, [entry]).is_ok());
-    entries.sort();
-    entries.dedup();
     Ok(client.with_tenant(TenantGuard::new(tenant, entries)?))
 }
 
-/// Lists the mounts with several segments that the token has access to.
-async fn nested_mounts(client: &Client) -> Result<Vec<String>> {
-    let response = match client.request("GET", "sys/internal/ui/mounts", None).await {
-        Ok(response) => response,
-        // A proxy may block the endpoint.
-        Err(error) if matches!(error.code(), Code::PermissionDenied | Code::NotFound) => return Ok(Vec::new()),
-        Err(error) => return Err(error.into()),
+/// Returns the mounts that contain `paths`. Fails if one isn't KVv2.
+async fn containing(client: &Client, paths: BTreeSet<&str>) -> Result<Vec<String>> {
+    let (mut found, mut unknown) = (Vec::new(), BTreeSet::new());
+    if paths.is_empty() {
+        return Ok(found);
+    }
+    let Some(mut mounts) = list(client).await? else { return Ok(found) };
+    for path in paths.into_iter().filter_map(|path| wire(path.trim_end_matches('/'))) {
+        let first = path.split('/').next().unwrap_or_default().to_owned();
+        // The list omits the mounts of other namespaces.
+        if mount_of(&mounts, &path).is_none() && !unknown.contains(&first) {
+            match look_up(client, &path).await? {
+                Some((mount, kind)) => drop(mounts.insert(mount, kind)),
+                None => drop(unknown.insert(first)),
+            }
+        }
+        if let Some((mount, kind)) = mount_of(&mounts, &path) {
+            check_kind(mount, kind, &path)?;
+            found.push(mount.clone());
+        }
+    }
+    Ok(found)
+}
+
+/// Lists the mounts that the token has access to. Returns `None` if a proxy blocks the endpoint.
+pub async fn list(client: &Client) -> Result<Option<Mounts>> {
+    let Some(data) = get(client, ENDPOINT).await? else { return Ok(None) };
+    let mounts = data.get("secret").and_then(Value::as_object).into_iter().flatten();
+    Ok(Some(mounts.filter_map(|(path, mount)| describe(path, mount)).collect()))
+}
+
+/// Fails if the server says that `path` isn't in a KVv2 mount. A read can't tell that from a missing secret.
+pub async fn require_kv2(client: &Client, path: &str) -> Result<()> {
+    if client.settings().is_via_secrets_api() {
+        return Ok(());
+    }
+    look_up(client, path).await?.map_or(Ok(()), |(mount, kind)| check_kind(&mount, &kind, path))
+}
+
+/// Explains a path such as `database/creds/app` that is outside the allowed KV mounts.
+pub fn reject_roles(tenant: &TenantGuard, uris: &[impl AsRef<str>]) -> Result<()> {
+    let is_kv = |uri: &&str| uri.split_once("://").is_some_and(|(scheme, _)| scheme.parse::<Provider>().is_ok());
+    let paths = uris.iter().map(AsRef::as_ref).filter(is_kv).map(uri::names).filter_map(wire);
+    for path in paths.filter(|path| tenant.check_below(path).is_err()) {
+        for (action, kind) in [("/creds/", "database"), ("/static-creds/", "database"), ("/issue/", "pki")] {
+            path.split_once(action).map_or(Ok(()), |(mount, _)| check_kind(mount, kind, &path))?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the mount that contains `path`, and its type.
+async fn look_up(client: &Client, path: &str) -> Result<Option<(String, String)>> {
+    let Some(data) = get(client, &format!("{ENDPOINT}/{path}")).await? else { return Ok(None) };
+    let Some(mount) = data.get("path").and_then(Value::as_str) else { return Ok(None) };
+    // The path of a mount in another namespace starts at the root.
+    let below = client.settings().namespace().and_then(|namespace| mount.strip_prefix(namespace)?.strip_prefix('/'));
+    let mut spellings = below.into_iter().chain([mount]).filter_map(|mount| describe(mount, &data));
+    Ok(spellings.find(|(mount, _)| format!("{path}/").starts_with(&format!("{mount}/"))))
+}
+
+async fn get(client: &Client, endpoint: &str) -> Result<Option<Value>> {
+    match client.request("GET", endpoint, None).await {
+        Ok(response) => Ok(response.expose().get("data").cloned()),
+        Err(error) if matches!(error.code(), Code::PermissionDenied | Code::NotFound) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn describe(path: &str, mount: &Value) -> Option<(String, String)> {
+    let kind = match mount.get("type")?.as_str()? {
+        "kv" if mount.pointer("/options/version").is_some_and(|version| version == "2") => "kv2",
+        "kv" | "generic" => "kv1",
+        kind => kind,
     };
-    let mounts = response.expose().pointer("/data/secret").and_then(Value::as_object).into_iter().flatten();
-    let paths = mounts.map(|(path, _)| path.trim_end_matches('/')).filter(|path| path.contains('/'));
-    Ok(paths.map(|path| baokit::escape(path).replace(' ', "%20")).collect())
+    Some((wire(&baokit::escape(path.trim_end_matches('/')))?, kind.to_owned()))
+}
+
+fn wire(path: &str) -> Option<String> {
+    SecretPath::parse(path).ok().map(|path| path.wire().to_owned())
+}
+
+fn mount_of<'a>(mounts: &'a Mounts, path: &str) -> Option<(&'a String, &'a String)> {
+    let ends = path.match_indices('/').map(|(end, _)| end).chain([path.len()]);
+    ends.filter_map(|end| mounts.get_key_value(path.get(..end)?)).next_back()
+}
+
+fn check_kind(mount: &str, kind: &str, path: &str) -> Result<()> {
+    let rest = path.get(mount.len() + 1..).unwrap_or_default();
+    let name = rest.rsplit('/').next().filter(|name| !name.is_empty()).unwrap_or("ROLE");
+    match kind {
+        "kv2" => Ok(()),
+        "database" if rest.starts_with("static-creds/") => Err(uri::not_stored(Engine::Database, path)),
+        "database" => Err(uri::not_stored(Engine::Database, &format!("{mount}/{name}"))),
+        "pki" => Err(uri::not_stored(Engine::Pki, &format!("{mount}/{name}"))),
+        _ => {
+            let reason = format!("{mount} is a {} mount, not KVv2", if kind == "kv1" { "KVv1" } else { kind });
+            Err(baokit::Error::new(Code::UnsupportedEngine).about(path.to_owned()).because(reason).into())
+        }
+    }
 }

@@ -10,6 +10,7 @@ use crate::error::{Error, FAILURE, Result};
 #[derive(Debug, clap::Args)]
 pub struct Selection {
     /// A secret
+    #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     /// Version numbers, as `versions` lists them
     #[arg(required = true, value_name = "VERSION", value_parser = clap::value_parser!(u64).range(1..))]

@@ -11,7 +11,7 @@ use zeroize::Zeroizing;
 
 use super::{parse, prompt};
 use crate::error::{Error, Result};
-use crate::transfer::require_exact_integers;
+use crate::transfer::{require_exact_integers, without_envelope};
 
 const BOM: char = '\u{feff}';
 
@@ -55,7 +55,8 @@ impl Input {
         if key.is_none() || self.parse_json {
             let json = not_empty(text.strip_prefix(BOM).unwrap_or(text))?;
             let value = baokit_core::from_json(json.as_bytes())?;
-            return require_exact_integers(json).map(|()| value);
+            require_exact_integers(json)?;
+            return if key.is_none() { without_envelope(value) } else { Ok(value) };
         }
         let trimmed = trim(text);
         // A multi-line value, such as a certificate, normally ends in a newline.

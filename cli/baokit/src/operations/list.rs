@@ -6,8 +6,26 @@ use baokit::{Client, Version};
 use serde_json::json;
 
 use super::Format;
+use crate::connection::mounts;
 use crate::error::{Error, FAILURE, Result};
 use crate::output;
+
+/// Prints the mounts that the token has access to and the tenant may use.
+pub async fn mounts(client: &Client, format: Format) -> Result<()> {
+    let blocked = || Error::new(FAILURE, "the mounts can't be listed here: name one, as in `baokit list secret/`");
+    let mounts = if client.settings().is_via_secrets_api() { None } else { mounts::list(client).await? };
+    let (mut mounts, tenant) = (mounts.ok_or_else(blocked)?, client.settings().tenant());
+    mounts.retain(|path, kind| {
+        let entry = if kind == "kv2" { path.clone() } else { format!("openbao+{kind}:{path}") };
+        let is_built_in = matches!(kind.trim_start_matches("ns_"), "system" | "identity" | "cubbyhole");
+        !is_built_in && (tenant.mounts().is_empty() || tenant.check(&entry).is_ok())
+    });
+    let rows = mounts.into_iter().map(|(path, kind)| [format!("{path}/"), kind]);
+    if format.json {
+        return output::print_json(&rows.map(|[path, kind]| json!({"path": path, "type": kind})).collect());
+    }
+    output::print_table(["MOUNT", "TYPE"], rows)
+}
 
 /// Prints each page as it arrives. After a failure, the JSON array stays open, so that it can't pass for complete.
 pub async fn list(client: &Client, folder: &str, format: Format) -> Result<()> {

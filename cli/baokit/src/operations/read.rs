@@ -16,6 +16,7 @@ const MASK: &str = "********";
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// A secret, or one #key of it; ?version=N selects a version
+    #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     /// Shows values on a terminal
     #[arg(long)]
@@ -42,7 +43,7 @@ pub async fn execute(client: &Client, Arguments { uri, reveal, strong, format }:
             output::print_json(SecretValue::from(result).expose())?;
         }
         Value::String(text) if is_terminal => {
-            output::print(&Zeroizing::new(output::printable_lines(text.strip_suffix('\n').unwrap_or(text))))?;
+            output::print(Zeroizing::new(output::printable_lines(text.strip_suffix('\n').unwrap_or(text))))?;
             output::print("\n")?;
         }
         Value::String(text) => output::print(text)?,
@@ -50,7 +51,7 @@ pub async fn execute(client: &Client, Arguments { uri, reveal, strong, format }:
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             output::print_table(["KEY", "VALUE"], keys.iter().map(|(key, value)| [key.clone(), text(value)]))?;
         }
-        _ if is_key && !is_terminal => output::print(&output::json(value)?)?,
+        _ if is_key && !is_terminal => output::print(output::json(value)?)?,
         _ => output::print_json(value)?,
     }
     if is_masked {

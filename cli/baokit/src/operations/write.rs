@@ -10,6 +10,7 @@ use crate::error::{Error, Result};
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// A secret, or one #key of it
+    #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     #[command(flatten)]
     input: Input,
@@ -38,8 +39,10 @@ pub struct Rotate {
 #[derive(Debug, clap::Args)]
 pub struct Transfer {
     /// The source secret
+    #[arg(value_parser = crate::uri::argument)]
     pub from: String,
     /// The destination
+    #[arg(value_parser = crate::uri::argument)]
     pub to: String,
     /// Allows a destination that already has versions
     #[arg(long)]

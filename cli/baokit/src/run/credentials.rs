@@ -10,9 +10,9 @@ const PREFIXES: [&str; 4] = ["OPENBAO", "BAO", "HASHICORP", "VAULT"];
 
 /// Removes the credentials of all providers.
 pub fn remove(environment: &mut Environment) {
-    environment.0.retain(|name, value| {
+    environment.retain(|name, value| {
         let has_password = || value.as_encoded_bytes().contains(&b'@');
-        let name = name.to_string_lossy().to_ascii_uppercase();
+        let name = name.to_ascii_uppercase();
         let is_credential = match setting(&name) {
             Some(("client_certificate_pem" | "client_key_pem", _)) => true,
             Some(("proxy", _)) => has_password(),
@@ -25,14 +25,14 @@ pub fn remove(environment: &mut Environment) {
 
 /// Replaces all connection settings with those of the in-memory server.
 pub fn point_at(server: &DevServer, environment: &mut Environment) {
-    environment
-        .0
-        .retain(|name, _| name != ACCESS_TOKEN && name != SECRETS_API && setting(&name.to_string_lossy()).is_none());
+    environment.retain(|name, _| name != ACCESS_TOKEN && name != SECRETS_API && setting(name).is_none());
     for prefix in PREFIXES {
-        environment.0.insert(format!("{prefix}_ADDR").into(), server.url().into());
-        environment.0.insert(format!("{prefix}_TOKEN").into(), server.root_token().into());
+        environment.set(format!("{prefix}_ADDR"), server.url());
+        environment.set(format!("{prefix}_TOKEN"), server.root_token());
     }
-    environment.0.entry("TENANT_ALLOWED_MOUNTS".into()).or_insert_with(|| "secret".into());
+    if environment.get("TENANT_ALLOWED_MOUNTS").is_none() {
+        environment.set("TENANT_ALLOWED_MOUNTS", "secret");
+    }
 }
 
 /// Returns the name of the setting that a provider's variable configures, and whether it is a credential.

@@ -1,14 +1,18 @@
 //! Turns values into the variables and files that the command gets.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::references::{Reference, Target};
+use super::outputs::Output;
+use super::reference::{Bytes, Reference};
 use super::sources::Values;
+use crate::environment::identity;
 use crate::error::{Error, Result};
+use crate::transfer::{members, qualified, text};
 use crate::variables::{self, Names};
 
 /// Linux's limit for `NAME=value` and its terminator. Other systems limit only the whole environment.
@@ -16,54 +20,76 @@ const MAX_VARIABLE: usize = 128 * 1024;
 
 #[derive(Default)]
 pub struct Delivery {
-    pub variables: BTreeMap<String, Zeroizing<String>>,
-    pub files: BTreeMap<PathBuf, Zeroizing<String>>,
+    /// Each name and value, by the name's [`identity`].
+    pub variables: BTreeMap<OsString, (String, Zeroizing<String>)>,
+    pub files: BTreeMap<PathBuf, Bytes>,
+}
+
+/// How keys become variables, and what happens if two sources set the same one.
+#[derive(Debug, Default, clap::Args)]
+pub struct Naming {
+    /// Lets --from set a variable such as PATH or LD_PRELOAD
+    #[arg(long, value_name = "NAME", value_parser = variable_name, requires = "from")]
+    allow: Vec<String>,
+    /// Keeps the case of the keys and the prefix of --from
+    #[arg(long, requires = "from")]
+    keep_case: bool,
+    /// Lets a later --from, --file or --env-file replace a variable of an earlier source
+    #[arg(long = "override")]
+    overrides: bool,
 }
 
 /// Everything that determines a [`Delivery`], except the values.
 pub struct Layout<'a> {
-    pub references: &'a [Reference],
-    /// The reserved variables that `--from` may set.
-    pub allowed: &'a [String],
-    /// The variables that an env file sets to a literal value, with that file.
-    pub assigned: &'a BTreeMap<String, PathBuf>,
+    pub outputs: &'a [Output],
+    pub naming: &'a Naming,
     /// The directory for temporary files.
     pub directory: &'a Path,
 }
 
 impl Layout<'_> {
     pub fn fill(&self, values: &Values) -> Result<Delivery> {
-        let (mut delivery, mut names) = (Delivery::default(), Names::default());
-        for (name, file) in self.assigned {
-            names.claim(name, &format!("--env-file {}", file.display()))?;
-        }
-        for (index, reference) in self.references.iter().enumerate() {
-            let Some(Some(value)) = values.get(&index) else { continue };
-            let (value, uri) = (value.expose(), &reference.uri);
-            match &reference.target {
-                Target::Variable(name) => {
-                    let origin = format!("{name}={uri}");
+        let (mut delivery, mut names) = (Delivery::default(), Names::new(self.naming.keep_case, ", or add --override"));
+        for output in self.outputs {
+            if self.naming.overrides {
+                names = Names::new(self.naming.keep_case, "");
+            }
+            let origin = output.to_string();
+            let render =
+                |content: &super::Content| content.render(values, output.is_file()).map_err(|it| it.context(output));
+            match output {
+                Output::Assigned(name, _) => {
                     names.claim(name, &origin)?;
-                    delivery.set(name, text(value), &origin)?;
+                    delivery.variables.remove(&identity(name));
                 }
-                Target::Keys { prefix } => {
-                    let no_keys = || Error::usage(format!("--from {uri}: the value has no keys; remove the #key"));
-                    for (key, value) in value.as_object().ok_or_else(no_keys)? {
-                        let origin = format!("key {key:?} of {uri}");
+                Output::Variable(name, content) => {
+                    let Some(bytes) = render(content)? else { continue };
+                    let uri = content.references().first().map_or("", |reference| &reference.uri);
+                    let origin = format!("{name}={uri}");
+                    let binary =
+                        |_| Error::usage(format!("{origin} isn't UTF-8, which a variable must be: use --file"));
+                    names.claim(name, &origin)?;
+                    delivery.set(name, str::from_utf8(&bytes).map_err(binary)?.to_owned().into(), &origin)?;
+                }
+                Output::Keys(prefix, reference) => {
+                    let Some(Some(value)) = values.get(reference) else { continue };
+                    for (key, value) in keys(reference, value.expose())? {
+                        let origin = format!("key {key:?} of {}", reference.uri);
                         let name = names.assign(&format!("{prefix}{key}"), &origin)?;
                         self.check_allowed(&name, &origin)?;
                         delivery.set(&name, text(value), &origin)?;
                     }
                 }
-                Target::TemporaryFile(name) => {
-                    let (path, origin) = (self.directory.join(name), reference.to_string());
+                Output::TemporaryFile(name, content) => {
+                    let (Some(bytes), path) = (render(content)?, self.directory.join(name)) else { continue };
                     names.claim(name, &origin)?;
                     delivery.set(name, path.display().to_string().into(), &origin)?;
-                    delivery.files.insert(path, text(value));
+                    delivery.files.insert(path, bytes);
                 }
-                Target::File(path) => {
-                    if delivery.files.insert(path.clone(), text(value)).is_some() {
-                        return Err(Error::usage(format!("{reference} is given twice")));
+                Output::File(path, content, _) => {
+                    let Some(bytes) = render(content)? else { continue };
+                    if delivery.files.insert(path.clone(), bytes).is_some() && !self.naming.overrides {
+                        return Err(Error::usage(format!("{output} is given twice")));
                     }
                 }
             }
@@ -72,7 +98,7 @@ impl Layout<'_> {
     }
 
     fn check_allowed(&self, name: &str, origin: &str) -> Result<()> {
-        if variables::is_reserved(name) && !self.allowed.iter().any(|allowed| allowed == name) {
+        if variables::is_reserved(name) && !self.naming.allow.iter().any(|allowed| allowed.eq_ignore_ascii_case(name)) {
             return Err(Error::usage(format!(
                 "{origin} would set {name}, which controls the command: use --from PREFIX=URI, or add --allow {name}"
             )));
@@ -87,12 +113,24 @@ impl Delivery {
         if cfg!(target_os = "linux") && name.len() + value.len() + "=\0".len() > MAX_VARIABLE {
             return Err(Error::usage(format!("{origin} is too long for a variable (128 KiB): use --file")));
         }
-        self.variables.insert(name.to_owned(), value);
+        self.variables.insert(identity(name), (name.to_owned(), value));
         Ok(())
     }
 }
 
-/// Returns a string as it is, and any other value as JSON.
-fn text(value: &Value) -> Zeroizing<String> {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned).into()
+/// Returns the keys of a secret, or those of a folder's secrets after their paths.
+fn keys<'a>(reference: &Reference, value: &'a Value) -> Result<Vec<(String, &'a Value)>> {
+    if !value.is_object() {
+        return Err(Error::usage(format!("--from {}: the value has no keys; remove the #key", reference.uri)));
+    }
+    let below = |path: &'a str, data| members(data).map(move |(key, value)| (qualified(path, key), value));
+    Ok(match reference.is_folder {
+        true => members(value).flat_map(|(path, data)| below(path, data)).collect(),
+        false => below("", value).collect(),
+    })
+}
+
+fn variable_name(key: &str) -> Result<String> {
+    let name = variables::name_of(key, false);
+    variables::check_name(&name).map(|()| name)
 }

@@ -1,5 +1,6 @@
-//! Writes the files of `--file`, and removes them.
+//! Writes the files of `--file` and `--template`, and removes them.
 
+mod access;
 #[cfg(unix)]
 mod lock;
 
@@ -10,34 +11,47 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 use tempfile::{Builder, TempDir};
-use zeroize::Zeroizing;
 
+use super::reference::Bytes;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
+pub use access::Access;
 
-/// Creates a directory that only its owner can enter, preferably in memory.
-pub fn private_directory(environment: &Environment) -> Result<TempDir> {
+/// Creates a directory that only its owner can list, preferably in memory.
+pub fn private_directory(environment: &Environment, access: Access) -> Result<TempDir> {
     let mut builder = Builder::new();
     builder.prefix("baokit-");
     #[cfg(unix)]
     builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-    // After `su`, the variable may name another user's directory.
-    let in_memory = environment.path("XDG_RUNTIME_DIR").and_then(|parent| builder.tempdir_in(parent).ok());
-    let directory = in_memory.map_or_else(|| builder.tempdir(), Ok);
+    // Other users can't enter this directory. After `su`, the variable may name another user's.
+    let in_memory = environment.path("XDG_RUNTIME_DIR").filter(|_| !access.is_shared());
+    let directory = in_memory.and_then(|parent| builder.tempdir_in(parent).ok()).map_or_else(|| builder.tempdir(), Ok);
+    #[cfg(unix)]
+    let directory = directory.and_then(|directory| {
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(if access.is_shared() { 0o711 } else { 0o700 });
+        std::fs::set_permissions(&directory, mode).map(|()| directory)
+    });
     directory.map_err(|error| Error::io("the directory for --file (set TMPDIR to move it)", error))
 }
 
 /// The files that were written, with their content. Dropping it removes them.
 #[derive(Default)]
 pub struct Files {
-    written: BTreeMap<PathBuf, Zeroizing<String>>,
+    access: Access,
+    written: BTreeMap<PathBuf, Bytes>,
     #[cfg(unix)]
     locks: BTreeMap<PathBuf, lock::Lock>,
 }
 
 impl Files {
+    pub fn new(access: Access) -> Self {
+        let mut files = Self::default();
+        files.access = access;
+        files
+    }
+
     /// Writes and removes files so that exactly `wanted` exist. Returns `true` if anything changed.
-    pub fn update(&mut self, wanted: &BTreeMap<PathBuf, Zeroizing<String>>) -> Result<bool> {
+    pub fn update(&mut self, wanted: &BTreeMap<PathBuf, Bytes>) -> Result<bool> {
         let has_changed = self.written != *wanted;
         self.written.keys().filter(|path| !wanted.contains_key(*path)).for_each(|path| remove(path));
         self.written.retain(|path, _| wanted.contains_key(path));
@@ -50,10 +64,11 @@ impl Files {
         Ok(has_changed)
     }
 
-    /// Writes a file with mode 0600 beside `path` and renames it, so that a reader never sees part of a value.
-    fn write(&mut self, path: &Path, content: &str) -> io::Result<()> {
+    /// Writes a file beside `path` and renames it, so that a reader never sees part of a value.
+    fn write(&mut self, path: &Path, content: &[u8]) -> io::Result<()> {
         let mut file = Builder::new().prefix(".baokit-").tempfile_in(path.parent().unwrap_or(path))?;
-        file.write_all(content.as_bytes())?;
+        file.write_all(content)?;
+        self.access.apply(file.as_file())?;
         #[cfg(unix)]
         match self.locks.entry(path.to_owned()) {
             Entry::Occupied(entry) => entry.get().record(file.as_file())?,

@@ -23,7 +23,25 @@ pub enum Event {
 }
 
 pub struct Stopped {
-    pub exit_code: u8,
+    pub exit: Exit,
     /// Whether baokit was told to terminate while it waited.
     pub was_interrupted: bool,
+}
+
+/// How baokit ends, once it has cleaned up.
+#[derive(Clone, Copy)]
+pub enum Exit {
+    Code(i32),
+    /// Ctrl-C ended the command, or cancelled its start.
+    Interrupted,
+}
+
+impl Exit {
+    /// Returns the exit code, or ends the process if no `u8` can express the outcome.
+    pub fn finish(self) -> u8 {
+        match self {
+            Self::Code(code) => code.try_into().unwrap_or_else(|_| std::process::exit(code)),
+            Self::Interrupted => crate::error::interrupted(),
+        }
+    }
 }

@@ -31,14 +31,30 @@ impl Program {
     pub fn command(&self, delivery: &Delivery) -> Command {
         let found = if cfg!(windows) { self.find_with_extension() } else { None };
         let mut command = Command::new(found.as_deref().unwrap_or(Path::new(&self.name)));
-        command.args(&self.arguments).env_clear().envs(&self.environment.0);
-        command.envs(delivery.variables.iter().map(|(name, value)| (name, value.as_str())));
+        command.args(&self.arguments);
+        self.with_environment(command, delivery)
+    }
+
+    /// Like [`Self::command`], for a child process. If systemd passed sockets to baokit, they become the child's.
+    pub fn child(&self, delivery: &Delivery) -> Command {
+        if !cfg!(unix) || self.environment.text("LISTEN_PID") != Some(std::process::id().to_string()) {
+            return self.command(delivery);
+        }
+        // The child's ID is known only after the fork.
+        let mut command = Command::new("/bin/sh");
+        command.args(["-c", r#"LISTEN_PID=$$; exec "$@""#, "baokit"]).arg(&self.name).args(&self.arguments);
+        self.with_environment(command, delivery)
+    }
+
+    fn with_environment(&self, mut command: Command, delivery: &Delivery) -> Command {
+        command.env_clear().envs(self.environment.iter());
+        command.envs(delivery.variables.values().map(|(name, value)| (name, value.as_str())));
         command
     }
 
     /// Searches `PATH` with the extensions of `PATHEXT`. On Windows, [`Command`] tries only `.exe`.
     fn find_with_extension(&self) -> Option<PathBuf> {
-        let variable = |name| self.environment.0.iter().find(|it| it.0.eq_ignore_ascii_case(name)).map(|it| it.1);
+        let variable = |name| self.environment.get(name);
         let extensions = variable("PATHEXT").and_then(|it| it.to_str()).unwrap_or(EXTENSIONS).to_ascii_lowercase();
         let extensions = || extensions.split(';').filter(|it| EXTENSIONS.split(';').any(|known| known == *it));
         let stems = match Path::new(&self.name).parent() == Some(Path::new("")) {
@@ -70,9 +86,10 @@ mod tests {
         for name in ["npm", "npm.js", "npm.cmd"] {
             std::fs::write(directory.path().join(name), "").unwrap();
         }
-        let variables = [("Path".into(), directory.path().into()), ("PATHEXT".into(), ".JS;.EXE;.CMD".into())];
-        let find =
-            |name: OsString| Program::new(vec![name], Environment(variables.clone().into())).find_with_extension();
+        let mut environment = Environment::default();
+        environment.set("PATH", directory.path());
+        environment.set("PATHEXT", ".JS;.EXE;.CMD");
+        let find = |name: OsString| Program::new(vec![name], environment.clone()).find_with_extension();
         assert_eq!(find("npm".into()), Some(directory.path().join("npm.cmd")));
         assert_eq!(find(directory.path().join("npm").into()), Some(directory.path().join("npm.cmd")));
         assert_eq!(find("node".into()), None);

@@ -2,19 +2,24 @@
 
 use std::time::Duration;
 
+use tokio::task::JoinSet;
+
 use super::delivery::{Delivery, Layout};
 use super::files::Files;
-use super::process::{Event, Process};
+use super::process::{Event, Exit, Process};
 use super::program::Program;
-use super::sources::{Sources, Values};
+use super::sources::{Sources, Update, Values};
 use crate::error::Result;
 
 /// What happens if only files changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 #[value(rename_all = "UPPER")]
 pub enum Reload {
+    #[value(alias = "SIGHUP")]
     Hup,
+    #[value(alias = "SIGUSR1")]
     Usr1,
+    #[value(alias = "SIGUSR2")]
     Usr2,
     #[value(name = "restart")]
     Restart,
@@ -28,8 +33,13 @@ pub struct Supervisor<'a> {
     /// `None` if there are no references.
     pub sources: Option<Sources<'a>>,
     pub process: Process,
+    pub policy: Policy,
+}
+
+pub struct Policy {
     pub reload: Reload,
     pub stop_timeout: Duration,
+    pub exits_on_failure: bool,
 }
 
 /// The last values that were usable.
@@ -42,11 +52,10 @@ struct Current {
 }
 
 impl Supervisor<'_> {
-    /// Returns the command's exit code, after stopping its descendants, removing its files and revoking its leases.
-    pub async fn run(mut self) -> Result<u8> {
-        let mut files = Files::default();
+    /// Returns how the command ended, after stopping its descendants, removing its files and revoking its leases.
+    pub async fn run(mut self, mut files: Files) -> Result<Exit> {
         let result = self.supervise(&mut files).await;
-        self.process.stop(self.stop_timeout).await;
+        self.process.stop(self.policy.stop_timeout).await;
         drop(files);
         if let Some(sources) = &self.sources {
             sources.close().await;
@@ -54,26 +63,28 @@ impl Supervisor<'_> {
         result
     }
 
-    async fn supervise(&mut self, files: &mut Files) -> Result<u8> {
-        let mut current = Current::default();
+    async fn supervise(&mut self, files: &mut Files) -> Result<Exit> {
+        // Dropping the set stops its task.
+        let (mut current, mut upkeep) = (Current::default(), JoinSet::new());
         if let Some(sources) = &mut self.sources {
             current.values = tokio::select! {
                 values = sources.open() => values?,
-                exit_code = self.process.interruption() => return Ok(exit_code),
+                exit = self.process.interruption() => return Ok(exit),
             };
-            current.delivery = self.layout.fill(&current.values)?;
+            sources.token_upkeep().map(|task| upkeep.spawn(task));
         }
+        current.delivery = self.layout.fill(&current.values)?;
         loop {
             files.update(&current.delivery.files)?;
-            let command = self.program.command(&current.delivery);
+            let command = self.program.child(&current.delivery);
             self.process.spawn(command).map_err(|error| self.program.failure(&error))?;
-            let needs_restart = self.wait(&mut current, files).await;
+            let needs_restart = self.wait(&mut current, files).await?;
             if needs_restart {
                 log::warn!("a secret changed: restarting {}", self.program.name.display());
             }
-            let stopped = self.process.stop(self.stop_timeout).await;
+            let stopped = self.process.stop(self.policy.stop_timeout).await;
             if !needs_restart || stopped.was_interrupted {
-                return Ok(stopped.exit_code);
+                return Ok(stopped.exit);
             }
             // Leases with the same TTL are replaced together, and need only one restart.
             if let Some(sources) = &mut self.sources {
@@ -83,7 +94,7 @@ impl Supervisor<'_> {
     }
 
     /// Waits until the command has to be stopped. Returns `true` if it must then be started again.
-    async fn wait(&mut self, current: &mut Current, files: &mut Files) -> bool {
+    async fn wait(&mut self, current: &mut Current, files: &mut Files) -> Result<bool> {
         loop {
             let update = async {
                 match &mut self.sources {
@@ -93,14 +104,24 @@ impl Supervisor<'_> {
             };
             let update = tokio::select! {
                 biased;
-                event = self.process.wait() => return event == Event::KilledByReload,
+                event = self.process.wait() => return Ok(event == Event::KilledByReload),
                 update = update => update,
             };
+            let update = match update {
+                Update::Values(values) => values,
+                Update::Expired(error) if self.policy.exits_on_failure => return Err(error),
+                // It couldn't be restarted, and may work without the credential.
+                Update::Expired(error) => {
+                    log::warn!("the command keeps running until there is a replacement: {error}");
+                    continue;
+                }
+            };
             if current.update(update, &self.layout) {
-                return true;
+                return Ok(true);
             }
+            let reload = self.policy.reload;
             match files.update(&current.delivery.files) {
-                Ok(true) if self.reload != Reload::Nothing && !self.process.reload(self.reload) => return true,
+                Ok(true) if reload != Reload::Nothing && !self.process.reload(reload) => return Ok(true),
                 Ok(_) => {}
                 Err(error) => log::warn!("{error}; it keeps its previous content"),
             }

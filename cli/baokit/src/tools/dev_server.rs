@@ -47,9 +47,9 @@ pub async fn execute(Arguments { port, root_token, command }: Arguments, options
 fn environment_for(server: &DevServer) -> Environment {
     let mut environment = Environment::of_process();
     let prefixes = ["OPENBAO_", "BAO_", "VAULT_", SECRETS_API];
-    environment.0.retain(|name, _| !prefixes.iter().any(|prefix| name.to_string_lossy().starts_with(prefix)));
+    environment.retain(|name, _| !prefixes.iter().any(|prefix| name.starts_with(prefix)));
     let settings =
         [("OPENBAO_URL", server.url()), ("OPENBAO_TOKEN", server.root_token()), ("TENANT_ALLOWED_MOUNTS", "secret")];
-    environment.0.extend(settings.map(|(name, value)| (name.into(), value.into())));
+    settings.into_iter().for_each(|(name, value)| environment.set(name, value));
     environment
 }

@@ -33,7 +33,7 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
         if options.dev || options.secrets_api.is_some() {
             return Err(Error::usage("--url can't be used with --dev or --secrets-api"));
         }
-        environment.0.insert("OPENBAO_URL".into(), url.into());
+        environment.set("OPENBAO_URL", url);
     }
     let mut facts = Facts::new();
     if let Some(path) = &env_file {

@@ -14,8 +14,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub async fn execute(options: &Options, environment: &Environment) -> Result<()> {
     let mut environment = environment.clone();
-    environment.0.insert("TENANT_ALLOWED_MOUNTS".into(), "secret".into());
-    let in_memory = Options { dev: true, seed: None, secrets_api: None };
+    environment.set("TENANT_ALLOWED_MOUNTS", "secret");
+    let in_memory = Options { dev: true, seed: None, secrets_api: None, follows_login: false };
     let options = if missing_address(options, &environment).is_some() { &in_memory } else { options };
     let connection = options.connect(&environment, &[SECRET]).await?;
     let client = connection.client.timeout(TIMEOUT);

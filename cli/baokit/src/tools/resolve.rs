@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{open, print, show};
 use crate::connection::Options;
 use crate::environment::Environment;
-use crate::error::{Error, Result};
+use crate::error::Result;
 
 pub async fn execute(text: &str, options: &Options, environment: &Environment) -> Result<()> {
     let connection = open(options, environment).await?;
@@ -28,8 +28,7 @@ pub async fn execute(text: &str, options: &Options, environment: &Environment) -
     match settings.admit_prefix(uri.as_str().split(['#', '?']).next().unwrap_or_default()) {
         Ok(_) => print("The tenant may use this mount."),
         Err(error) if error.code() == Code::TenantMountMismatch && settings.tenant().mounts().is_empty() => {
-            let note = "only the libraries need TENANT_ALLOWED_MOUNTS; commands such as `baokit read` find the mounts";
-            Err(Error::from(error).and(Error::usage(note)))
+            print("The command finds the mounts itself. The libraries need this one in TENANT_ALLOWED_MOUNTS.")
         }
         Err(error) => Err(error.into()),
     }

@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 
 use super::decode::{Input, Variables};
 use super::encode::{members, qualified, text};
+use super::format::Options;
 use super::location::{Entry, Location};
 use crate::error::{Error, Result};
 use crate::output::printable;
@@ -27,10 +28,10 @@ pub async fn secrets(
     client: &Client,
     location: &Location,
     input: Input,
-    prefix: &str,
+    naming: &Options,
 ) -> Result<Vec<(SecretUri, SecretValue)>> {
     let by_path = match input {
-        Input::Variables(variables) => from_variables(client, location, &variables, prefix).await?,
+        Input::Variables(variables) => from_variables(client, location, &variables, naming).await?,
         Input::Document(mut document) if location.is_folder() => {
             let paths = document.expose_mut().as_object_mut().into_iter().flatten();
             paths.map(|(path, data)| (path.clone(), data.take().into())).collect()
@@ -62,9 +63,9 @@ async fn from_variables(
     client: &Client,
     location: &Location,
     variables: &Variables,
-    prefix: &str,
+    naming: &Options,
 ) -> Result<BTreeMap<String, SecretValue>> {
-    let prefix = name_of(prefix);
+    let prefix = name_of(naming.prefix(), naming.keep_case);
     let unprefixed = variables.iter().map(|(name, value)| match name.strip_prefix(&prefix) {
         Some(rest) if !rest.is_empty() => Ok((rest, value.as_str())),
         _ => Err(Error::usage(format!("{name} isn't {prefix} followed by a key: remove it, or change --prefix"))),
@@ -77,7 +78,7 @@ async fn from_variables(
     while let Some(Entry { path, secret, .. }) = entries.try_next().await? {
         for (key, value) in secret.iter().flat_map(|secret| members(secret.expose())) {
             let is_named_exactly = !location.is_folder() && variables.contains_key(key.as_str());
-            let name = if is_named_exactly { key.clone() } else { name_of(&qualified(&path, key)) };
+            let name = if is_named_exactly { key.clone() } else { name_of(&qualified(&path, key), naming.keep_case) };
             if variables.contains_key(name.as_str()) {
                 let candidate = Candidate { path: path.clone(), key: key.clone(), value: value.clone().into() };
                 candidates.entry(name).or_default().push(candidate);

@@ -7,7 +7,7 @@ use std::io;
 use std::path::Path;
 
 use baokit::SecretValue;
-use baokit::doctor::dotenv::{self, Problem};
+use baokit::doctor::dotenv::{self, Line, Problem};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use zeroize::Zeroizing;
 
@@ -38,9 +38,9 @@ pub fn read(file: Option<&Path>, format: Format) -> Result<Input> {
 fn parse(text: &str, format: Format) -> Result<Input> {
     let document = match format {
         Format::Dotenv => {
-            let assignments = dotenv::parse(text).into_iter();
-            return variables(text, assignments.map(|it| it.map(|it| (it.name, it.value, it.line))).collect());
+            return variables(text, dotenv::parse_lines(text).into_iter().map(|it| variable(it?)).collect());
         }
+        Format::Docker | Format::Github => return Err(Error::usage("this format can't be imported")),
         Format::Shell => return variables(text, shell::parse(text)),
         // Both types accept any JSON, so serde_json has no reason to quote a value.
         Format::Json => serde_json::from_str::<UniqueKeys>(text)
@@ -54,7 +54,19 @@ fn parse(text: &str, format: Format) -> Result<Input> {
     if !document.expose().is_object() {
         return Err(Error::usage("it must be a map of a secret's keys, or of a folder's paths"));
     }
-    Ok(Input::Document(document))
+    misread::without_envelope(document).map(Input::Document)
+}
+
+fn variable(line: Line) -> Result<Variable, Problem> {
+    match line {
+        Line::Name { line, .. } => Err(Problem { line, reason: "there is no =" }),
+        Line::Assignment(assignment) => {
+            if let Some(warning) = assignment.ambiguity() {
+                log::warn!("line {}: {warning}", assignment.line);
+            }
+            Ok((assignment.name, assignment.value, assignment.line))
+        }
+    }
 }
 
 fn variables(text: &str, parsed: Result<Vec<Variable>, Problem>) -> Result<Input> {

@@ -1,6 +1,6 @@
 //! Where an export is written.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
@@ -12,34 +12,29 @@ use super::MAX_DOCUMENT;
 pub enum Destination {
     /// Standard output, written as the secrets arrive.
     Stream(BufWriter<io::Stdout>),
-    /// Standard output, written only after the whole export has succeeded.
-    Held(Vec<Zeroizing<String>>, usize),
-    /// A temporary file with mode 0600, which replaces the path on success and is removed otherwise.
-    File(NamedTempFile, PathBuf),
+    /// Written only after the whole export has succeeded.
+    Held {
+        parts: Vec<Zeroizing<String>>,
+        size: usize,
+        target: Box<dyn Write>,
+    },
+    File(Replacement),
 }
 
 impl Destination {
     pub fn stdout(is_held: bool) -> Self {
-        if is_held { Self::Held(Vec::new(), 0) } else { Self::Stream(BufWriter::new(io::stdout())) }
+        if is_held { Self::held(io::stdout()) } else { Self::Stream(BufWriter::new(io::stdout())) }
     }
 
-    pub fn file(path: &Path) -> io::Result<Self> {
-        let path = match fs::metadata(path) {
-            // Replace a symlink's target, not the link.
-            Ok(metadata) if metadata.is_file() => fs::canonicalize(path)?,
-            Ok(_) => return Err(io::Error::other("it isn't a regular file: omit --output, and redirect the output")),
-            Err(error) if error.kind() == ErrorKind::NotFound => std::path::absolute(path)?,
-            Err(error) => return Err(error),
-        };
-        let file = NamedTempFile::with_prefix_in(".baokit-export-", path.parent().unwrap_or(&path))?;
-        Ok(Self::File(file, path))
+    pub fn held(target: impl Write + 'static) -> Self {
+        Self::Held { parts: Vec::new(), size: 0, target: Box::new(target) }
     }
 
     pub fn write(&mut self, text: &str) -> io::Result<()> {
         match self {
             Self::Stream(stdout) => stdout.write_all(text.as_bytes()),
-            Self::File(file, _) => file.write_all(text.as_bytes()),
-            Self::Held(parts, size) => {
+            Self::File(replacement) => replacement.write(text.as_bytes()),
+            Self::Held { parts, size, .. } => {
                 *size += text.len();
                 if *size > MAX_DOCUMENT {
                     return Err(io::Error::other(format!("the export exceeds {MAX_DOCUMENT} bytes: use --output")));
@@ -53,11 +48,37 @@ impl Destination {
     pub fn commit(self) -> io::Result<()> {
         match self {
             Self::Stream(mut stdout) => stdout.flush(),
-            Self::Held(parts, _) => parts.iter().try_for_each(|part| io::stdout().write_all(part.as_bytes())),
-            Self::File(file, path) => {
-                file.as_file().sync_all()?;
-                file.persist(path).map(drop).map_err(|error| error.error)
-            }
+            Self::Held { parts, mut target, .. } => parts.iter().try_for_each(|part| target.write_all(part.as_bytes())),
+            Self::File(replacement) => replacement.commit(),
         }
+    }
+}
+
+/// A temporary file with mode 0600, which replaces the path on success and is removed otherwise.
+pub struct Replacement(NamedTempFile, PathBuf);
+
+impl Replacement {
+    pub fn new(path: &Path) -> io::Result<Self> {
+        let path = match fs::metadata(path) {
+            // Replace a symlink's target, not the link.
+            Ok(metadata) if metadata.is_file() => fs::canonicalize(path)?,
+            Ok(_) => return Err(io::Error::other("it isn't a regular file: omit --output, and redirect the output")),
+            Err(error) if error.kind() == ErrorKind::NotFound => std::path::absolute(path)?,
+            Err(error) => return Err(error),
+        };
+        Ok(Self(NamedTempFile::with_prefix_in(".baokit-export-", path.parent().unwrap_or(&path))?, path))
+    }
+
+    pub fn file(&self) -> &File {
+        self.0.as_file()
+    }
+
+    pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes)
+    }
+
+    pub fn commit(self) -> io::Result<()> {
+        self.file().sync_all()?;
+        self.0.persist(self.1).map(drop).map_err(|error| error.error)
     }
 }

@@ -5,14 +5,16 @@ use baokit::uri::unescape;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::format::Format;
-use super::shell;
+use super::format::{Format, Options};
+use super::{github, shell};
 use crate::error::{Error, Result};
 use crate::output::printable;
 use crate::variables::{self, Names};
 
 /// YAML limits a key without the `?` indicator to 1024 characters, and an escape takes up to six for each byte.
 const MAX_IMPLICIT_KEY: usize = 1022 / 6;
+/// The longest line that Docker reads.
+const MAX_DOCKER_LINE: usize = 64 * 1024 - 1;
 
 pub struct Encoder<'a> {
     format: Format,
@@ -25,15 +27,27 @@ pub struct Encoder<'a> {
 
 impl<'a> Encoder<'a> {
     /// `allowed` lists the reserved variables that may be set.
-    pub fn new(format: Format, is_folder: bool, prefix: &'a str, allowed: &'a [String]) -> Self {
-        Self { format, is_folder, prefix, allowed, names: Names::default(), has_started: false }
+    pub fn new(format: Format, is_folder: bool, naming: &'a Options, allowed: &'a [String]) -> Self {
+        let names = Names::new(naming.keep_case, "");
+        Self { format, is_folder, prefix: naming.prefix(), allowed, names, has_started: false }
+    }
+
+    /// Returns what must be printed before the secret is written anywhere.
+    pub fn masks(&self, data: &Value) -> Zeroizing<String> {
+        let mut out = Zeroizing::new(String::new());
+        if self.format == Format::Github {
+            members(data).for_each(|(_, value)| github::mask(&mut out, &text(value)));
+        }
+        out
     }
 
     /// Returns the text for the next secret.
     pub fn secret(&mut self, path: &str, uri: &SecretUri, data: &Value) -> Result<Zeroizing<String>> {
         let mut out = Zeroizing::new(String::new());
         match (self.format, self.is_folder) {
-            (Format::Dotenv | Format::Shell, _) => self.variables(&mut out, path, uri, data)?,
+            (Format::Dotenv | Format::Shell | Format::Docker | Format::Github, _) => {
+                self.variables(&mut out, path, uri, data)?
+            }
             (Format::Json, false) => json_map(&mut out, data, "")?,
             (Format::Json, true) => {
                 out.push_str(if self.has_started { ",\n  " } else { "{\n  " });
@@ -70,20 +84,34 @@ impl<'a> Encoder<'a> {
         for (key, value) in members(data) {
             let origin = format!("{uri}#{}", printable(key));
             let name = self.names.assign(&format!("{}{}", self.prefix, qualified(path, key)), &origin)?;
-            let is_reserved = variables::is_reserved(&name) || self.format == Format::Shell && shell::is_special(&name);
-            if is_reserved && !self.allowed.contains(&name) {
+            let is_reserved = match self.format {
+                Format::Shell => shell::is_special(&name),
+                Format::Github => github::is_reserved(&name),
+                _ => false,
+            };
+            if (is_reserved || variables::is_reserved(&name)) && !self.allowed.contains(&name) {
                 let advice =
                     format!("add a --prefix, or --allow {name} if you trust everyone who can write the secret");
                 return Err(Error::usage(format!("{origin} would set {name}, which has a special meaning: {advice}")));
             }
             let value = text(value);
             variables::check_value(&value, &origin)?;
-            if self.format == Format::Shell {
-                out.extend(["export ", &name, "="]);
-                shell::quote(out, &value);
-            } else {
-                out.extend([&name, "="]);
-                dotenv_quote(out, &value);
+            match self.format {
+                Format::Shell => {
+                    out.extend(["export ", &name, "="]);
+                    shell::quote(out, &value);
+                }
+                Format::Github => github::assign(out, &name, &value)?,
+                Format::Docker
+                    if value.contains(['\n', '\r']) || name.len() + "=".len() + value.len() > MAX_DOCKER_LINE =>
+                {
+                    let advice = "pass it with `baokit run --from URI -- docker run --env NAME`";
+                    return Err(Error::usage(format!(
+                        "{origin} has a line break or exceeds 64 KiB, which Docker's env file can't hold: {advice}"
+                    )));
+                }
+                Format::Docker => out.extend([&name, "=", &value]),
+                _ => dotenv(out, &name, &value),
             }
             out.push('\n');
         }
@@ -107,13 +135,22 @@ pub fn members(data: &Value) -> impl Iterator<Item = (&String, &Value)> {
 }
 
 /// Uses the simplest quoting that fits, because other dotenv parsers disagree about escapes.
-fn dotenv_quote(out: &mut String, value: &str) {
-    // `NAME==` looks like the end of a wrapped base64 value.
-    if value != "=" && value.chars().all(shell::is_plain) {
+fn dotenv(out: &mut String, name: &str, value: &str) {
+    if crate::run::is_resolved(value) {
+        log::warn!("{name} holds a reference, which `baokit run --env-file` resolves unless you add --literal {name}");
+    }
+    out.extend([name, "="]);
+    // `NAME==` and `Name=` look like the end of a wrapped base64 value.
+    let is_padding = value == "=" || (value.is_empty() && name.contains(char::is_lowercase));
+    if !is_padding && value.chars().all(shell::is_plain) {
         out.push_str(value);
-    } else if !value.contains(['\'', '\\', '\n', '\r']) {
+    } else if !value.contains(['\'', '\r']) && !value.ends_with('\\') {
+        // npm's dotenv would take a final backslash for an escape.
         out.extend(["'", value, "'"]);
     } else {
+        log::warn!(
+            "{name} can't be written in single quotes, so other tools may read another value; use json or shell"
+        );
         out.push('"');
         for c in value.chars() {
             match c {
@@ -164,7 +201,7 @@ fn yaml_key(out: &mut String, key: &str, indent: &str) -> Result<()> {
 }
 
 /// Writes one line of JSON that is also YAML. Every string is quoted, so no parser reads `NO` or `007` as another type.
-fn inline(out: &mut String, value: &Value) -> Result<()> {
+pub fn inline(out: &mut String, value: &Value) -> Result<()> {
     for c in String::from_utf8_lossy(&baokit::to_json(value)?).chars() {
         // YAML forbids these characters, or treats them as line breaks.
         if c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}') {

@@ -1,6 +1,6 @@
 //! `baokit export`.
 
-use std::io::{self, ErrorKind, IsTerminal};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::PathBuf;
 use std::pin::pin;
 
@@ -8,25 +8,29 @@ use baokit::{Client, Code};
 use futures_util::TryStreamExt;
 use indicatif::ProgressBar;
 
-use super::destination::Destination;
+use super::destination::{Destination, Replacement};
 use super::encode::Encoder;
 use super::format::{self, Format};
 use super::location::{Entry, Location};
-use super::{interruption, note, progress_bar};
+use super::{github, interruption, note, progress_bar};
 use crate::connection;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// A secret, or a folder if it ends in a slash: openbao+kv2://secret/app/
+    /// A secret, or a folder if it ends in a slash: secret/app/
+    #[arg(value_parser = crate::uri::argument)]
     uri: String,
     /// Writes this file instead of standard output: atomically, and readable only by you
     #[arg(short, long, value_name = "FILE")]
     output: Option<PathBuf>,
+    /// The format [default: inferred from the file name; json for standard output]
+    #[arg(long, value_enum)]
+    format: Option<Format>,
     #[command(flatten)]
-    format: format::Options,
-    /// Lets a secret set a variable such as PATH or LD_PRELOAD (dotenv and shell)
+    naming: format::Options,
+    /// Lets a secret set a variable such as PATH or LD_PRELOAD
     #[arg(long, value_name = "NAME")]
     allow: Vec<String>,
     /// Prints the values on a terminal
@@ -40,11 +44,15 @@ enum Failure {
 }
 
 pub async fn execute(arguments: Arguments, options: &connection::Options, environment: &Environment) -> Result<()> {
-    let Arguments { uri, output, format: format_options, allow, reveal } = arguments;
-    let format = format_options.format(output.as_deref(), Some(Format::Json))?;
+    let Arguments { uri, output, format, naming, allow, reveal } = arguments;
+    let format = naming.format(format.or(output.is_none().then_some(Format::Json)), output.as_deref())?;
     if !allow.is_empty() && !format.has_variables() {
-        return Err(Error::usage("--allow only applies to --format dotenv and shell"));
+        return Err(Error::usage("--allow only applies to variables, not to JSON or YAML"));
     }
+    if format == Format::Github && output.is_some() {
+        return Err(Error::usage("--format github writes to $GITHUB_ENV: remove --output"));
+    }
+    let github_env = (format == Format::Github).then(|| github::open(environment)).transpose()?;
     let is_shown = output.is_none() && io::stdout().is_terminal();
     if is_shown && !reveal {
         return Err(Error::usage("this would show secrets on the terminal: add --output FILE, a pipe or --reveal"));
@@ -52,15 +60,19 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let connection = options.connect(environment, &[&uri]).await?;
     let client = &connection.client;
     let location = Location::parse(client, &uri)?;
-    let encoder = Encoder::new(format, location.is_folder(), format_options.prefix(), &allow);
+    let encoder = Encoder::new(format, location.is_folder(), &naming, &allow);
     let bar = if is_shown || !location.is_folder() { ProgressBar::hidden() } else { progress_bar("Exporting", 0) };
 
     let result = match &output {
         // `eval` would run half a script, whatever the exit code.
-        None => export(client, &location, encoder, Destination::stdout(format.has_variables()), &bar).await,
+        None => {
+            let destination = github_env.map_or_else(|| Destination::stdout(format.has_variables()), Destination::held);
+            export(client, &location, encoder, destination, &bar).await
+        }
         Some(path) => {
             let file = async {
-                export(client, &location, encoder, Destination::file(path).map_err(Failure::Destination)?, &bar).await
+                let file = Replacement::new(path).map_err(Failure::Destination)?;
+                export(client, &location, encoder, Destination::File(file), &bar).await
             };
             // Handle signals before the temporary file exists, so that it is always removed.
             tokio::select! {
@@ -82,6 +94,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
         Err(Failure::Source(error)) => Err(error),
         Err(Failure::Destination(error)) => match output {
             Some(path) => Err(Error::io(path.display(), error)),
+            None if format == Format::Github => Err(Error::io("$GITHUB_ENV or standard output", error)),
             None if error.kind() == ErrorKind::BrokenPipe => Ok(()),
             None => Err(Error::io("standard output", error)),
         },
@@ -116,6 +129,7 @@ async fn write_secrets(
         match secret {
             Ok(secret) => {
                 let text = encoder.secret(&path, &uri, secret.expose()).map_err(Failure::Source)?;
+                io::stdout().write_all(encoder.masks(secret.expose()).as_bytes()).map_err(Failure::Destination)?;
                 destination.write(&text).map_err(Failure::Destination)?;
                 is_empty = false;
             }

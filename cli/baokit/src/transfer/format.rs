@@ -2,9 +2,12 @@
 
 use std::path::Path;
 
+use clap::ValueEnum;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
 use crate::error::{Error, Result};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// NAME=value lines
     Dotenv,
@@ -14,6 +17,10 @@ pub enum Format {
     Json,
     /// The same structure as JSON
     Yaml,
+    /// NAME=value lines without quotes, for docker run --env-file
+    Docker,
+    /// Appends to $GITHUB_ENV, and masks the values in the job's log
+    Github,
 }
 
 impl Format {
@@ -30,28 +37,37 @@ impl Format {
 
     /// Returns `true` if the format holds variables instead of keys.
     pub fn has_variables(self) -> bool {
-        matches!(self, Self::Dotenv | Self::Shell)
+        matches!(self, Self::Dotenv | Self::Shell | Self::Docker | Self::Github)
+    }
+
+    /// Returns the value parser of `import --format`.
+    pub fn importable() -> impl TypedValueParser<Value = Self> {
+        let formats = [Self::Dotenv, Self::Shell, Self::Json, Self::Yaml];
+        PossibleValuesParser::new(formats.iter().filter_map(Self::to_possible_value))
+            .try_map(|it| Self::from_str(&it, false))
     }
 }
 
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 #[group(id = "format_options")]
 pub struct Options {
-    /// The format [default: inferred from the file name; json for standard output]
-    #[arg(long, value_enum)]
-    format: Option<Format>,
-    /// The prefix of every variable's name, such as APP_ (dotenv and shell)
+    /// The prefix of every variable's name, such as APP_
     #[arg(long)]
     prefix: Option<String>,
+    /// Keeps the case of the keys and the prefix in variables' names
+    #[arg(long)]
+    pub keep_case: bool,
 }
 
 impl Options {
-    /// Returns the format of `file`, or `default` if there is no file.
-    pub fn format(&self, file: Option<&Path>, default: Option<Format>) -> Result<Format> {
+    /// Returns the `chosen` format, or else that of `file`.
+    pub fn format(&self, chosen: Option<Format>, file: Option<&Path>) -> Result<Format> {
         let unknown = || Error::usage("the format can't be inferred: add --format dotenv, shell, json or yaml");
-        let format = self.format.or_else(|| file.map_or(default, Format::of_file)).ok_or_else(unknown)?;
-        if self.prefix.is_some() && !format.has_variables() {
-            return Err(Error::usage("--prefix only applies to --format dotenv and shell"));
+        let format = chosen.or_else(|| Format::of_file(file?)).ok_or_else(unknown)?;
+        for (flag, is_given) in [("--prefix", self.prefix.is_some()), ("--keep-case", self.keep_case)] {
+            if is_given && !format.has_variables() {
+                return Err(Error::usage(format!("{flag} only applies to variables, not to JSON or YAML")));
+            }
         }
         Ok(format)
     }

@@ -20,12 +20,16 @@ const SEED_MOUNT: &str = "secret";
 
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// A secret, or a folder if it ends in a slash: openbao+kv2://secret/app/
+    /// A secret, or a folder if it ends in a slash: secret/app/
+    #[arg(value_parser = crate::uri::argument)]
     uri: String,
     /// The file to read [default: standard input]
     file: Option<PathBuf>,
+    /// The format [default: inferred from the file name]
+    #[arg(long, value_parser = Format::importable())]
+    format: Option<Format>,
     #[command(flatten)]
-    format: format::Options,
+    naming: format::Options,
     /// Removes the keys that the input lacks from each imported secret, instead of keeping them
     #[arg(long)]
     replace: bool,
@@ -46,11 +50,11 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     if file.is_some_and(|file| file.to_string_lossy().contains('=') && !file.exists()) {
         return Err(Error::usage("the file doesn't exist, and key=value can't be an argument: use a file or a pipe"));
     }
-    let input = decode::read(file, arguments.format.format(file, None)?)?;
+    let input = decode::read(file, arguments.naming.format(arguments.format, file)?)?;
     let connection = options.connect(environment, &[&arguments.uri]).await?;
     let client = &connection.client;
     let location = Location::parse(client, &arguments.uri)?;
-    let secrets = assign::secrets(client, &location, input, arguments.format.prefix()).await?;
+    let secrets = assign::secrets(client, &location, input, &arguments.naming).await?;
     let total = secrets.len();
     let steps = plan(client, secrets, arguments.replace).await?;
 
@@ -61,7 +65,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     let report = arguments.json.then(|| steps.iter().map(to_json).collect::<Value>());
     if arguments.dry_run {
         if report.is_none() {
-            output::print(&steps.iter().map(describe).collect::<String>())?;
+            output::print(steps.iter().map(describe).collect::<String>())?;
         }
         note(format_args!("would write {summary}"));
     } else {
@@ -79,8 +83,9 @@ pub async fn seed(client: &Client, file: &Path) -> Result<()> {
     let settings = client.settings();
     let client = client.with_tenant(TenantGuard::new(settings.tenant().tenant(), [SEED_MOUNT])?);
     let location = Location::parse(&client, &format!("{}://{SEED_MOUNT}/", settings.provider().as_str()))?;
-    let secrets =
-        assign::secrets(&client, &location, input, "").await.map_err(|error| error.context(file.display()))?;
+    let secrets = assign::secrets(&client, &location, input, &format::Options::default())
+        .await
+        .map_err(|error| error.context(file.display()))?;
     apply(&client, plan(&client, secrets, false).await?).await
 }
 

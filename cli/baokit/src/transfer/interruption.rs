@@ -25,7 +25,7 @@ pub async fn wait() -> u8 {
 #[cfg(not(unix))]
 pub async fn wait() -> u8 {
     match tokio::signal::ctrl_c().await {
-        Ok(()) => 130,
+        Ok(()) => crate::error::INTERRUPTED,
         Err(_) => pending().await,
     }
 }

@@ -1,5 +1,8 @@
 //! Finds input that parses, but would store something other than what its author meant.
 
+use baokit::SecretValue;
+use serde_json::Value;
+
 use crate::error::{Error, Result};
 
 /// A shorter value is assumed not to have been wrapped.
@@ -43,4 +46,18 @@ pub fn require_exact_integers(json: &str) -> Result<()> {
     };
     let Some((_, line)) = json.lines().zip(1..).find(|(text, _)| has_rounded(text)) else { return Ok(()) };
     Err(Error::usage(format!("line {line}: OpenBao can't store an integer beyond 2^53 exactly; write it as a string")))
+}
+
+/// Returns the secret in the output of `bao kv get -format=json`. Any other value is returned unchanged.
+pub fn without_envelope(mut document: SecretValue) -> Result<SecretValue> {
+    const RESPONSE: [&str; 4] = ["/request_id", "/lease_duration", "/renewable", "/data"];
+    const KV2: [&str; 4] = ["/data", "/metadata/created_time", "/metadata/destroyed", "/metadata/version"];
+    for fields in [RESPONSE, KV2] {
+        if fields.iter().all(|field| document.expose().pointer(field).is_some()) {
+            let data = document.expose_mut().get_mut("data").map(Value::take).filter(Value::is_object);
+            let empty = || Error::usage("this is a response of OpenBao without data; the version may be deleted");
+            document = data.ok_or_else(empty)?.into();
+        }
+    }
+    Ok(document)
 }

@@ -20,6 +20,8 @@ pub type Variable = (String, Zeroizing<String>, usize);
 
 /// Returns `true` if assigning to `name` has a special meaning in a shell.
 pub fn is_special(name: &str) -> bool {
+    // zsh has lower-case twins, such as `fpath`.
+    let name = name.to_ascii_uppercase();
     SPECIAL.split(' ').any(|special| special == name) || SPECIAL_PREFIXES.iter().any(|it| name.starts_with(it))
 }
 

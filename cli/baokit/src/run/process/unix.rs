@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
 use super::signals::{self, Received};
-use super::{Event, Stopped, descendants};
+use super::{Event, Exit, Stopped, descendants};
 use crate::error::FAILURE;
 use crate::run::supervisor::Reload;
 
@@ -35,14 +35,23 @@ pub struct Process {
     status: Option<WaitStatus>,
     /// The last signal that the command got, if it announced new files.
     reload: Option<Signal>,
+    has_received_sigint: bool,
 }
 
 impl Process {
     /// Takes over the signals, and on Linux adopts the orphans of future children.
     pub fn new() -> io::Result<Self> {
+        // qemu-user lacks this. Then orphans are missed, as on macOS.
         #[cfg(target_os = "linux")]
-        rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
-        Ok(Self { signals: signals::listen()?, inherited: Vec::new(), child: None, status: None, reload: None })
+        let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
+        Ok(Self {
+            signals: signals::listen()?,
+            inherited: Vec::new(),
+            child: None,
+            status: None,
+            reload: None,
+            has_received_sigint: false,
+        })
     }
 
     pub fn spawn(&mut self, mut command: Command) -> io::Result<()> {
@@ -52,12 +61,12 @@ impl Process {
         Ok(())
     }
 
-    /// Waits for a signal that cancels the start, and returns its exit code.
-    pub async fn interruption(&mut self) -> u8 {
+    /// Waits for a signal that cancels the start.
+    pub async fn interruption(&mut self) -> Exit {
         loop {
             let signal = self.handle_signal().await;
             if signal == Signal::HUP || is_interruption(signal) {
-                return signal_exit_code(signal.as_raw());
+                return if signal == Signal::INT { Exit::Interrupted } else { Exit::Code(128 + signal.as_raw()) };
             }
         }
     }
@@ -65,8 +74,9 @@ impl Process {
     /// Forwards signals until the command exits or `SIGTERM` arrives. It is safe to drop the future.
     pub async fn wait(&mut self) -> Event {
         while self.child.is_some() && self.handle_signal().await != Signal::TERM {}
-        match (self.status.and_then(WaitStatus::terminating_signal), self.reload) {
-            (Some(cause), Some(reload)) if cause == reload.as_raw() => Event::KilledByReload,
+        match (self.status, self.reload) {
+            // The JVM and shells handle the signal, and exit with the code that stands for it.
+            (Some(status), Some(reload)) if exit_code(status) == 128 + reload.as_raw() => Event::KilledByReload,
             _ => Event::Finished,
         }
     }
@@ -107,9 +117,16 @@ impl Process {
         }
         while let Ok(received) = self.signals.try_recv() {
             was_interrupted |= is_interruption(received.signal);
+            self.has_received_sigint |= received.signal == Signal::INT;
         }
         self.child = None;
-        Stopped { exit_code: self.status.take().map_or(FAILURE, exit_code), was_interrupted }
+        let exit = match self.status.take() {
+            Some(status) if self.has_received_sigint && status.terminating_signal() == Some(Signal::INT.as_raw()) => {
+                Exit::Interrupted
+            }
+            status => Exit::Code(status.map_or(FAILURE.into(), exit_code)),
+        };
+        Stopped { exit, was_interrupted }
     }
 
     /// Waits for a signal, and forwards it or reaps children. `SIGTERM` is left to [`Self::stop`].
@@ -117,6 +134,7 @@ impl Process {
         let Some(Received { signal, is_from_terminal }) = self.signals.recv().await else {
             return std::future::pending().await;
         };
+        self.has_received_sigint |= signal == Signal::INT;
         if signal == Signal::CHILD {
             self.reap();
         } else if signal != Signal::TERM && !(is_from_terminal && getpgid(self.child) == Ok(getpgrp())) {
@@ -148,11 +166,6 @@ fn is_interruption(signal: Signal) -> bool {
     matches!(signal, Signal::INT | Signal::QUIT | Signal::TERM)
 }
 
-fn exit_code(status: WaitStatus) -> u8 {
-    let exited = || status.exit_status().and_then(|code| code.try_into().ok()).unwrap_or(FAILURE);
-    status.terminating_signal().map_or_else(exited, signal_exit_code)
-}
-
-fn signal_exit_code(signal: i32) -> u8 {
-    (128 + signal).try_into().unwrap_or(FAILURE)
+fn exit_code(status: WaitStatus) -> i32 {
+    status.terminating_signal().map(|signal| 128 + signal).or(status.exit_status()).unwrap_or(FAILURE.into())
 }

@@ -7,11 +7,9 @@ use std::time::Duration;
 use tokio::process::Child;
 use tokio::signal::windows::{CtrlBreak, CtrlC, ctrl_break, ctrl_c};
 
-use super::{Event, Stopped};
+use super::{Event, Exit, Stopped};
 use crate::error::FAILURE;
 use crate::run::supervisor::Reload;
-
-const INTERRUPTED: u8 = 130;
 
 /// Waits for the command, and exits with all 32 bits of its status.
 pub async fn exec(mut command: Command) -> io::Result<u8> {
@@ -36,11 +34,11 @@ impl Process {
         Ok(())
     }
 
-    /// Waits for a key that cancels the start, and returns its exit code.
-    pub async fn interruption(&mut self) -> u8 {
+    /// Waits for a key that cancels the start.
+    pub async fn interruption(&mut self) -> Exit {
         tokio::select! {
-            _ = self.ctrl_c.recv() => INTERRUPTED,
-            _ = self.ctrl_break.recv() => INTERRUPTED,
+            _ = self.ctrl_c.recv() => Exit::Interrupted,
+            _ = self.ctrl_break.recv() => Exit::Interrupted,
         }
     }
 
@@ -68,7 +66,7 @@ impl Process {
             }
             status = tokio::time::timeout(limit, child.wait()).await.ok().and_then(Result::ok);
         }
-        let exit_code = status.as_ref().and_then(ExitStatus::code).and_then(|code| code.try_into().ok());
-        Stopped { exit_code: exit_code.unwrap_or(FAILURE), was_interrupted: false }
+        let code = status.as_ref().and_then(ExitStatus::code);
+        Stopped { exit: Exit::Code(code.unwrap_or(FAILURE.into())), was_interrupted: false }
     }
 }

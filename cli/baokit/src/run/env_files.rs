@@ -1,0 +1,163 @@
+//! Loads env files, and expands `${NAME}` in them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::ops::Range;
+use std::path::Path;
+
+use baokit::doctor::dotenv::{self, Assignment, Line};
+use percent_encoding::{AsciiSet, utf8_percent_encode};
+use zeroize::Zeroizing;
+
+use super::outputs::{Output, Treatment};
+use super::reference::is_reference;
+use super::template::{Content, Position};
+use crate::environment::{Environment, identity};
+use crate::error::{Error, Result};
+use crate::uri;
+
+/// The limit for the values that replace a `${NAME}`, in total. Each line could double it.
+const MAX_EXPANSION: usize = 16 * 1024 * 1024;
+/// In a URI, a variable can supply several segments or names, but no key or parameter.
+const ESCAPED_IN_URI: &AsciiSet = &uri::ESCAPED.remove(b'/').remove(b',');
+
+pub struct EnvFiles<'a> {
+    environment: &'a mut Environment,
+    treatment: &'a Treatment,
+    expands: bool,
+    /// The last assignment of each name, with its file's position among the arguments.
+    outputs: BTreeMap<OsString, (usize, Output)>,
+    expanded: usize,
+}
+
+impl<'a> EnvFiles<'a> {
+    pub fn new(environment: &'a mut Environment, treatment: &'a Treatment, expands: bool) -> Self {
+        Self { environment, treatment, expands, outputs: BTreeMap::new(), expanded: 0 }
+    }
+
+    /// Adds a file's variables, replacing those that are set.
+    pub fn load(&mut self, position: usize, path: &Path) -> Result<()> {
+        let text = dotenv::read(path).map_err(|error| Error::usage(error).context(path.display()))?;
+        let lines: Result<Vec<_>, _> = dotenv::parse_lines(&text).into_iter().collect();
+        let mut assignments = Vec::new();
+        for line in lines.map_err(|problem| Error::usage(problem).context(path.display()))? {
+            match line {
+                Line::Assignment(assignment) => assignments.push(assignment),
+                Line::Name { name, .. } if self.is_set(&name) => {}
+                // Don't quote it: it may be a part of a secret.
+                Line::Name { line, .. } => log::warn!(
+                    "{}: line {line} names a variable that isn't set; a value that spans lines needs quotes",
+                    path.display()
+                ),
+            }
+        }
+        let defined: BTreeSet<_> = assignments.iter().map(|assignment| assignment.name.as_str()).collect();
+        for assignment in &assignments {
+            let Assignment { name, line, value, .. } = assignment;
+            let subject = format!("{}: line {line}: {name}", path.display());
+            if let Some(warning) = assignment.ambiguity() {
+                log::warn!("{subject}: {warning}");
+            }
+            let mut used = assignment.variables().iter().filter_map(|offset| variable(value.get(*offset..)?));
+            if let Some(Variable { name, .. }) = used.find(|it| !self.expands && defined.contains(it.name)) {
+                log::warn!("{subject} keeps ${{{name}}} as it is: add --expand, or put the value in single quotes");
+            }
+            let output = self.assign(assignment, &subject, path)?;
+            self.outputs.insert(identity(name), (position, output));
+        }
+        Ok(())
+    }
+
+    /// Returns the outputs of the files and of the inherited variables, each with its position.
+    pub fn finish(self) -> Result<Vec<(usize, Output)>> {
+        let inherited = self.treatment.take(self.environment, |name| self.outputs.contains_key(&identity(name)))?;
+        Ok(inherited.into_iter().map(|output| (0, output)).chain(self.outputs.into_values()).collect())
+    }
+
+    fn is_set(&self, name: &str) -> bool {
+        self.environment.get(name).is_some() || self.outputs.contains_key(&identity(name))
+    }
+
+    fn assign(&mut self, assignment: &Assignment, subject: &str, path: &Path) -> Result<Output> {
+        let Assignment { name, value, .. } = assignment;
+        let content = match self.treatment.is_literal(name) {
+            true => {
+                let text = self.expand(assignment, 0..value.len(), Position::Text);
+                Content::Template(Vec::new(), text.map_err(|error| error.context(subject))?)
+            }
+            false => Content::of_variable(value, subject, &mut |range, at| self.expand(assignment, range, at))?,
+        };
+        if let Some(text) = content.as_literal() {
+            self.environment.set(name, text);
+            return Ok(Output::Assigned(name.clone(), path.to_owned()));
+        }
+        self.environment.remove(name);
+        Ok(Output::Variable(name.clone(), content))
+    }
+
+    /// Returns a part of the value, with its variables replaced if `--expand` is given.
+    fn expand(&mut self, assignment: &Assignment, range: Range<usize>, at: Position) -> Result<Zeroizing<String>> {
+        let part = |range| assignment.value.get(range).unwrap_or_default();
+        let offsets = if self.expands { assignment.variables() } else { &[] };
+        let offsets = offsets.get(offsets.partition_point(|offset| *offset < range.start)..).unwrap_or_default();
+        let (mut pieces, mut done) = (Vec::new(), range.start);
+        for &offset in offsets.iter().take_while(|offset| **offset < range.end) {
+            let invalid =
+                || Error::usage("only ${NAME} and ${NAME:-default} are expanded; single quotes keep the text");
+            let variable = variable(part(offset..range.end)).ok_or_else(invalid)?;
+            let value = self.value_of(&variable)?;
+            self.expanded += value.len();
+            if self.expanded > MAX_EXPANSION {
+                return Err(Error::usage(format!("the variables expand to more than {} MiB", MAX_EXPANSION >> 20)));
+            }
+            pieces.push(Zeroizing::new(part(done..offset).to_owned()));
+            pieces.push(match at {
+                Position::Text => value,
+                Position::Uri => utf8_percent_encode(&value, ESCAPED_IN_URI).to_string().into(),
+            });
+            done = offset + variable.length;
+        }
+        Ok(pieces.iter().map(|it| it.as_str()).chain([part(done..range.end)]).collect::<Vec<_>>().concat().into())
+    }
+
+    fn value_of(&self, &Variable { name, default, .. }: &Variable<'_>) -> Result<Zeroizing<String>> {
+        let not_unicode = || Error::usage(format!("{name} isn't valid Unicode, so it can't be expanded"));
+        let value = self.environment.get(name).map(|value| value.to_str().ok_or_else(not_unicode)).transpose()?;
+        let secret = match (self.outputs.get(&identity(name)), value) {
+            (Some((_, Output::Variable(_, Content::Whole(placeholder)))), _) => {
+                Some(placeholder.reference.uri.as_str())
+            }
+            (Some((_, Output::Variable(..))), _) => Some("URI"),
+            (None, Some(value)) if self.treatment.resolves(name, value) => {
+                Some(if is_reference(value) { value } else { "URI" })
+            }
+            _ => None,
+        };
+        if let Some(uri) = secret {
+            return Err(Error::usage(format!("${{{name}}} refers to a secret: write {{{{ {uri} }}}} instead")));
+        }
+        let unset =
+            || Error::usage(format!("{name} isn't set: set it on an earlier line, or write ${{{name}:-default}}"));
+        let value = value.filter(|value| !value.is_empty() || default.is_none()).or(default).ok_or_else(unset)?;
+        Ok(value.to_owned().into())
+    }
+}
+
+/// `${NAME}` or `${NAME:-default}`.
+struct Variable<'a> {
+    name: &'a str,
+    default: Option<&'a str>,
+    length: usize,
+}
+
+/// Parses the variable that `text` starts with.
+fn variable(text: &str) -> Option<Variable<'_>> {
+    let rest = text.strip_prefix("${")?;
+    let (inside, after) = rest.split_at_checked(rest.find(['{', '}'])?)?;
+    let (name, default) = inside.split_once(":-").map_or((inside, None), |(name, default)| (name, Some(default)));
+    (dotenv::is_name(name) && after.starts_with('}')).then(|| Variable {
+        name,
+        default,
+        length: inside.len() + "${}".len(),
+    })
+}

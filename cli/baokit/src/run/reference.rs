@@ -1,0 +1,162 @@
+//! A reference to a secret, and the filters that encode its value.
+
+use baokit::uri::Engine;
+use base64ct::{Base64, Base64Unpadded, Encoding};
+use percent_encoding::percent_encode;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use crate::error::{Error, Result};
+use crate::transfer::{inline_json, shell_quote, text};
+use crate::uri;
+
+const OPTIONAL: &str = "optional:";
+/// Each filter can multiply a value's size.
+const MAX_FILTERS: usize = 3;
+
+pub type Bytes = Zeroizing<Vec<u8>>;
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reference {
+    pub uri: String,
+    pub is_optional: bool,
+    /// Whether it selects all secrets below a folder.
+    pub is_folder: bool,
+}
+
+impl Reference {
+    /// Returns `None` if `text` isn't meant as a reference.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (uri, is_optional) = split_optional(text);
+        is_reference(text).then(|| Self { uri: uri.to_owned(), is_optional, is_folder: false })
+    }
+
+    /// Like [`Self::parse`], but also accepts a short path.
+    pub fn parse_argument(text: &str) -> Option<Self> {
+        let (path, is_optional) = split_optional(text);
+        let short = || uri::from_short_path(path).filter(|_| path.contains('/'));
+        Self::parse(text).or_else(|| Some(Self { uri: short()?, is_optional, is_folder: false }))
+    }
+
+    pub fn issuer(&self) -> Option<Engine> {
+        uri::issuer(&self.uri)
+    }
+}
+
+/// Returns `true` if `text` starts like a reference.
+pub fn is_reference(text: &str) -> bool {
+    let (uri, transit) = (split_optional(text).0.trim_start(), Engine::Transit.scheme());
+    // A transit URI names a key that never leaves the server.
+    uri::has_provider(uri) && !uri.get(..transit.len()).is_some_and(|start| start.eq_ignore_ascii_case(transit))
+}
+
+/// Returns the correction if `text` looks like a misspelt reference. It quotes only the scheme.
+pub fn correction(text: &str) -> Option<String> {
+    let unquoted = text.trim_start_matches(['"', '\'', '`', '“', '‘']);
+    match uri::misspelt_scheme(split_optional(unquoted).0) {
+        Some((right, wrong)) => Some(format!("write {right}://… instead of {wrong}://…")),
+        None => is_reference(unquoted).then(|| "write the reference without the quotes".to_owned()),
+    }
+}
+
+fn split_optional(text: &str) -> (&str, bool) {
+    text.strip_prefix(OPTIONAL).map_or((text, false), |uri| (uri, true))
+}
+
+/// `URI | filter | …`.
+pub struct Placeholder {
+    pub reference: Reference,
+    filters: Vec<Filter>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Filter {
+    Url,
+    Json,
+    Shell,
+    Base64,
+    Base64Decode,
+}
+
+impl Placeholder {
+    /// `filters` is what follows the first `|`.
+    pub fn new(reference: Reference, filters: Option<&str>) -> Result<Self> {
+        let names = || filters.into_iter().flat_map(|filters| filters.split('|'));
+        if names().count() > MAX_FILTERS {
+            return Err(Error::usage(format!("there are more than {MAX_FILTERS} filters: remove some")));
+        }
+        Ok(Self { reference, filters: names().map(|name| Filter::parse(name.trim())).collect::<Result<_>>()? })
+    }
+
+    /// Returns the filtered value. In a file, a certificate's PEM ends in a newline, which many parsers require.
+    pub fn render(&self, value: &Value, is_file: bool) -> Result<Bytes> {
+        let mut filters = self.filters.iter().peekable();
+        let text = match value {
+            _ if !value.is_string() && filters.next_if_eq(&&Filter::Json).is_some() => json(value)?,
+            _ => text(value),
+        };
+        let is_pem = self.reference.issuer() == Some(Engine::Pki) && text.ends_with("-----");
+        let bytes = [text.as_bytes(), if is_file && is_pem { b"\n" } else { b"" }].concat().into();
+        filters
+            .try_fold(bytes, |bytes: Bytes, filter| filter.apply(&bytes))
+            .map_err(|it| it.context(&self.reference.uri))
+    }
+}
+
+impl Filter {
+    fn parse(name: &str) -> Result<Self> {
+        match name {
+            "url" => Ok(Self::Url),
+            "json" => Ok(Self::Json),
+            "shell" => Ok(Self::Shell),
+            "base64" => Ok(Self::Base64),
+            "base64-decode" => Ok(Self::Base64Decode),
+            _ => Err(Error::usage("the filter is unknown: use url, json, shell, base64 or base64-decode")),
+        }
+    }
+
+    fn apply(self, bytes: &[u8]) -> Result<Bytes> {
+        let binary = |_| Error::usage("the decoded value isn't UTF-8, which the filters json and shell require");
+        // Reserve the worst case, because a reallocation would leave a copy behind.
+        let buffer = |factor: usize| Zeroizing::new(String::with_capacity(factor * bytes.len() + 2));
+        let mut text = match self {
+            Self::Url => {
+                let mut text = buffer("%00".len());
+                text.extend(percent_encode(bytes, uri::ESCAPED));
+                text
+            }
+            Self::Json => json(baokit::SecretValue::from(str::from_utf8(bytes).map_err(binary)?).expose())?,
+            Self::Shell => {
+                if bytes.contains(&0) {
+                    return Err(Error::usage("the value contains a NUL byte, which a shell can't hold: use base64"));
+                }
+                let mut text = buffer(r"'\''".len());
+                shell_quote(&mut text, str::from_utf8(bytes).map_err(binary)?);
+                text
+            }
+            Self::Base64 => Base64::encode_string(bytes).into(),
+            Self::Base64Decode => return decode_base64(bytes),
+        };
+        Ok(std::mem::take(&mut *text).into_bytes().into())
+    }
+}
+
+fn json(value: &Value) -> Result<Zeroizing<String>> {
+    let mut text = Zeroizing::new(String::new());
+    inline_json(&mut text, value).map(|()| text)
+}
+
+/// Accepts line breaks, both alphabets, and missing padding.
+fn decode_base64(encoded: &[u8]) -> Result<Bytes> {
+    let mut bytes = Zeroizing::new(Vec::with_capacity(encoded.len()));
+    bytes.extend(encoded.iter().filter(|byte| !byte.is_ascii_whitespace()).map(|byte| match byte {
+        b'-' => b'+',
+        b'_' => b'/',
+        _ => *byte,
+    }));
+    while bytes.pop_if(|byte| *byte == b'=').is_some() {}
+    let invalid = |_| Error::usage("the value isn't base64: remove the filter base64-decode, or store it encoded");
+    let length = Base64Unpadded::decode_in_place(&mut bytes).map_err(invalid)?.len();
+    bytes.truncate(length);
+    Ok(bytes)
+}

@@ -1,0 +1,144 @@
+//! A database credential or a certificate, and the references to its fields.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use baokit::uri::{Engine, unescape};
+use baokit::{CertificateRequest, Client, Kept, SecretValue};
+use serde_json::Value;
+use tokio::time::{Instant, timeout};
+
+use super::Values;
+use crate::error::{self, Error, Result};
+use crate::run::reference::Reference;
+use crate::uri;
+
+const EXPIRY_CHECK: Duration = Duration::from_millis(500);
+/// How long a replacement may take before the credential counts as expired. A static role is read only after its
+/// rotation, and a revoked lease is replaced only after it was noticed.
+const GRACE: Duration = Duration::from_secs(2);
+
+pub struct Lease<'a> {
+    kept: Kept,
+    /// The references, with their names in messages. All get their values from one generation.
+    fields: Vec<(&'a Reference, &'a str)>,
+    /// The last generation that was returned.
+    generation: u64,
+    invalid_since: Option<Instant>,
+    has_expired: bool,
+}
+
+impl<'a> Lease<'a> {
+    /// `uri` has no `#key`.
+    pub async fn open(client: &Client, uri: &str, fields: Vec<(&'a Reference, &'a str)>) -> Result<Self> {
+        let kept = keep(client, uri).await.map_err(|error| error.context(name(&fields)))?;
+        Ok(Self { kept, fields, generation: 0, invalid_since: None, has_expired: false })
+    }
+
+    pub fn is_replaced(&self) -> bool {
+        self.kept.current().is_ok_and(|credential| credential.generation > self.generation)
+    }
+
+    /// Adds the current credential's fields to `values`.
+    pub fn take(&mut self, values: &mut Values) -> Result<()> {
+        let credential = self.kept.current()?;
+        self.generation = credential.generation;
+        for (reference, name) in &self.fields {
+            values.insert((*reference).clone(), select(&credential.value, reference).map_err(|it| it.context(name))?);
+        }
+        Ok(())
+    }
+
+    /// Waits for a new credential. Fails once if the old one expires first. It is safe to drop the future.
+    pub async fn change(&mut self) -> Result<()> {
+        loop {
+            match self.kept.current() {
+                Ok(credential) if credential.generation > self.generation => return Ok(()),
+                Ok(_) => (self.invalid_since, self.has_expired) = (None, false),
+                Err(error) => {
+                    let is_overdue = self.invalid_since.get_or_insert_with(Instant::now).elapsed() >= GRACE;
+                    if is_overdue && !std::mem::replace(&mut self.has_expired, true) {
+                        let message = format!("{} has expired: {}", name(&self.fields), Error::from(error));
+                        return Err(Error::new(error::UNAVAILABLE, message));
+                    }
+                    tokio::time::sleep(EXPIRY_CHECK).await;
+                    continue;
+                }
+            }
+            // The loop checks the outcome.
+            let _ = timeout(EXPIRY_CHECK, self.kept.next_change(self.generation)).await;
+        }
+    }
+
+    pub async fn close(&self, limit: Duration) {
+        self.kept.close_within(limit).await;
+    }
+
+    pub fn abandon(self) {
+        let expiry = self.kept.current().ok().and_then(|credential| credential.expires_at);
+        if let (Some(seconds), Some((reference, _))) = (expiry, self.fields.first()) {
+            let (role, time) =
+                (uri::names(&reference.uri), humantime::format_rfc3339(UNIX_EPOCH + Duration::from_secs(seconds)));
+            log::warn!("the credential of {role} expires at {time}; `baokit run --template` keeps it valid");
+        }
+        // Dropping the handle would revoke the lease.
+        std::mem::forget(self.kept);
+    }
+}
+
+fn name<'a>(fields: &[(&Reference, &'a str)]) -> &'a str {
+    fields.first().map_or("", |(_, name)| name)
+}
+
+async fn keep(client: &Client, uri: &str) -> Result<Kept> {
+    if uri::issuer(uri) != Some(Engine::Pki) {
+        return Ok(client.keep(uri).await?);
+    }
+    let (role, query) = uri.split_once('?').unwrap_or((uri, ""));
+    Ok(client.keep_certificate(role, &certificate_request(query)?).await?)
+}
+
+fn certificate_request(query: &str) -> Result<CertificateRequest> {
+    let usage = || {
+        Error::usage(
+            "a certificate's URI is openbao+pki://MOUNT/ROLE?common_name=NAME#KEY; before the #, it may have \
+             &alt_names=A,B, &ip_sans=A,B, &uri_sans=A,B and &ttl=24h, each once",
+        )
+    };
+    let mut parameters = std::collections::BTreeMap::new();
+    for parameter in query.split('&') {
+        let (name, value) = parameter.split_once('=').ok_or_else(usage)?;
+        if parameters.insert(name, unescape(value)).is_some() {
+            return Err(usage());
+        }
+    }
+    let request = CertificateRequest::new(parameters.remove("common_name").ok_or_else(usage)?);
+    parameters.iter().try_fold(request, |request, (name, value)| match *name {
+        "alt_names" => Ok(request.alt_names(value.split(','))),
+        "ip_sans" => Ok(request.ip_sans(value.split(','))),
+        "uri_sans" => Ok(request.uri_sans(value.split(','))),
+        "ttl" => Ok(request.ttl(crate::run::parse_duration(value).ok_or_else(usage)?)),
+        _ => Err(usage()),
+    })
+}
+
+/// Returns the key of a credential that the reference names, or all of it.
+fn select(credential: &SecretValue, reference: &Reference) -> Result<Option<SecretValue>> {
+    let Some((_, key)) = reference.uri.split_once('#') else { return Ok(Some(credential.clone())) };
+    let (fields, is_certificate) = (credential.expose(), reference.issuer() == Some(Engine::Pki));
+    let value = match &*unescape(key) {
+        "issuing_ca" if is_certificate => fields.pointer("/ca_chain/0"),
+        key => fields.get(key),
+    };
+    match value.filter(|value| !value.is_null()) {
+        Some(Value::Array(chain)) if is_certificate => {
+            Ok(Some(chain.iter().filter_map(Value::as_str).collect::<Vec<_>>().join("\n").into()))
+        }
+        Some(value) => Ok(Some(value.into())),
+        None if reference.is_optional => Ok(None),
+        None => {
+            let keys = fields.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
+            let keys: Vec<_> = keys.chain(is_certificate.then_some("issuing_ca")).collect();
+            Err(Error::new(error::NOT_FOUND, format!("the credential has no key {key:?}: use {}", keys.join(" or "))))
+        }
+    }
+}

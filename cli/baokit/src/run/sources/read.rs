@@ -1,0 +1,92 @@
+//! Reads the KV secrets and folders of references.
+
+use std::collections::BTreeSet;
+use std::pin::pin;
+
+use baokit::{Client, Code, MAX_READS, SecretValue};
+use futures_util::TryStreamExt;
+use indicatif::ProgressBar;
+use serde_json::{Map, Value};
+
+use super::{Values, Wanted};
+use crate::connection::mounts;
+use crate::error::{self, Error, Result};
+use crate::run::reference::Reference;
+use crate::transfer::{Entry, Location};
+
+const MAX_ERRORS: usize = 20;
+
+/// Reads every KV reference. The error names those that failed.
+pub async fn all(client: &Client, wanted: &Wanted) -> Result<Values> {
+    let (folders, secrets): (Vec<_>, Vec<_>) =
+        wanted.iter().filter(|(reference, _)| reference.issuer().is_none()).partition(|(it, _)| it.is_folder);
+    let (mut values, mut errors) = (Values::new(), Vec::new());
+    let mut add = |reference: &Reference, name: &str, result: baokit::Result<SecretValue>| match result {
+        Ok(value) => drop(values.insert(reference.clone(), Some(value))),
+        Err(error) if reference.is_optional && error::is_missing(&error) => {
+            drop(values.insert(reference.clone(), None))
+        }
+        // An outage would repeat the message for every reference.
+        Err(error) if error.is_retryable() && !errors.is_empty() => {}
+        Err(error) => errors.push(Error::from(error).context(name)),
+    };
+    for secrets in secrets.chunks(MAX_READS) {
+        let uris: Vec<_> = secrets.iter().map(|(reference, _)| &reference.uri).collect();
+        for ((reference, name), result) in secrets.iter().zip(client.read_many(&uris).await?) {
+            add(reference, name, result.and_then(|secret| not_null(secret.into_value(), &reference.uri)));
+        }
+    }
+    for (reference, name) in folders {
+        let value = folder(client, &reference.uri).await.map_err(|error| error.context(name))?;
+        let empty = || baokit::Error::new(Code::SecretNotFound).about(reference.uri.clone());
+        add(reference, name, value.ok_or_else(|| empty().because("the folder has no secrets")));
+    }
+    if errors.len() > MAX_ERRORS {
+        let rest = errors.split_off(MAX_ERRORS).len();
+        errors.push(Error::usage(format!("{rest} more references failed")));
+    }
+    errors.into_iter().reduce(Error::and).map_or(Ok(values), Err)
+}
+
+/// Fails if an optional secret seems to be missing only because its mount isn't KVv2.
+pub async fn confirm_missing(client: &Client, wanted: &Wanted, values: &Values) -> Result<()> {
+    let (tenant, mut confirmed) = (client.settings().tenant(), BTreeSet::new());
+    let mount_of = |reference: &Reference| {
+        let path = format!("{}/", crate::uri::names(&reference.uri));
+        let mounts = tenant.mounts().iter().map(|mount| mount.wire());
+        mounts.filter(|mount| path.starts_with(&format!("{mount}/"))).max_by_key(|mount| mount.len())
+    };
+    let (found, missing): (Vec<_>, Vec<_>) = values.iter().partition(|(_, value)| value.is_some());
+    if !missing.is_empty() {
+        confirmed.extend(found.into_iter().filter_map(|(reference, _)| mount_of(reference)));
+    }
+    for (reference, _) in missing {
+        if let Some(mount) = mount_of(reference).filter(|mount| confirmed.insert(mount)) {
+            let name = wanted.get(reference).map_or("", String::as_str);
+            mounts::require_kv2(client, mount).await.map_err(|error| error.context(name))?;
+        }
+    }
+    Ok(())
+}
+
+fn not_null(value: SecretValue, uri: &str) -> baokit::Result<SecretValue> {
+    if value.expose().is_null() {
+        return Err(baokit::Error::new(Code::FragmentNotFound)
+            .about(uri.to_owned())
+            .because("the key's value is null"));
+    }
+    Ok(value)
+}
+
+/// Returns the secrets below a folder by their paths, or `None` if it has none.
+async fn folder(client: &Client, uri: &str) -> Result<Option<SecretValue>> {
+    let (location, bar) = (Location::parse(client, uri)?, ProgressBar::hidden());
+    let (mut secrets, mut entries) =
+        (SecretValue::from(Value::Object(Map::new())), pin!(location.entries(client, &bar)));
+    while let Some(Entry { path, secret, .. }) = entries.try_next().await? {
+        if let (Ok(secret), Some(secrets)) = (secret, secrets.expose_mut().as_object_mut()) {
+            secrets.insert(path, secret.into_value().expose_mut().take());
+        }
+    }
+    Ok(Some(secrets).filter(|secrets| secrets.expose().as_object().is_some_and(|it| !it.is_empty())))
+}

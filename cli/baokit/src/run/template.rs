@@ -1,0 +1,169 @@
+//! Text with `{{ URI | filter }}` placeholders. It is parsed once, so a value is never searched for more of them.
+
+use std::fmt::Display;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use baokit::doctor::dotenv;
+use serde_json::Value;
+use zeroize::Zeroizing;
+
+use super::reference::{self, Bytes, Placeholder, Reference};
+use super::sources::Values;
+use crate::error::{Error, Result};
+
+const MAX_TEMPLATE: usize = 64 * 1024 * 1024;
+const MAX_PLACEHOLDERS: usize = 100_000;
+const MAX_OUTPUT: usize = 256 * 1024 * 1024;
+
+/// Where a part of the text stands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Position {
+    Text,
+    Uri,
+}
+
+/// Returns a part of the text. `--expand` replaces its variables here, after parsing.
+pub type Expand<'a> = &'a mut dyn FnMut(Range<usize>, Position) -> Result<Zeroizing<String>>;
+
+/// What a variable or a file is set to.
+pub enum Content {
+    /// Nothing but a reference. If it is optional and missing, there is no variable or file.
+    Whole(Placeholder),
+    /// Each placeholder with the text before it, and the text after the last. A missing optional value is empty.
+    Template(Vec<(Zeroizing<String>, Placeholder)>, Zeroizing<String>),
+}
+
+impl Content {
+    /// Parses a variable's value: a reference, or else a template.
+    pub fn of_variable(text: &str, subject: impl Display, expand: Expand<'_>) -> Result<Self> {
+        if !reference::is_reference(text) {
+            warn_if_misspelt(text, &subject);
+            return Self::of_template(text, &subject, expand);
+        }
+        // Without braces, a filter needs a space before it, because a name may contain `|`.
+        let (uri, filters) = text.split_once(" |").map_or((text, None), |(uri, it)| (uri.trim_end(), Some(it)));
+        placeholder(0..uri.len(), filters, expand).map(Self::Whole).map_err(|error| error.context(subject))
+    }
+
+    /// Reads a template from a file, or from standard input.
+    pub fn read(file: Option<&Path>) -> Result<Self> {
+        let (name, text) = match file {
+            Some(path) => {
+                (path.display().to_string(), File::open(path).and_then(|it| dotenv::read_from(it, MAX_TEMPLATE)))
+            }
+            None => ("standard input".to_owned(), dotenv::read_from(io::stdin(), MAX_TEMPLATE)),
+        };
+        let text = text.map_err(|error| Error::usage(error).context(&name))?;
+        Self::of_template(&text, &name, &mut verbatim(&text))
+    }
+
+    fn of_template(text: &str, subject: &dyn Display, expand: Expand<'_>) -> Result<Self> {
+        let (mut parts, mut done, mut has_warned) = (Vec::new(), 0, false);
+        let at = |offset| match text.contains('\n') {
+            true => format!("{subject}: line {}", text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1),
+            false => subject.to_string(),
+        };
+        for (open, inside) in openings(text) {
+            if !reference::is_reference(inside) {
+                if let Some(advice) = correction(inside).filter(|_| !has_warned) {
+                    log::warn!("{}: these braces stay as they are; if they mean a secret, {advice}", at(open));
+                    has_warned = true;
+                }
+                continue;
+            }
+            let unclosed = || Error::usage("the placeholder isn't closed: add }}").context(at(open));
+            let (body, after) = inside.split_once("}}").ok_or_else(unclosed)?;
+            let (uri, filters) = body.split_once('|').map_or((body, None), |(uri, filters)| (uri, Some(filters)));
+            if body.contains("{{") || uri.trim_end().contains('\n') {
+                return Err(unclosed());
+            }
+            if parts.len() == MAX_PLACEHOLDERS {
+                return Err(Error::usage(format!("{subject} has more than {MAX_PLACEHOLDERS} placeholders: split it")));
+            }
+            let start = text.len() - inside.len();
+            let before = expand(done..open, Position::Text).map_err(|error| error.context(subject))?;
+            let placeholder = placeholder(start..start + uri.trim_end().len(), filters, expand);
+            parts.push((before, placeholder.map_err(|error| error.context(at(open)))?));
+            done = text.len() - after.len();
+        }
+        Ok(Self::Template(parts, expand(done..text.len(), Position::Text).map_err(|error| error.context(subject))?))
+    }
+
+    /// Returns the text if there is no placeholder.
+    pub fn as_literal(&self) -> Option<&str> {
+        match self {
+            Self::Template(parts, text) if parts.is_empty() => Some(text),
+            _ => None,
+        }
+    }
+
+    pub fn references(&self) -> Vec<&Reference> {
+        match self {
+            Self::Whole(placeholder) => vec![&placeholder.reference],
+            Self::Template(parts, _) => parts.iter().map(|(_, placeholder)| &placeholder.reference).collect(),
+        }
+    }
+
+    pub fn render(&self, values: &Values, is_file: bool) -> Result<Option<Bytes>> {
+        let value = |placeholder: &Placeholder| Some(values.get(&placeholder.reference)?.as_ref()?.expose());
+        let (parts, last) = match self {
+            Self::Whole(placeholder) => {
+                return value(placeholder).map(|it| placeholder.render(it, is_file)).transpose();
+            }
+            Self::Template(parts, last) => (parts, last),
+        };
+        let (mut rendered, mut size, empty) = (Vec::new(), last.len(), Value::from(""));
+        for (before, placeholder) in parts {
+            let bytes = placeholder.render(value(placeholder).unwrap_or(&empty), is_file)?;
+            size += before.len() + bytes.len();
+            if size > MAX_OUTPUT {
+                return Err(Error::usage(format!("the result is longer than {} MiB: split it", MAX_OUTPUT >> 20)));
+            }
+            rendered.push((before, bytes));
+        }
+        let pieces = rendered.iter().flat_map(|(before, bytes)| [before.as_bytes(), bytes]).chain([last.as_bytes()]);
+        Ok(Some(pieces.collect::<Vec<_>>().concat().into()))
+    }
+}
+
+/// Returns the [`Expand`] function that changes nothing.
+pub fn verbatim(text: &str) -> impl FnMut(Range<usize>, Position) -> Result<Zeroizing<String>> {
+    |range, _| Ok(text.get(range).unwrap_or_default().to_owned().into())
+}
+
+pub fn has_placeholder(text: &str) -> bool {
+    openings(text).any(|(_, inside)| reference::is_reference(inside))
+}
+
+pub fn warn_if_misspelt(text: &str, subject: impl Display) {
+    if let Some(advice) = reference::correction(text) {
+        log::warn!("{subject} is passed on as it is: if it means a secret, {advice}; otherwise add --literal");
+    }
+}
+
+/// Returns the offset of each `{{`, and the text from its first word. In `{{{`, the last two braces count.
+fn openings(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
+}
+
+fn placeholder(uri: Range<usize>, filters: Option<&str>, expand: Expand<'_>) -> Result<Placeholder> {
+    let invalid = || Error::usage("this isn't the URI of a secret: write openbao+kv2://MOUNT/PATH#KEY");
+    Placeholder::new(Reference::parse(&expand(uri, Position::Uri)?).ok_or_else(invalid)?, filters)
+}
+
+/// Returns the correction if the text after `{{` looks like a misspelt placeholder.
+fn correction(inside: &str) -> Option<String> {
+    let end = inside.find(|c: char| c.is_whitespace() || "{}|".contains(c))?;
+    let (word, rest) = inside.split_at_checked(end)?;
+    if !rest.trim_start().starts_with(['}', '|']) {
+        return None;
+    }
+    let is_path = |(path, key): (&str, &str)| {
+        path.starts_with(char::is_alphanumeric) && path.contains('/') && !path.contains(':') && !key.is_empty()
+    };
+    let short = || word.split_once('#').is_some_and(is_path).then(|| format!("write {{{{ openbao+kv2://{word} }}}}"));
+    reference::correction(word).or_else(short)
+}

@@ -1,0 +1,39 @@
+//! Sets variables for the later steps of a GitHub Actions job, and masks their values in its log.
+
+use std::fs::{File, OpenOptions};
+
+use crate::environment::Environment;
+use crate::error::{Error, FAILURE, Result};
+
+/// The variables that control the runner and the actions of later steps.
+const RESERVED_PREFIXES: [&str; 4] = ["ACTIONS_", "GITHUB_", "INPUT_", "RUNNER_"];
+
+pub fn open(environment: &Environment) -> Result<File> {
+    let missing = || Error::usage("GITHUB_ENV isn't set: --format github only works in a step of GitHub Actions");
+    let path = environment.path("GITHUB_ENV").ok_or_else(missing)?;
+    OpenOptions::new().append(true).create(true).open(&path).map_err(|error| Error::io(path.display(), error))
+}
+
+pub fn is_reserved(name: &str) -> bool {
+    // A secret named `token` under `github` is common, and the runner doesn't set this one.
+    let name = name.to_ascii_uppercase();
+    name != "GITHUB_TOKEN" && RESERVED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+}
+
+/// Writes an entry of `$GITHUB_ENV`. The delimiter is random, so that no value can end the entry.
+pub fn assign(out: &mut String, name: &str, value: &str) -> Result<()> {
+    let mut random = [0; 16];
+    baokit_os::random(&mut random).map_err(|_| Error::new(FAILURE, "the system has no source of randomness"))?;
+    let delimiter = format!("baokit_{:032x}", u128::from_ne_bytes(random));
+    out.extend([name, "<<", &delimiter, "\n", value, "\n", &delimiter]);
+    Ok(())
+}
+
+/// Writes the commands that mask `value`. The runner masks its log line by line.
+pub fn mask(out: &mut String, value: &str) {
+    for line in value.split(['\r', '\n']).filter(|line| !line.trim().is_empty()) {
+        out.push_str("::add-mask::");
+        line.split_inclusive('%').for_each(|part| out.extend([part, if part.ends_with('%') { "25" } else { "" }]));
+        out.push('\n');
+    }
+}
