@@ -49,8 +49,10 @@ use serde_json::Value;
 pub use self::builder::{Builder, FromSettings, SettingsBuilder};
 pub use self::cache::CacheConfig;
 pub use self::consistency::Consistency;
-pub use self::credential::{Credential, Gate, JwtSource, MAX_CREDENTIAL, SERVICE_ACCOUNT_TOKEN, TokenFunction};
-pub(crate) use self::credential::{Source, check_secret, check_token};
+pub use self::credential::{
+    ComputedLogin, Credential, Gate, JwtSource, LoginRequest, MAX_CREDENTIAL, SERVICE_ACCOUNT_TOKEN, TokenFunction,
+};
+pub(crate) use self::credential::{Method, Source, check_password, check_secret, check_token};
 pub use self::dpop_key::DpopKey;
 pub(crate) use self::draft::DAY;
 pub use self::options::{MORE_OPTIONS, Options};
@@ -121,14 +123,7 @@ impl Values {
             namespace: None,
             consistency: None,
             is_for_page: false,
-            tls: Tls {
-                ca: None,
-                client: None,
-                verify: true,
-                server_name: None,
-                ca_setting: String::new(),
-                client_settings: Default::default(),
-            },
+            tls: Tls::default(),
             proxy: None,
             deadline: Duration::from_secs(30),
             renewal_threshold: Duration::from_secs(600),
@@ -387,6 +382,14 @@ pub struct Tls {
     server_name: Option<String>,
     ca_setting: String,
     client_settings: (String, String),
+}
+
+/// Verifies the server with the system's CAs, and has no client certificate.
+impl Default for Tls {
+    fn default() -> Self {
+        let (ca_setting, client_settings) = Default::default();
+        Self { ca: None, client: None, verify: true, server_name: None, ca_setting, client_settings }
+    }
 }
 
 impl Tls {

@@ -7,7 +7,6 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use crate::call::ServerResponse;
-use crate::config::Source;
 use crate::error::Result;
 use crate::host::{Host, Notice, Signal, within};
 use crate::http::{Failure, FailureKind, Response};
@@ -149,10 +148,8 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 Input::Elapsed
             }
             Step::Load(source, limit) => {
-                let loaded = match &source {
-                    Source::Function(function) => within(host, limit, function.call()).await,
-                    source => within(host, limit, host.load(source.name())).await,
-                };
+                // Boxed, so that the rare case doesn't enlarge every operation.
+                let loaded = within(host, limit, Box::pin(source.load(host))).await;
                 let late = || Err(Failure::new(FailureKind::Timeout, "timed out"));
                 Input::Loaded(loaded.unwrap_or_else(late))
             }

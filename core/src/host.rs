@@ -12,6 +12,7 @@ use secrecy::SecretString;
 
 use crate::error::{Code, Error, Result};
 use crate::http::{Failure, FailureKind, Request, Response};
+use crate::identity::{AwsCredentials, IdentityRequest};
 pub(crate) use signal::{POLL, Signal};
 
 /// The I/O that the core needs: clocks, randomness and an HTTP transport.
@@ -78,9 +79,29 @@ pub trait Host {
     /// system can keep the default.
     ///
     /// With [`Credential::HostToken`](crate::config::Credential::HostToken), it must return the token and read no file.
+    /// The same goes for the login and JWT functions that a host owns.
     fn load(&self, path: &str) -> impl Future<Output = Result<SecretString, Failure>> {
         let _ = path;
         async { Err(Failure::new(FailureKind::Caller, "this host can't read files")) }
+    }
+
+    /// Sends a request for an identity token once, and reads at most [`IdentityRequest::MAX_RESPONSE_BYTES`].
+    ///
+    /// It must not use a proxy, follow a redirect, or apply the client's TLS settings: it verifies the server with the
+    /// system's CAs, and presents no certificate. A host that can't promise this keeps the default. A failure of the
+    /// kind [`FailureKind::Caller`] isn't retried.
+    fn send_identity(&self, request: IdentityRequest) -> impl Future<Output = Result<Response, Failure>> {
+        let _ = request;
+        let failure = Failure::new(FailureKind::Caller, "this platform can't request an identity token safely");
+        async { Err(failure.with_advice("get the token with the platform's SDK, and pass it through a JWT function")) }
+    }
+
+    /// Finds the AWS credentials for a login. Its requests follow the rules of [`Host::send_identity`], and their URLs
+    /// must pass [`check_url`](crate::identity::check_url). `metadata_url` replaces the address of EC2's metadata service.
+    fn aws_credentials(&self, metadata_url: Option<&str>) -> impl Future<Output = Result<AwsCredentials, Failure>> {
+        let _ = metadata_url;
+        let failure = Failure::new(FailureKind::Caller, "this build can't find AWS credentials");
+        async { Err(failure.with_advice("in Rust, enable the feature aws; elsewhere, use a login function")) }
     }
 
     /// Returns the P-256 public key, as a JWK, that Secrets API access tokens are bound to (DPoP, RFC 9449), or `None`

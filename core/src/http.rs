@@ -456,6 +456,12 @@ impl Failure {
         self.kind
     }
 
+    /// The reason, which never contains a header or a body.
+    #[must_use]
+    pub fn reason(&self) -> &str {
+        &self.reason
+    }
+
     pub(crate) fn into_reason(self) -> Cow<'static, str> {
         self.reason
     }

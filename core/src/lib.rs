@@ -30,6 +30,7 @@
 pub mod config;
 pub mod error;
 pub mod http;
+pub mod identity;
 pub mod uri;
 
 mod call;

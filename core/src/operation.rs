@@ -18,6 +18,7 @@ mod confirm;
 mod engines;
 mod fresh;
 mod keep;
+mod kv1;
 mod kv2;
 mod leader;
 mod list;

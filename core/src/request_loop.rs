@@ -310,8 +310,8 @@ impl CallRun {
         self.has_managed_token = true;
         let result = match progress {
             ControlFlow::Continue(step) => {
-                if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(Source::Function(_) | Source::Host, time) =
-                    &step
+                if let Step::Sleep(time) | Step::Wait(_, time) | Step::Load(_, time) = &step
+                    && !matches!(step, Step::Load(Source::File(_), _))
                 {
                     session.tokens.extend(&log_in.requester, now.saturating_add(*time));
                 }

@@ -31,6 +31,7 @@
 mod characters;
 mod engine;
 mod grammar;
+mod kv1;
 mod names;
 pub mod path;
 mod pointer;
@@ -47,6 +48,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use self::engine::{Engine, EngineUri};
+pub(crate) use self::kv1::Kv1Uri;
 pub(crate) use self::names::excerpt;
 use self::names::{Context, in_path_notation};
 pub use self::names::{escape, unescape};

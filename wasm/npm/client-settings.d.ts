@@ -16,9 +16,11 @@ export interface SharedOptions {
   roleId?: string | null;
   /** The AppRole secret ID. */
   secretId?: string | null;
-  /** `approle` (secret ID optional), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent that adds its own token. Default: inferred from the other settings. */
-  authMethod?: "approle" | "cert" | "jwt" | "kubernetes" | "token" | "userpass" | "none" | null;
-  /** The role for `cert`, `jwt` and `kubernetes`, or the role that `wrappedSecretId` must belong to. */
+  /** A file with the AppRole secret ID, which is read for each login. */
+  secretIdFile?: string | null;
+  /** `approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or `none` for an agent that adds its own token. Default: inferred from the other settings. */
+  authMethod?: "approle" | "aws" | "cert" | "jwt" | "kubernetes" | "ldap" | "token" | "userpass" | "none" | null;
+  /** The role for `aws`, `cert`, `jwt` and `kubernetes`, or the role that `wrappedSecretId` must belong to. */
   authRole?: string | null;
   /** The auth method's mount path, with or without `auth/`. Default: the method's name. */
   authMount?: string | null;
@@ -28,10 +30,24 @@ export interface SharedOptions {
   tokenFile?: string | null;
   /** The JWT for `jwt`. Requires `authRole`. */
   idToken?: string | null;
-  /** The username for `userpass`. */
+  /** Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's managed identity (`azure`). Requires `authRole` and `identityAudience`. */
+  identity?: "github" | "gcp" | "azure" | null;
+  /** The identity token's audience; for Azure, the resource. */
+  identityAudience?: string | null;
+  /** The client ID of a user-assigned identity in Azure. */
+  identityClientId?: string | null;
+  /** The address of the metadata service for `identity` and `aws`, or GitHub's endpoint. It must use HTTPS, unless it is on this machine. Default: the platform's. */
+  identityUrl?: string | null;
+  /** The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it. Default: the global endpoint. */
+  awsRegion?: string | null;
+  /** The `iam_server_id_header_value` of the server's `aws` method. */
+  awsServerId?: string | null;
+  /** The username for `userpass` and `ldap`. */
   username?: string | null;
-  /** The password for `userpass`. */
+  /** The password for `userpass` and `ldap`. */
   password?: string | null;
+  /** A file with the password, which is read for each login. */
+  passwordFile?: string | null;
   /** The token that wraps an AppRole secret ID. Requires `roleId`. */
   wrappedSecretId?: string | null;
   /** Sends the credential with every request, so the server stores no token. Default: false. */
@@ -91,9 +107,11 @@ export interface Variables {
   OPENBAO_ROLE_ID?: Variable;
   /** The AppRole secret ID. */
   OPENBAO_SECRET_ID?: Variable;
-  /** `approle` (secret ID optional), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an agent that adds its own token. */
+  /** A file with the AppRole secret ID, which is read for each login. */
+  OPENBAO_SECRET_ID_FILE?: Variable;
+  /** `approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or `none` for an agent that adds its own token. */
   OPENBAO_AUTH_METHOD?: Variable;
-  /** The role for `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to. */
+  /** The role for `aws`, `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to. */
   OPENBAO_AUTH_ROLE?: Variable;
   /** The auth method's mount path, with or without `auth/`. */
   OPENBAO_AUTH_MOUNT?: Variable;
@@ -103,6 +121,22 @@ export interface Variables {
   OPENBAO_TOKEN_FILE?: Variable;
   /** The JWT for `jwt`. Requires `auth_role`. */
   OPENBAO_ID_TOKEN?: Variable;
+  /** Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's managed identity (`azure`). Requires `auth_role` and `identity_audience`. */
+  OPENBAO_IDENTITY?: Variable;
+  /** The identity token's audience; for Azure, the resource. */
+  OPENBAO_IDENTITY_AUDIENCE?: Variable;
+  /** The client ID of a user-assigned identity in Azure. */
+  OPENBAO_IDENTITY_CLIENT_ID?: Variable;
+  /** The address of the metadata service for `identity` and `aws`, or GitHub's endpoint. It must use HTTPS, unless it is on this machine. */
+  OPENBAO_IDENTITY_URL?: Variable;
+  /** The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it. */
+  OPENBAO_AWS_REGION?: Variable;
+  /** The `iam_server_id_header_value` of the server's `aws` method. */
+  OPENBAO_AWS_SERVER_ID?: Variable;
+  /** The username for `userpass` and `ldap`. The variable applies only to `password_file`. */
+  OPENBAO_USERNAME?: Variable;
+  /** A file with the password, which is read for each login. */
+  OPENBAO_PASSWORD_FILE?: Variable;
   /** Logs in immediately, and renews the token in the background even if the client is idle. */
   OPENBAO_KEEP_TOKEN_ALIVE?: Variable;
   /** The namespace: ASCII names separated by slashes. */

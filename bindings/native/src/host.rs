@@ -1,13 +1,17 @@
 //! The native host: HTTP via reqwest, clocks and randomness. All protocol decisions are made by the core.
 
+#[cfg(feature = "aws")]
+mod aws;
 mod clients;
 mod failure;
+mod identity;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use baokit_core::config::{DpopKey, Origin};
 use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response, Transfer};
+use baokit_core::identity::IdentityRequest;
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
 use baokit_os::read_credential;
 use bytes::Bytes;
@@ -51,6 +55,21 @@ impl NativeHost {
         Ok(Self { clients, urls, dpop_key })
     }
 
+    /// [`Host::send_identity`], which needs no settings. It is public for the Kotlin and Swift binding.
+    #[doc(hidden)]
+    pub async fn send_identity_request(request: IdentityRequest) -> Result<Response, Failure> {
+        identity::get(&request).await
+    }
+
+    /// [`Host::aws_credentials`], which needs no settings. It is public for the Kotlin and Swift binding.
+    #[cfg(feature = "aws")]
+    #[doc(hidden)]
+    pub async fn find_aws_credentials(
+        metadata_url: Option<&str>,
+    ) -> Result<baokit_core::identity::AwsCredentials, Failure> {
+        aws::credentials(metadata_url).await
+    }
+
     /// Returns the request's URL. Fails if URL syntax would change its path, which would address a different secret.
     fn url(&self, request: &Request) -> Result<Url, Failure> {
         let (node, target) = (request.node(), request.target());
@@ -87,7 +106,7 @@ impl NativeHost {
                 download(response, sink).await?;
                 Ok(answer)
             }
-            _ => Ok(answer.with_body(read_body(response).await?)),
+            _ => Ok(answer.with_body(read_body(response, MAX_ANSWER_BYTES).await?)),
         }
     }
 }
@@ -124,6 +143,18 @@ impl Host for NativeHost {
         let path = path.to_owned();
         // Avoid `tokio::fs`, whose internal buffers aren't zeroized.
         run_blocking(move || read_credential(&path)).await
+    }
+
+    async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
+        identity::get(&request).await
+    }
+
+    #[cfg(feature = "aws")]
+    async fn aws_credentials(
+        &self,
+        metadata_url: Option<&str>,
+    ) -> Result<baokit_core::identity::AwsCredentials, Failure> {
+        aws::credentials(metadata_url).await
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {
@@ -218,23 +249,22 @@ fn unsendable(reason: &'static str) -> Failure {
 }
 
 /// Reads a response body into a zeroizing buffer.
-async fn read_body(mut response: reqwest::Response) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    let too_large =
-        || Failure::new(FailureKind::TooLarge, format!("the response is longer than {MAX_ANSWER_BYTES} bytes"));
+async fn read_body(mut response: reqwest::Response, limit: usize) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    let too_large = || Failure::new(FailureKind::TooLarge, format!("the response is longer than {limit} bytes"));
     let capacity = response.content_length().map_or(BODY_CAPACITY, |length| length.try_into().unwrap_or(usize::MAX));
-    if capacity > MAX_ANSWER_BYTES {
+    if capacity > limit {
         return Err(too_large());
     }
     let mut body = Zeroizing::new(Vec::with_capacity(capacity));
     while let Some(chunk) =
         response.chunk().await.map_err(|error| Failure::new(FailureKind::Body, innermost(&error)))?
     {
-        if body.len().saturating_add(chunk.len()) > MAX_ANSWER_BYTES {
+        if body.len().saturating_add(chunk.len()) > limit {
             return Err(too_large());
         }
         if body.len() + chunk.len() > body.capacity() {
             // Grow manually: a `Vec` doesn't zeroize its old allocation.
-            let capacity = MAX_ANSWER_BYTES.min(2 * (body.len() + chunk.len()));
+            let capacity = limit.min(2 * (body.len() + chunk.len()));
             let mut longer = Zeroizing::new(Vec::with_capacity(capacity));
             longer.extend_from_slice(&body);
             // Spare capacity is wiped faster than contents.

@@ -196,8 +196,8 @@ mod transfer;
 mod watch;
 
 pub use baokit_core::config::{
-    CacheConfig, ClientCertificate, Consistency, Credential, DpopKey, JwtSource, MAX_CREDENTIAL, MAX_NODES, Origin,
-    Pem, Proxy, Scheme, Settings, SettingsBuilder, Tls, Warning, WarningCode,
+    CacheConfig, ClientCertificate, Consistency, Credential, DpopKey, JwtSource, LoginRequest, MAX_CREDENTIAL,
+    MAX_NODES, Origin, Pem, Proxy, Scheme, Settings, SettingsBuilder, Tls, Warning, WarningCode,
 };
 pub use baokit_core::error::{Code, Error, Family, Result};
 pub use baokit_core::http::Response;
@@ -211,7 +211,7 @@ pub use baokit_core::{
     Metadata, MetadataChange, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated, Rotation, Scan,
     Search, Secret, SecretValue, TokenInfo, Version, Versions, Watched, Written, to_json,
 };
-pub use baokit_core::{config, http, sys, uri};
+pub use baokit_core::{config, http, identity, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};
 pub use host::NativeHost;
 pub use keep::{CertificateFile, CertificateResolver, Kept};

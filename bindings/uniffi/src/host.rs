@@ -7,6 +7,8 @@ use std::time::Duration;
 use async_compat::Compat;
 use baokit_core::config::DpopKey;
 use baokit_core::http::{Failure, FailureKind, Request, Response};
+#[cfg(feature = "rust-transport")]
+use baokit_core::identity::{AwsCredentials, IdentityRequest};
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
 use secrecy::SecretString;
 
@@ -88,6 +90,17 @@ impl Host for FfiHost {
             #[cfg(feature = "rust-transport")]
             Io::Rust(host) => Compat::new(host.load(path)).await,
         }
+    }
+
+    // An application's transport may have a proxy or interceptors, so these requests never use it.
+    #[cfg(feature = "rust-transport")]
+    async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
+        Compat::new(baokit::NativeHost::send_identity_request(request)).await
+    }
+
+    #[cfg(feature = "rust-transport")]
+    async fn aws_credentials(&self, metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
+        Compat::new(baokit::NativeHost::find_aws_credentials(metadata_url)).await
     }
 
     async fn sleep(&self, duration: Duration) {

@@ -138,10 +138,7 @@ impl<'a> Login<'a> {
     /// It is safe to retry: a second login only creates a second token, which expires with its lease. A single-use
     /// secret ID is consumed by the first attempt, so the retry is rejected.
     pub fn call(&self) -> Result<Call<LoginResponse>> {
-        let (target, body) = (format!("/v1/{}", self.path), Fields(&self.parameters));
-        Ok(Call::with_body(Method::Post, target, Replay::Harmless, &body, parse_log_in)?
-            .unauthenticated()
-            .bypassing_cache())
+        log_in_at(&self.path, &Fields(&self.parameters))
     }
 
     /// Encodes the login as inline authentication headers.
@@ -154,6 +151,12 @@ impl<'a> Login<'a> {
         }
         Ok(Proof::Inline(headers.into()))
     }
+}
+
+/// Posts `body` to a login endpoint. `path` starts with `auth/`, and is percent-encoded.
+pub(crate) fn log_in_at(path: &str, body: &impl Serialize) -> Result<Call<LoginResponse>> {
+    let call = Call::with_body(Method::Post, format!("/v1/{path}"), Replay::Harmless, body, parse_log_in)?;
+    Ok(call.unauthenticated().bypassing_cache())
 }
 
 const INLINE_PATH: &str = "x-vault-inline-auth-path";
@@ -182,6 +185,7 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
     if response.is_success() && requires_mfa(&response.response) {
         return Err(mfa_error(spec));
     }
+    let reason = refusal_reason(&response.response);
     let grant = response.auth_as(spec, |mut auth| {
         let Renewal { lease_duration, renewable } = auth.parse()?;
         let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
@@ -194,7 +198,7 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
         }
         // Each auth method has its own rejection message. The request is well-formed, so blame the credential.
         Code::RequestRejected | Code::PermissionDenied if matches!(spec.bearer, Bearer::None) => {
-            Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(LOG_IN_REFUSED)
+            Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
         }
         _ => error,
     })?;
@@ -224,11 +228,29 @@ pub(crate) fn requires_mfa(response: &Response) -> bool {
 }
 
 pub(crate) fn mfa_error(spec: &RequestSpec) -> Error {
-    let reason = "the login requires a second factor (MFA), which baokit doesn't support: use a role without one";
+    let reason = "the login requires a second factor (MFA), which a client can't supply: use a token from `baokit login`, or a role without one";
     Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
 }
 
-pub(crate) const LOG_IN_REFUSED: &str = "the login was refused: the server doesn't accept the role or its credential";
+/// Explains a rejected login. The server's own message may quote the credential.
+pub(crate) fn refusal_reason(response: &Response) -> &'static str {
+    const CAUSES: [(&str, &str); 6] = [
+        ("audience", "the login was refused: the JWT's audience isn't in the role's bound_audiences"),
+        ("error validating claims", "the login was refused: the JWT's claims don't match the role's bound_claims"),
+        ("invalid subject", "the login was refused: the JWT's subject isn't the role's bound_subject"),
+        (
+            "X-Vault-AWS-IAM-Server-ID",
+            "the login was refused: set aws_server_id to the server's iam_server_id_header_value",
+        ),
+        ("scoped to a valid region", "the login was refused: set aws_region to the server's sts_region"),
+        (
+            "SignatureDoesNotMatch",
+            "the login was refused: AWS rejected the signature; check the key, the clock and aws_region",
+        ),
+    ];
+    let cause = CAUSES.iter().find(|(words, _)| response.status() >= 400 && response.says(words));
+    cause.map_or("the login was refused: the server doesn't accept the role or its credential", |(_, reason)| reason)
+}
 
 /// Information about the client's own token.
 ///

@@ -24,6 +24,10 @@ const SYSTEM_MOUNTS: [&str; 3] = ["sys/", "auth/", "cubbyhole/"];
 
 /// Returns `true` if a `GET` of `path` creates a credential.
 pub(super) fn creates_credential(path: &str) -> bool {
+    // It spends the authorization code.
+    if path.starts_with("auth/") && path.ends_with("/oidc/callback") {
+        return true;
+    }
     if SYSTEM_MOUNTS.iter().any(|mount| path.starts_with(mount)) || is_kv2(path) {
         return false;
     }

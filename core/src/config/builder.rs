@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
+use super::credential::JWT_FUNCTION;
 use super::draft::Draft;
 use super::log_in::Login;
 use super::{Consistency, Credential, DpopKey, Pem, Settings};
+use super::{LoginRequest, Source, TokenFunction};
 use crate::error::Result;
 use crate::uri::Provider;
 
@@ -352,6 +354,45 @@ impl<T> Builder<T> {
         E: Display,
     {
         self.credential(Credential::token_from(function))
+    }
+
+    /// Logs in with the request that an async function returns for each login. See [`Credential::login_from`].
+    pub fn login_from<F, E>(self, function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<LoginRequest, E>> + Send + 'static,
+        E: Display,
+    {
+        self.try_credential(Credential::login_from(function))
+    }
+
+    /// Logs in with the JWT that an async function returns for each login. Like the option `id_token`, it takes the
+    /// role and the mount from `auth_role` and `auth_mount`. See [`Credential::jwt_from`].
+    ///
+    /// ```
+    /// # let builder = baokit_core::Settings::builder(baokit_core::uri::Provider::OpenBao);
+    /// # let builder = builder.url("https://openbao.internal:8200");
+    /// let built = builder.option("auth_role", "app").jwt_from(async || std::env::var("APP_JWT")).build();
+    /// # assert!(built.is_ok());
+    /// ```
+    pub fn jwt_from<F, S, E>(self, function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<S, E>> + Send + 'static,
+        S: Into<SecretString>,
+        E: Display,
+    {
+        self.jwt_source(Source::Function(TokenFunction::new(function), JWT_FUNCTION))
+    }
+
+    /// Like [`Self::jwt_from`], but the host owns the function, and calls it in [`Host::load`](crate::Host::load).
+    pub fn host_jwt(self) -> Self {
+        self.jwt_source(Source::Host(JWT_FUNCTION))
+    }
+
+    fn jwt_source(mut self, source: Source) -> Self {
+        self.draft.credential = None;
+        self.draft.log_in.override_env("id_token");
+        self.draft.log_in.computed.jwt_function = Some(source);
+        self
     }
 
     /// Logs in with the pod's service account at `auth/kubernetes`. Each login reads its token from

@@ -1,6 +1,7 @@
 //! Client credentials. Secret fields are zeroized on drop and redacted in `Debug` output.
 
 mod check;
+mod computed;
 mod source;
 
 use std::fmt;
@@ -9,7 +10,10 @@ use std::sync::Arc;
 use secrecy::SecretString;
 
 pub use self::check::MAX_CREDENTIAL;
-pub(crate) use self::check::{check_secret, check_token};
+pub(crate) use self::check::{check_password, check_secret, check_token};
+pub(crate) use self::computed::Method;
+pub use self::computed::{ComputedLogin, LoginRequest};
+pub(super) use self::source::JWT_FUNCTION;
 pub(crate) use self::source::Source;
 pub use self::source::TokenFunction;
 use super::draft::invalid;
@@ -128,6 +132,13 @@ pub enum Credential {
     /// Like `TokenFrom`, but the host owns the callback and calls it in [`Host::load`](crate::Host::load). For hosts
     /// whose functions can't leave their thread, such as JavaScript.
     HostToken,
+    /// A login whose request is computed again each time: by a function, from a file, or from a cloud's identity.
+    Computed {
+        /// The mount path under `auth/`. A login function returns its own path instead.
+        mount: ApiPath,
+        /// How the request is built.
+        login: ComputedLogin,
+    },
 }
 
 /// A marker that only this crate can create. Other crates can match the [`Credential`] variants that contain it, but
@@ -219,6 +230,7 @@ impl Credential {
             | Self::WrappedAppRole { mount, .. }
             | Self::UserPass { mount, .. }
             | Self::Jwt { mount, .. }
+            | Self::Computed { mount, .. }
             | Self::Certificate { mount, .. } => Some(mount),
             Self::Inline(inner, _) | Self::Elsewhere(inner, _) => inner.mount(),
             Self::None
@@ -256,6 +268,7 @@ impl Credential {
             Self::UserPass { .. } => "user_pass",
             Self::Jwt { .. } => "jwt",
             Self::Certificate { .. } => "certificate",
+            Self::Computed { login, .. } => login.0.kind(),
             Self::Inline(..) => "inline",
             Self::TokenFrom(_) | Self::HostToken => "token_from",
         }
@@ -335,6 +348,14 @@ impl Credential {
             password: password.into(),
             gate: Gate(()),
         })
+    }
+
+    /// Logs in with an LDAP username and password. Endpoint: `POST auth/ldap/login/name`.
+    ///
+    /// # Errors
+    /// [`Code::IllegalSegment`] if `name` isn't a valid path segment.
+    pub fn ldap(name: &str, password: impl Into<SecretString>) -> Result<Self> {
+        Self::user_pass(name, password)?.at("ldap")
     }
 
     /// Logs in with a role and a JWT. Endpoint: `POST auth/jwt/login`.

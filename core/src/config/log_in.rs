@@ -1,8 +1,11 @@
 //! Login settings from the environment or a binding's options: an auth method and its parameters.
 
+pub(super) mod computed;
+
+use self::computed::Computed;
 use super::draft::invalid;
 use super::lookup::RawSetting;
-use super::{Credential, SERVICE_ACCOUNT_TOKEN, Warning, WarningCode, check_secret, check_token};
+use super::{Credential, Method, SERVICE_ACCOUNT_TOKEN, Warning, WarningCode, check_secret, check_token};
 use crate::error::{Code, Error, Result};
 use crate::uri::path::ApiPath;
 
@@ -25,26 +28,31 @@ pub(super) struct Login {
     pub wrapped_secret_id: Option<RawSetting>,
     /// Whether the credential is sent with every request.
     pub inline: bool,
+    pub computed: Computed,
 }
 
 impl Login {
     /// Discards credentials from the environment, because `setting` supplies one in code. Also discards the auth
-    /// method's variables, unless `setting` is a JWT, a token file or a wrapped secret ID, which need them. A wrapped
-    /// secret ID keeps the role ID too.
+    /// method's variables, unless `setting` is a JWT, a file or a wrapped secret ID, which need them. A secret ID
+    /// in these forms keeps the role ID too.
     pub fn override_env(&mut self, setting: &str) {
-        let is_wrapped = setting == "wrapped_secret_id";
-        let keeps_method = is_wrapped || matches!(setting, "token_file" | "id_token");
+        let is_wrapped = matches!(setting, "wrapped_secret_id" | "secret_id_file");
+        let keeps_method = is_wrapped || matches!(setting, "token_file" | "id_token" | "identity" | "password_file");
+        let Computed { secret_id_file, password_file, identity, .. } = &mut self.computed;
         let credentials = [&mut self.token, &mut self.secret_id, &mut self.token_file, &mut self.id_token];
+        let username = Some(&mut self.username).filter(|_| setting != "password_file");
+        let credentials = credentials.into_iter().chain([secret_id_file, password_file, identity]).chain(username);
         let role_id = Some(&mut self.role_id).filter(|_| !is_wrapped);
         let others = [&mut self.method, &mut self.role, &mut self.mount, &mut self.namespace];
-        for slot in credentials.into_iter().chain(role_id).chain(others.into_iter().filter(|_| !keeps_method)) {
+        for slot in credentials.chain(role_id).chain(others.into_iter().filter(|_| !keeps_method)) {
             slot.take_if(|raw| raw.is_variable());
         }
     }
 
     /// Returns `true` if both AppRole IDs are set, or if a token is set and neither ID is.
     pub fn has_credential(&self) -> bool {
-        self.role_id.is_some() == self.secret_id.is_some() && (self.role_id.is_some() || self.token.is_some())
+        let has_secret_id = self.secret_id.is_some() || self.computed.secret_id_file.is_some();
+        self.role_id.is_some() == has_secret_id && (self.role_id.is_some() || self.token.is_some())
     }
 
     fn has_method(&self, name: &str) -> bool {
@@ -93,23 +101,40 @@ impl Login {
     /// Builds the credential from `explicit` (one set in code) or from the settings. Without a credential, returns
     /// `AutoAuth` if the node is an agent, and `None` otherwise. `prefix` is used to name missing variables.
     pub fn credential(self, explicit: Option<Credential>, is_agent: bool, prefix: &str) -> Result<Option<Credential>> {
+        let missing = |name: &str| Error::new(Code::MissingSetting).about(format!("{prefix}_{name}"));
+        match self.computed(&missing)? {
+            Some(_) if explicit.is_some() => Err(self.unknown("another credential is set as well")),
+            Some(credential) => self.complete(credential).map(Some),
+            None => self.stored(explicit, is_agent, &missing)?.map(|it| self.complete(it)).transpose(),
+        }
+    }
+
+    /// Returns the credential of a login that isn't computed.
+    fn stored(
+        &self,
+        explicit: Option<Credential>,
+        is_agent: bool,
+        missing: &dyn Fn(&str) -> Error,
+    ) -> Result<Option<Credential>> {
         let given = if explicit.is_some() { explicit } else { self.app_role_or_token()? };
-        let only_in_code = [&self.username, &self.password, &self.wrapped_secret_id].into_iter().flatten().next();
+        let only_in_code = [&self.username, &self.password, &self.wrapped_secret_id]
+            .into_iter()
+            .flatten()
+            .find(|raw| !raw.is_variable());
         let is_given = given.is_some() || self.token_file.is_some() || self.id_token.is_some();
         if let Some(other) = only_in_code.filter(|_| is_given) {
             return Err(invalid(&other.key, "another credential is set as well"));
         }
-        let missing = |name: &str| Error::new(Code::MissingSetting).about(format!("{prefix}_{name}"));
         let method = self.method.as_ref().map(|method| method.value.to_ascii_lowercase());
         let credential = match (method.as_deref(), given) {
-            (method, None) if only_in_code.is_some() => self.log_in(method.unwrap_or_default(), &missing)?,
+            (method, None) if only_in_code.is_some() => self.log_in(method.unwrap_or_default(), missing)?,
             (None, given) => {
                 if let (Some(role_id), None) = (&self.role_id, &self.secret_id) {
                     return Err(missing_secret_id(role_id));
                 }
                 match given {
                     Some(given) => given,
-                    None if self.token_file.is_some() || self.id_token.is_some() => self.log_in("", &missing)?,
+                    None if self.token_file.is_some() || self.id_token.is_some() => self.log_in("", missing)?,
                     None if is_agent => Credential::AutoAuth,
                     None if self.role.is_some() => return Err(missing("AUTH_METHOD")),
                     None if self.inline => return Err(invalid("inline", "set a credential first")),
@@ -123,10 +148,18 @@ impl Login {
             }
             (Some("token"), Some(given @ Credential::Token(_))) => given,
             (Some("token"), _) if self.token_file.is_none() => return Err(missing("TOKEN")),
-            (Some("token"), _) => self.log_in("", &missing)?,
-            (Some(method), _) => self.log_in(method, &missing)?,
+            (Some("token"), _) => self.log_in("", missing)?,
+            (Some(method), _) => self.log_in(method, missing)?,
         };
+        Ok(Some(credential))
+    }
+
+    /// Applies the mount, `inline` and the login's namespace, and validates the result.
+    fn complete(&self, credential: Credential) -> Result<Credential> {
+        let has_own_path =
+            matches!(&credential, Credential::Computed { login, .. } if matches!(login.0, Method::Request(_)));
         let credential = match &self.mount {
+            Some(mount) if has_own_path => return Err(invalid(&mount.key, "a login function returns its own path")),
             Some(mount) => {
                 // Accept both `auth/kubernetes`, as in agent configurations, and `kubernetes/`, as in the CLI.
                 let path = mount.value.trim_matches('/');
@@ -136,14 +169,16 @@ impl Login {
             None => credential,
         };
         let credential = if self.inline { credential.inline() } else { credential };
-        let credential = match self.namespace {
+        let credential = match &self.namespace {
             // The credential's own namespace takes precedence.
             Some(_) if matches!(credential, Credential::Elsewhere(..)) => credential,
-            Some(namespace) => credential.in_namespace(&namespace.value).map_err(|error| error.about(namespace.key))?,
+            Some(namespace) => {
+                credential.in_namespace(&namespace.value).map_err(|error| error.about(namespace.key.clone()))?
+            }
             None => credential,
         };
         credential.check()?;
-        Ok(Some(credential))
+        Ok(credential)
     }
 
     /// Builds any credential other than a plain token or AppRole. If `method` is empty, it is inferred from the other
@@ -152,15 +187,18 @@ impl Login {
         let role = self.role.as_ref().map(|role| role.value.to_string());
         let file = self.token_file.as_ref().map(|file| file.value.as_str());
         let of_pair = |half: &'static str, other| invalid(half, format!("{other} is set without it"));
-        match (&self.wrapped_secret_id, &self.username, &self.password) {
+        // The variable belongs to `password_file`.
+        let username = self.username.as_ref().filter(|name| !name.is_variable());
+        match (&self.wrapped_secret_id, username, &self.password) {
             (None, None, None) => {}
             (Some(token), None, None) if matches!(method, "" | "approle") => {
                 let role_id = self.role_id.as_ref().ok_or_else(|| of_pair("role_id", &token.key))?;
                 check_token(&token.key, &token.secret())?;
                 return Credential::wrapped_app_role(role_id.secret(), token.secret(), role.as_deref());
             }
-            (None, Some(name), Some(password)) if matches!(method, "" | "userpass") => {
-                let user = Credential::user_pass(&name.value, password.secret());
+            (None, Some(name), Some(password)) if matches!(method, "" | "userpass" | "ldap") => {
+                let user = if method == "ldap" { Credential::ldap } else { Credential::user_pass };
+                let user = user(&name.value, password.secret());
                 return user.map_err(|_| invalid(&name.key, "this isn't a valid username"));
             }
             (None, Some(name), None) => return Err(of_pair("password", &name.key)),
@@ -183,7 +221,7 @@ impl Login {
             }
             ("cert", ..) => Credential::certificate(role),
             _ => Err(self.unknown(
-                "it must be approle, cert, jwt, kubernetes, token, userpass (with username and password) or none",
+                "it must be approle, aws, cert, jwt, kubernetes, token, none, or userpass or ldap with a username and a password",
             )),
         }
     }

@@ -143,7 +143,7 @@ const WITHOUT_EFFECT: [(&str, &str); 6] = [
     ("SRV_LOOKUP", "list all nodes in the url setting"),
     ("DISABLE_REDIRECTS", "only redirects to configured nodes are followed"),
     ("WRAP_TTL", "request response wrapping per call"),
-    ("MFA", "MFA isn't supported"),
+    ("MFA", "log in with `baokit login`"),
 ];
 
 /// Reads all settings from `lookup` into `draft`.
@@ -180,6 +180,26 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
         return Ok(());
     }
     draft.put(setting, found)
+}
+
+/// Reads the variable with baokit's own prefix only. Other tools use names such as `VAULT_PASSWORD_FILE` differently.
+pub(super) fn read_own(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
+    let name = setting.variables.first().map(|name| name.replacen('*', variables.prefixes[0], 1));
+    let Some(found) = name.and_then(|name| variables.non_empty(&name)) else { return Ok(()) };
+    // An entry point may have read the file into the variable.
+    if let Some(value) = draft.log_in.secret_id.as_ref().filter(|_| setting.name == "secret_id_file") {
+        let reason = format!("{} is used instead", value.key);
+        draft.ignore(&found.key, &reason);
+        return Ok(());
+    }
+    draft.put(setting, found)
+}
+
+/// Also reads the variables of GitHub Actions, because `identity` may be set later, in code.
+pub(super) fn read_identity(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {
+    let (url, token) = ("ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN");
+    draft.log_in.computed.github = (variables.non_empty(url), variables.non_empty(token));
+    read_own(draft, variables, setting)
 }
 
 pub(super) fn read_mounts(draft: &mut Draft, variables: &Variables<'_>, setting: &Setting) -> Result<()> {

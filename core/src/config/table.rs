@@ -9,10 +9,14 @@ use self::DefaultValue::{Literal, Words};
 use self::Group::{Cache, Cluster, Internal, Load, Login, Tenant, Tls};
 use self::Kind::{Bool, Choice, Count, List, Path, Seconds, Text};
 use super::draft::Draft;
+use super::log_in::computed;
 use super::lookup::{self, RawSetting, Variables};
 use super::origin::name_or_v4;
 use super::{Consistency, MAX_POOL_SIZE, Proxy, Settings, log_in, parse, seconds_json};
 use crate::error::Result;
+use crate::identity;
+
+const AUTH_METHODS: &[&str] = &["approle", "aws", "cert", "jwt", "kubernetes", "ldap", "token", "userpass", "none"];
 
 /// All settings, in the order in which they are applied. If several are invalid, the first is reported.
 #[rustfmt::skip]
@@ -49,14 +53,20 @@ pub const SETTINGS: &[Setting] = &[
         .variables(&["*_SECRET_ID"])
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.secret_id, raw)),
-    Setting::new("auth_method", Login, Choice(&["approle", "cert", "jwt", "kubernetes", "token", "userpass", "none"]))
-        .doc("`approle` (secret ID optional), `cert`, `jwt`, `kubernetes`, `token`, `userpass`, or `none` for an \
-              agent that adds its own token")
+    Setting::new("secret_id_file", Login, Path)
+        .doc("A file with the AppRole secret ID, which is read for each login")
+        .variables(&["*_SECRET_ID_FILE"])
+        .read(lookup::read_own)
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.computed.secret_id_file, raw)),
+    Setting::new("auth_method", Login, Choice(AUTH_METHODS))
+        .doc("`approle` (secret ID optional), `aws`, `cert`, `jwt`, `kubernetes`, `ldap`, `token`, `userpass`, or \
+              `none` for an agent that adds its own token")
         .variables(&["*_AUTH_METHOD"])
         .default(Words("inferred from the other settings"))
         .set(|draft, raw| store(&mut draft.log_in.method, raw)),
     Setting::new("auth_role", Login, Text)
-        .doc("The role for `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to")
+        .doc("The role for `aws`, `cert`, `jwt` and `kubernetes`, or the role that `wrapped_secret_id` must belong to")
         .variables(&["*_AUTH_ROLE"])
         .set(|draft, raw| store(&mut draft.log_in.role, raw)),
     Setting::new("auth_mount", Login, Text)
@@ -82,14 +92,61 @@ pub const SETTINGS: &[Setting] = &[
         .variables(&["*_ID_TOKEN"])
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.id_token, raw)),
+    Setting::new("identity", Login, Choice(&["github", "gcp", "azure"]))
+        .doc("Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's \
+              managed identity (`azure`). Requires `auth_role` and `identity_audience`")
+        .variables(&["*_IDENTITY", "ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN"])
+        .note("GitHub sets the last two variables, which only `github` uses")
+        .read(lookup::read_identity)
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.computed.identity, raw)),
+    Setting::new("identity_audience", Login, Text)
+        .doc("The identity token's audience; for Azure, the resource")
+        .variables(&["*_IDENTITY_AUDIENCE"])
+        .read(lookup::read_own)
+        .set(|draft, raw| store(&mut draft.log_in.computed.audience, raw)),
+    Setting::new("identity_client_id", Login, Text)
+        .doc("The client ID of a user-assigned identity in Azure")
+        .variables(&["*_IDENTITY_CLIENT_ID"])
+        .read(lookup::read_own)
+        .set(|draft, raw| store(&mut draft.log_in.computed.client_id, raw)),
+    Setting::new("identity_url", Login, Text)
+        .doc("The address of the metadata service for `identity` and `aws`, or GitHub's endpoint. It must use HTTPS, \
+              unless it is on this machine")
+        .variables(&["*_IDENTITY_URL"])
+        .default(Words("the platform's"))
+        .read(lookup::read_own)
+        .set(|draft, raw| raw.parse(identity::check_url).and_then(|()| store(&mut draft.log_in.computed.url, raw))),
+    Setting::new("aws_region", Login, Text)
+        .doc("The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it")
+        .variables(&["*_AWS_REGION"])
+        .default(Words("the global endpoint"))
+        .read(lookup::read_own)
+        .set(|draft, raw| raw.parse(computed::region).and_then(|()| store(&mut draft.log_in.computed.aws_region, raw))),
+    Setting::new("aws_server_id", Login, Text)
+        .doc("The `iam_server_id_header_value` of the server's `aws` method")
+        .variables(&["*_AWS_SERVER_ID"])
+        .read(lookup::read_own)
+        .set(|draft, raw| {
+            raw.parse(computed::header_value).and_then(|()| store(&mut draft.log_in.computed.aws_server_id, raw))
+        }),
     Setting::new("username", Login, Text)
-        .doc("The username for `userpass`")
+        .doc("The username for `userpass` and `ldap`")
+        .variables(&["*_USERNAME"])
+        .note("The variable applies only to `password_file`")
+        .read(lookup::read_own)
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.username, raw)),
     Setting::new("password", Login, Text)
-        .doc("The password for `userpass`")
+        .doc("The password for `userpass` and `ldap`")
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.password, raw)),
+    Setting::new("password_file", Login, Path)
+        .doc("A file with the password, which is read for each login")
+        .variables(&["*_PASSWORD_FILE"])
+        .read(lookup::read_own)
+        .credential()
+        .set(|draft, raw| store(&mut draft.log_in.computed.password_file, raw)),
     Setting::new("wrapped_secret_id", Login, Text)
         .doc("The token that wraps an AppRole secret ID. Requires `role_id`")
         .credential()

@@ -32,6 +32,12 @@ impl<H: Host> Client<H> {
         self.check_provider(Provider::OpenBao)?;
         self.settings.tenant().admit_engine(engine, uri)
     }
+
+    /// Admits a role of the database engine, or of any other engine with leases.
+    pub(super) fn admit_leased(&self, uri: &str) -> Result<EngineUri> {
+        let is_other = matches!(Engine::split(uri), Some((Engine::Lease, _)));
+        self.admit_engine(if is_other { Engine::Lease } else { Engine::Database }, uri)
+    }
 }
 
 impl<H: Host> Operation<'_, H> {
@@ -43,7 +49,7 @@ impl<H: Host> Operation<'_, H> {
         }
         let call = action.call(uri, body, ServerResponse::whole)?;
         match action.engine() {
-            Engine::Database => self.call_database(uri, action, body, call).await,
+            Engine::Database | Engine::Lease => self.call_database(uri, action, body, call).await,
             Engine::Pki => self.call_pki(call).await,
             Engine::Transit => Ok(action.flatten(self.run_on_engine(call).await?)),
         }

@@ -40,7 +40,7 @@ impl<H: Host + Clone> Client<H> {
             Some((Engine::Pki, _)) => {
                 return Err(Error::new(Code::InvalidValue).because("a certificate needs a common name"));
             }
-            Some(_) => Source::Database(self.admit_engine(Engine::Database, uri)?),
+            Some(_) => Source::Database(self.admit_leased(uri)?),
         };
         self.keep_from(source).await
     }

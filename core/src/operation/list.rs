@@ -271,6 +271,10 @@ impl<H: Host> Operation<'_, H> {
     pub(super) async fn send_list(&self, folder: &Folder, call: Call<Items>) -> Result<Items> {
         self.enter().await?;
         let (at, is_ambiguous) = (folder.at(), folder.is_ambiguous());
+        if folder.is_kv1 {
+            Box::pin(self.require_kv1(at.parts().0)).await?;
+            return self.run(call).await;
+        }
         let checked = if is_ambiguous { self.require_kv2(at).await } else { self.is_kv2(at).await.map(drop) };
         match checked {
             Ok(()) => self.run(call).await,

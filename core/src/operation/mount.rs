@@ -1,4 +1,4 @@
-//! Checks that a change goes to a KVv2 mount.
+//! Checks that a change goes to a KVv2 mount, and a KVv1 read to a KVv1 mount.
 //!
 //! KVv1 treats `data/`, `delete/` and so on as ordinary path segments: it stores a write at the wrong path, and
 //! acknowledges a deletion that deletes nothing. Also, `team/data/x` may be a secret of a mount named `team/data`. So
@@ -75,6 +75,36 @@ impl<H: Host> Operation<'_, H> {
         }
         self.session(|session| session.mounts.note(mount, is_kv2.is_some()));
         Ok(is_kv2.is_some())
+    }
+
+    /// Fails unless the server confirms that KVv1 is mounted at exactly this path.
+    pub(super) async fn require_kv1(&self, mount: &str) -> Result<()> {
+        // No mount has a `?` in its encoded path.
+        let key = [mount, "?kv1"].concat();
+        if self.session(|session| session.mounts.is_kv2(&key)).is_some() {
+            return Ok(());
+        }
+        let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
+        let find = mount::find(mount);
+        let found = self.send_read(&find.spec, None).await;
+        let found = match found.and_then(|(response, run)| self.name_node_on_error(find.parse(response), run)) {
+            Ok((found, _)) if self.is_at(&found, mount) => Some(found),
+            Ok((found, _)) => return Err(error(Code::MountNotFound, found.instead_of(mount))),
+            Err(denial) if denial.code() == Code::PermissionDenied => self.find_below(mount).await,
+            Err(failure) if is_endpoint_unavailable(&failure) || self.is_inline_refused(&failure) => None,
+            Err(failure) => return Err(failure),
+        };
+        let unknown =
+            "nothing is mounted there, no policy allows access to it, or sys/internal/ui/mounts is unavailable";
+        match found.ok_or_else(|| error(Code::MountNotFound, unknown.to_owned()))? {
+            found if found.is_kv1 => {}
+            found => {
+                let reason = if found.is_kv2 { "the mount is KVv2" } else { "the mount has another engine than KVv1" };
+                return Err(error(Code::UnsupportedEngine, reason.to_owned()).with_advice("use that engine's scheme"));
+            }
+        }
+        self.session(|session| session.mounts.note(&key, false));
+        Ok(())
     }
 
     /// Returns `true` if OpenBao rejected a mount lookup because it doesn't accept inline authentication there. An

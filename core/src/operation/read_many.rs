@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 
 use super::read::no_such_key;
-use super::{Client, ReadOptions};
+use super::{Client, ReadOptions, kv1};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::secret::Secret;
@@ -53,7 +53,29 @@ impl<H: Host> Client<H> {
             let fragment = uri.fragment().filter(|_| uri != request);
             secret.select(fragment.as_deref()).ok_or_else(|| no_such_key(uri, secret.version()))
         };
-        Ok(plans.iter().map(result).collect())
+        let mut results: Vec<_> = plans.iter().map(result).collect();
+        if plans.iter().any(Result::is_err) {
+            Box::pin(self.read_many_kv1(uris, &mut results)).await;
+        }
+        Ok(results)
+    }
+
+    /// Replaces the results of the KVv1 URIs, which aren't valid as [`SecretUri`]s.
+    async fn read_many_kv1(&self, uris: &[impl AsRef<str>], results: &mut [Result<Secret>]) {
+        let mut secrets = BTreeMap::<_, Vec<_>>::new();
+        for (uri, result) in uris.iter().zip(results) {
+            match self.as_kv1(uri.as_ref()).map(|(provider, rest)| self.settings.tenant().admit_kv1(provider, rest)) {
+                Some(Ok((uri, key))) => secrets.entry(uri).or_default().push((key, result)),
+                Some(Err(error)) => *result = Err(error),
+                None => {}
+            }
+        }
+        let reads: Vec<_> = secrets.keys().map(|uri| async move { self.begin().read_kv1(uri).await }).collect();
+        for (read, (uri, keys)) in join_all(reads).await.into_iter().zip(secrets) {
+            for (key, result) in keys {
+                *result = read.as_ref().map_err(Error::clone).and_then(|it| kv1::select(it, &uri, key.as_deref()));
+            }
+        }
     }
 
     /// Returns the URI, and the one to request for it.

@@ -66,7 +66,10 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::read`], and [`StaleRead`](crate::Code::StaleRead) if `options` can't be satisfied before the
     /// deadline.
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
-        let admitted = self.admit(uri.as_ref())?;
+        let admitted = match self.admit(uri.as_ref()) {
+            Ok(admitted) => admitted,
+            Err(error) => return Box::pin(self.read_kv1(self.as_kv1(uri.as_ref()).ok_or(error)?, options)).await,
+        };
         on_backend!(self, read(admitted.borrowed(), options))
     }
 

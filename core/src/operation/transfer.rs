@@ -134,6 +134,15 @@ impl<H: Host> Client<H> {
     /// the source URI pins a version.
     pub async fn copy_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
         let from = from.as_ref();
+        if let Some((provider, rest)) = self.as_kv1(from) {
+            let (from, to) = (self.settings.tenant().admit_kv1(provider, rest)?, self.admit_bare(to.as_ref())?);
+            if from.1.is_some() {
+                return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
+            }
+            let operation = self.begin();
+            let source = operation.read_kv1(&from.0).await?;
+            return operation.write_copies(vec![source], None, to.uri(), options.all_versions(false)).await;
+        }
         let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
         let to = self.admit_bare(to.as_ref())?;
         let (from, to) = (from.uri(), to.uri());
@@ -260,11 +269,22 @@ impl<H: Host> Operation<'_, H> {
         let (held, run) = self.read_version(at, pin, ReadOptions::new().strong()).await?;
         let created = held.observation().created;
         let source = require_data(held, at, from, pin).map_err(|error| self.with_node(&run, error))?;
-        let source_version = source.version();
         let mut sources = vec![source];
         if options.all_versions {
             self.read_older(at, &mut sources).await?;
         }
+        self.write_copies(sources, created, to, options).await
+    }
+
+    /// Writes `sources`, which start with the newest, as versions of `to`.
+    async fn write_copies(
+        &self,
+        mut sources: Vec<Secret>,
+        created: Option<u64>,
+        to: &SecretUri,
+        options: CopyOptions,
+    ) -> Result<Copied> {
+        let source_version = sources.first().map_or(0, Secret::version);
         let older: Vec<_> = sources.iter().skip(1).rev().map(Secret::version).collect();
         let (mut old_version, mut new_version) = (0, 0);
         while let Some(source) = sources.pop() {

@@ -72,6 +72,9 @@ impl Login {
             }
             Ok(LoginStep::Load(source)) => {
                 self.stage = Stage::Loading;
+                if let Some(error) = session.tokens.blocks_loading(now) {
+                    return ControlFlow::Break(Err(error));
+                }
                 let left = self.until.saturating_sub(now);
                 let limit = if matches!(source, Source::File(..)) { LOAD_LIMIT.min(left) } else { left };
                 ControlFlow::Continue(Step::Load(source, limit))

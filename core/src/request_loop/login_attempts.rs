@@ -7,7 +7,7 @@ use super::retry::{Progress, RetriedRequest};
 use super::verdict::{self, Verdict};
 use super::{Input, Step};
 use crate::call::answer::ErrorResponse;
-use crate::call::auth::{LOG_IN_REFUSED, Proof, mfa_error, requires_mfa};
+use crate::call::auth::{Proof, mfa_error, refusal_reason, requires_mfa};
 use crate::error::Code;
 use crate::http::{FailureKind, Response};
 use crate::session::Session;
@@ -81,7 +81,7 @@ fn outcome(request: &RetriedRequest, response: &Response) -> Outcome {
             let error = refusal.into_error(spec, status);
             match error.code() {
                 Code::AuthenticationFailed => error,
-                Code::RequestRejected | Code::PermissionDenied if is_login => error.because(LOG_IN_REFUSED),
+                Code::RequestRejected | Code::PermissionDenied if is_login => error.because(refusal_reason(response)),
                 _ if is_login || refusal == ErrorResponse::Foreign => return Outcome::Unchecked,
                 // The inline login succeeded, and the request itself failed.
                 _ => return Outcome::Accepted,

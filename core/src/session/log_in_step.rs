@@ -6,10 +6,11 @@ use std::sync::Arc;
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::call::Call;
-use crate::call::auth::{LeasedProof, Login, LoginResponse, Proof};
+use crate::call::auth::{LeasedProof, Login, LoginResponse, Proof, log_in_at};
 use crate::call::wrapping::{lookup_creation_path, unwrap_secret_id};
-use crate::config::{Credential, JwtSource, Source, check_secret, check_token};
+use crate::config::{Credential, JwtSource, Method, Source, check_password, check_secret, check_token};
 use crate::error::{Code, Error, Result};
+use crate::secret::{SecretValue, from_json};
 use crate::uri::path::{ApiPath, Mount};
 
 /// The next step towards a token.
@@ -32,6 +33,9 @@ pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretStrin
             check_token(source.name(), token)?;
             return Ok(LoginStep::Done(LeasedProof::lasting(Proof::Token(Arc::new(token.clone())))));
         }
+        (Credential::Computed { mount, login }, Some(source), Some(loaded)) => {
+            return computed(mount, &login.0, source.name(), loaded).map(LoginStep::Send);
+        }
         (Credential::WrappedAppRole { wrapping_token, role: Some(_), .. }, ..) => {
             return lookup_creation_path(wrapping_token).map(LoginStep::Send);
         }
@@ -49,6 +53,33 @@ pub(super) fn first(credential: Option<&Credential>, loaded: Option<&SecretStrin
         },
     };
     Err(auth_error(reason))
+}
+
+/// Builds the login request from what was loaded from the source `name`.
+fn computed(mount: &ApiPath, method: &Method, name: &str, loaded: &SecretString) -> Result<Call<LoginResponse>> {
+    let invalid = |reason| Error::new(Code::InvalidSetting).about(name.to_owned()).because(reason);
+    let json = || from_json(loaded.expose_secret().as_bytes()).map_err(|_| invalid("its result isn't JSON"));
+    match method {
+        Method::Jwt { role, .. } => {
+            check_secret(name, loaded).and_then(|()| Login::jwt(mount, Some(role), loaded).call())
+        }
+        Method::AppRole { role_id, .. } => {
+            check_secret(name, loaded).and_then(|()| Login::app_role(mount, role_id, loaded).call())
+        }
+        Method::Password { name: user, .. } => {
+            check_password(name, loaded).and_then(|()| Login::user_pass(mount, user, loaded).call())
+        }
+        Method::Aws(_) => log_in_at(&format!("auth/{}/login", mount.wire()), &json()?),
+        Method::Request(_) => {
+            let mut request = json()?;
+            let path = request.expose().get("path").and_then(|path| ApiPath::parse(path.as_str()?).ok());
+            let path = path.filter(|path| path.wire().strip_prefix("auth/").is_some_and(|rest| rest.contains('/')));
+            let path = path.ok_or_else(|| invalid("it must return a path below auth/, such as auth/gcp/login"))?;
+            let body = request.expose_mut().get_mut("body").filter(|body| body.is_object());
+            let body = SecretValue::from(body.ok_or_else(|| invalid("it must return an object as the body"))?.take());
+            log_in_at(path.wire(), &body)
+        }
+    }
 }
 
 fn auth_error(reason: &'static str) -> Error {

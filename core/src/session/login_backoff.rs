@@ -69,6 +69,15 @@ impl LoginBackoff {
         }
     }
 
+    /// Like [`Self::loaded`] if the credential `can_lock`. Any other computed credential, such as a signature, differs
+    /// each time, so that says nothing about the next login.
+    pub fn computed(&mut self, credential: &str, can_lock: bool) {
+        self.can_lock = can_lock;
+        if can_lock {
+            self.loaded(credential);
+        }
+    }
+
     /// Returns `true` if one inline request must test the credential before others send it.
     pub fn needs_trial(&self, now: Duration) -> bool {
         self.rejection.is_some() || (self.can_lock && now >= self.trusted_until)

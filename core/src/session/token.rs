@@ -271,6 +271,12 @@ impl Tokens {
         first(self.credential.as_ref(), loaded)
     }
 
+    /// Returns the last rejection if it is too early to compute another login, which would query the issuer in vain.
+    pub fn blocks_loading(&self, now: Duration) -> Option<Error> {
+        let is_computed = matches!(self.credential, Some(Credential::Computed { .. }));
+        self.backoff.blocks(now).filter(|_| is_computed && !self.backoff.risks_lockout())
+    }
+
     /// Returns the next step after loading the credential.
     pub fn loaded(&mut self, loaded: std::result::Result<SecretString, Failure>) -> Result<LoginStep> {
         let source = self.credential.as_ref().and_then(Credential::source);
@@ -279,12 +285,16 @@ impl Tokens {
             let code = match &source {
                 Some(Source::File(..)) => Code::InvalidSetting,
                 _ if failure.kind() == FailureKind::Timeout => Code::DeadlineExceeded,
+                Some(Source::Identity(_) | Source::Aws(_)) => Code::AuthenticationFailed,
                 _ => Code::LocalIo,
             };
-            error(code).because(failure.into_reason())
+            failure.advice.into_iter().fold(error(code), Error::with_advice).because(failure.into_reason())
         })?;
         let text = trim_file(&text);
-        self.backoff.loaded(text.expose_secret());
+        match (&self.credential, text.expose_secret()) {
+            (Some(Credential::Computed { login, .. }), text) => self.backoff.computed(text, login.0.can_lock(text)),
+            (_, text) => self.backoff.loaded(text),
+        }
         let step = self.step(Some(&text))?;
         match (&step, self.dead.take()) {
             (LoginStep::Done(grant), Some(dead)) if grant.proof.is(&dead) => {

@@ -22,10 +22,12 @@ pub enum Engine {
     Transit,
     /// `openbao+pki`
     Pki,
+    /// `openbao+lease`: any engine that serves `MOUNT/creds/ROLE` with a lease, such as RabbitMQ.
+    Lease,
 }
 
 impl Engine {
-    const ALL: [Self; 3] = [Self::Database, Self::Transit, Self::Pki];
+    const ALL: [Self; 4] = [Self::Database, Self::Transit, Self::Pki, Self::Lease];
 
     /// The URI scheme, such as `openbao+database`.
     #[must_use]
@@ -34,6 +36,7 @@ impl Engine {
             Self::Database => "openbao+database",
             Self::Transit => "openbao+transit",
             Self::Pki => "openbao+pki",
+            Self::Lease => "openbao+lease",
         }
     }
 

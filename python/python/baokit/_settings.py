@@ -39,14 +39,22 @@ class Settings(TypedDict, total=False):
     token: str | Callable[[], str | SecretValue | Awaitable[str | SecretValue]] | None
     role_id: str | None
     secret_id: str | None
+    secret_id_file: str | PathLike[str] | None
     auth_method: str | None
     auth_role: str | None
     auth_mount: str | None
     auth_namespace: str | None
     token_file: str | PathLike[str] | None
     id_token: str | None
+    identity: str | None
+    identity_audience: str | None
+    identity_client_id: str | None
+    identity_url: str | None
+    aws_region: str | None
+    aws_server_id: str | None
     username: str | None
     password: str | None
+    password_file: str | PathLike[str] | None
     wrapped_secret_id: str | None
     inline: bool | None
     revoke_on_close: bool | None

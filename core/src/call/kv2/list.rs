@@ -11,7 +11,7 @@ use crate::call::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::Result;
 use crate::http::Method;
 use crate::uri::path::{Mount, SecretPath, is_ambiguous};
-use crate::uri::{SecretPrefix, escape};
+use crate::uri::{Kv1Uri, SecretPrefix, escape};
 
 /// The level of detail of a list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,6 +27,7 @@ pub(crate) enum Part {
 pub(crate) struct Folder {
     mount: Box<str>,
     path: Box<str>,
+    pub is_kv1: bool,
 }
 
 impl Folder {
@@ -37,11 +38,15 @@ impl Folder {
             "" => "".into(),
             path => SecretPath::parse(path)?.wire().into(),
         };
-        Ok(Self { mount: mount.wire().into(), path })
+        Ok(Self { mount: mount.wire().into(), path, is_kv1: false })
     }
 
     pub fn of(prefix: &SecretPrefix) -> Self {
-        Self { mount: prefix.mount_wire().into(), path: prefix.path_wire().into() }
+        Self { mount: prefix.mount_wire().into(), path: prefix.path_wire().into(), is_kv1: false }
+    }
+
+    pub fn of_kv1(folder: &Kv1Uri) -> Self {
+        Self { mount: folder.mount.as_str().into(), path: folder.path.as_str().into(), is_kv1: true }
     }
 
     /// Resolves a listed name relative to this folder. Returns `None` if no request can address it, for example because
@@ -56,7 +61,7 @@ impl Folder {
     /// Returns the subfolder `names`, or `None` if no request can address it.
     pub fn enter(&self, names: &str) -> Option<Self> {
         let (mount, path) = self.below(names)?;
-        Some(Self { mount: mount.wire().into(), path: path.wire().into() })
+        Some(Self { mount: mount.wire().into(), path: path.wire().into(), is_kv1: self.is_kv1 })
     }
 
     /// The URI of the folder.
@@ -76,6 +81,9 @@ impl Folder {
     }
 
     fn target(&self, part: Part, query: &str) -> String {
+        if self.is_kv1 {
+            return ["/v1/", &self.mount, "/", &self.path, query].concat();
+        }
         let part = if part == Part::Names { "metadata" } else { "detailed-metadata" };
         let slash = if self.path.is_empty() { "" } else { "/" };
         ["/v1/", &self.mount, "/", part, slash, &self.path, query].concat()

@@ -13,6 +13,7 @@ pub(crate) struct MountInfo {
     /// The mount path as OpenBao reports it, with a trailing slash.
     path: String,
     pub is_kv2: bool,
+    pub is_kv1: bool,
 }
 
 impl MountInfo {
@@ -36,10 +37,10 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
     Call::new(Method::Get, target, Replay::Harmless, |spec, response| {
         response.data_as(spec, |mut data| {
             let path = data.get("path")?;
-            let is_kv = data.get("type") == Some("kv");
+            let is_kv = matches!(data.get("type"), Some("kv" | "generic"));
             let options = data.object("options");
             let is_second = options.is_some_and(|options| options.get("version") == Some("2"));
-            Some(MountInfo { path, is_kv2: is_kv && is_second })
+            Some(MountInfo { path, is_kv2: is_kv && is_second, is_kv1: is_kv && !is_second })
         })
     })
 }

@@ -2,7 +2,7 @@
 
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{Credential, JwtSource};
+use super::{ComputedLogin, Credential, JwtSource, Method};
 use crate::config::draft::invalid;
 use crate::error::Result;
 
@@ -31,8 +31,15 @@ impl Credential {
                 check_secret("role_id", role_id)?;
                 check_token("wrapping_token", wrapping_token)
             }
-            // A password may contain any character; only its size is limited.
-            Self::UserPass { password, .. } => check_size("password", password),
+            Self::UserPass { password, .. } => check_password("password", password),
+            Self::Computed { login: ComputedLogin(Method::AppRole { role_id, file }), .. } => {
+                check_secret("role_id", role_id)?;
+                check_path("secret_id_file", file)
+            }
+            Self::Computed { login: ComputedLogin(Method::Password { file, .. }), .. } => {
+                check_path("password_file", file)
+            }
+            Self::Computed { .. } => Ok(()),
             Self::Jwt { jwt: JwtSource::Text(jwt), .. } => check_secret("jwt", jwt),
             Self::Jwt { jwt: JwtSource::File(path), .. } => check_path("jwt_file", path),
             Self::Certificate { .. } => Ok(()),
@@ -56,7 +63,7 @@ pub(crate) fn check_token(key: &str, token: &SecretString) -> Result<()> {
 /// Validates a role ID, secret ID or JWT. It is sent in a JSON body, so any printable text without surrounding
 /// whitespace is allowed.
 pub(crate) fn check_secret(key: &str, secret: &SecretString) -> Result<()> {
-    check_size(key, secret)?;
+    check_password(key, secret)?;
     let secret = secret.expose_secret();
     if secret.ends_with('\n') {
         return Err(invalid(key, "it ends with a line break: was it read from a file?"));
@@ -70,7 +77,8 @@ pub(crate) fn check_secret(key: &str, secret: &SecretString) -> Result<()> {
     Ok(())
 }
 
-fn check_size(key: &str, secret: &SecretString) -> Result<()> {
+/// Validates a password. It may contain any character, so only its size is limited.
+pub(crate) fn check_password(key: &str, secret: &SecretString) -> Result<()> {
     if secret.expose_secret().is_empty() {
         return Err(invalid(key, "it is empty"));
     }

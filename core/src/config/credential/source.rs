@@ -1,4 +1,4 @@
-//! Credentials that are loaded on demand, from a file or an application callback.
+//! Credentials that are loaded on demand, from a file, an application callback or a cloud.
 
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -8,7 +8,14 @@ use std::sync::Arc;
 use secrecy::SecretString;
 
 use super::{Credential, JwtSource};
+use crate::host::Host;
 use crate::http::{Failure, FailureKind};
+use crate::identity::{AwsLogin, IdentityToken};
+
+/// The names of the application's functions in errors.
+const TOKEN_FUNCTION: &str = "the function that returns the token";
+pub(in crate::config) const JWT_FUNCTION: &str = "the function that returns the JWT";
+pub(super) const LOGIN_FUNCTION: &str = "the login function";
 
 type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + Send>>;
 
@@ -17,7 +24,7 @@ type TokenFuture = Pin<Box<dyn Future<Output = Result<SecretString, Failure>> + 
 pub struct TokenFunction(Arc<dyn Fn() -> TokenFuture + Send + Sync + UnwindSafe + RefUnwindSafe>);
 
 impl TokenFunction {
-    pub(super) fn new<F, T, E>(function: impl Fn() -> F + Send + Sync + 'static) -> Self
+    pub(in crate::config) fn new<F, T, E>(function: impl Fn() -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<T, E>> + Send + 'static,
         T: Into<SecretString>,
@@ -34,7 +41,7 @@ impl TokenFunction {
         Self(Arc::new(call))
     }
 
-    pub(crate) fn call(&self) -> TokenFuture {
+    fn call(&self) -> TokenFuture {
         self.0()
     }
 }
@@ -49,8 +56,12 @@ impl fmt::Debug for TokenFunction {
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
     File(Arc<str>),
-    Function(TokenFunction),
-    Host,
+    /// A function, and its name.
+    Function(TokenFunction, &'static str),
+    /// A function that the host owns, and its name.
+    Host(&'static str),
+    Identity(Arc<IdentityToken>),
+    Aws(Arc<AwsLogin>),
 }
 
 impl Source {
@@ -58,7 +69,18 @@ impl Source {
     pub fn name(&self) -> &str {
         match self {
             Self::File(path) => path,
-            Self::Function(_) | Self::Host => "the function that returns the token",
+            Self::Function(_, name) | Self::Host(name) => name,
+            Self::Identity(identity) => identity.name,
+            Self::Aws(_) => "the AWS credentials",
+        }
+    }
+
+    pub async fn load(&self, host: &impl Host) -> Result<SecretString, Failure> {
+        match self {
+            Self::File(_) | Self::Host(_) => host.load(self.name()).await,
+            Self::Function(function, _) => function.call().await,
+            Self::Identity(identity) => identity.fetch(host).await,
+            Self::Aws(login) => login.body(host).await,
         }
     }
 }
@@ -68,8 +90,9 @@ impl Credential {
     pub(crate) fn source(&self) -> Option<Source> {
         match self {
             Self::TokenFile(path, _) | Self::Jwt { jwt: JwtSource::File(path), .. } => Some(Source::File(path.clone())),
-            Self::TokenFrom(function) => Some(Source::Function(function.clone())),
-            Self::HostToken => Some(Source::Host),
+            Self::TokenFrom(function) => Some(Source::Function(function.clone(), TOKEN_FUNCTION)),
+            Self::HostToken => Some(Source::Host(TOKEN_FUNCTION)),
+            Self::Computed { login, .. } => Some(login.0.source()),
             Self::Inline(inner, _) => inner.source(),
             _ => None,
         }

@@ -13,7 +13,7 @@ use crate::operation::sys::Lease;
 use crate::operation::{Client, Operation};
 use crate::rules::Rule;
 use crate::secret::SecretValue;
-use crate::uri::{Engine, EngineUri, escape, unescape};
+use crate::uri::{EngineUri, escape, unescape};
 
 /// A database credential and its lease.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ impl<H: Host> Client<H> {
     /// limited-use token; [`Indeterminate`](Code::Indeterminate) if the response was lost, in which case a user may
     /// exist until its lease expires.
     pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
-        self.begin().lease(&self.admit_engine(Engine::Database, uri.as_ref())?).await
+        self.begin().lease(&self.admit_leased(uri.as_ref())?).await
     }
 
     /// Renews a lease of the role `uri` for `increment` from now, by default the role's TTL.
@@ -63,7 +63,7 @@ impl<H: Host> Client<H> {
         lease_id: &str,
         increment: Option<Duration>,
     ) -> Result<Lease> {
-        self.begin().renew_lease(&self.admit_engine(Engine::Database, uri.as_ref())?, lease_id, increment).await
+        self.begin().renew_lease(&self.admit_leased(uri.as_ref())?, lease_id, increment).await
     }
 
     /// Revokes a lease of the role `uri`, which drops its database user.
@@ -74,7 +74,7 @@ impl<H: Host> Client<H> {
     /// [`NotFound`](Code::NotFound) if the lease belongs to another role; [`PermissionDenied`](Code::PermissionDenied),
     /// since the `default` policy allows neither endpoint.
     pub async fn revoke_lease(&self, uri: impl AsRef<str>, lease_id: &str) -> Result<()> {
-        self.begin().revoke_lease(&self.admit_engine(Engine::Database, uri.as_ref())?, lease_id).await
+        self.begin().revoke_lease(&self.admit_leased(uri.as_ref())?, lease_id).await
     }
 }
 

@@ -1,0 +1,153 @@
+//! Finds AWS credentials as the AWS SDKs do, with reqsign: in variables, profiles, web identity, ECS, EKS and EC2.
+
+use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use baokit_core::http::{Failure, FailureKind};
+use baokit_core::identity::{AwsCredentials, IdentityRequest};
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use hmac::{Hmac, KeyInit, Mac};
+use reqsign_aws_core::{DefaultCredentialProvider, IMDSv2CredentialProvider};
+use reqsign_core::crypto::CryptoProvider;
+use reqsign_core::{CommandExecute, CommandOutput, Context, Error, FileRead, HttpSend, OsEnv, ProvideCredential};
+use sha1::Sha1;
+use sha2::{Digest, Sha256};
+use tokio::task::spawn_blocking;
+
+use super::{identity, read_body, require_runtime};
+
+/// The timeouts of a request to a metadata service, and to STS or single sign-on.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(2);
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(8);
+const MAX_FILE: usize = 4 * 1024 * 1024;
+
+/// The variables that give a process its own identity.
+const WORKLOAD_VARIABLES: [&str; 4] = [
+    "AWS_PROFILE",
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+];
+
+/// The future is boxed, because reqsign's types would exceed the compiler's recursion limit in every caller.
+pub(super) fn credentials(metadata_url: Option<&str>) -> BoxFuture<'_, Result<AwsCredentials, Failure>> {
+    Box::pin(find(metadata_url))
+}
+
+async fn find(metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
+    require_runtime()?;
+    let io = Io::default();
+    let context = Context::new().with_env(OsEnv).with_file_read(io.clone()).with_http_send(io.clone());
+    let context = context.with_command_execute(io.clone()).with_crypto(Hashes);
+    let chain = DefaultCredentialProvider::builder();
+    let chain = match metadata_url {
+        // reqsign continues after a failure, which would log a pod in with the identity of its node.
+        _ if WORKLOAD_VARIABLES.iter().any(|name| context.env_var(name).is_some_and(|it| !it.is_empty())) => {
+            chain.no_imds()
+        }
+        Some(url) => chain.imds(IMDSv2CredentialProvider::new().with_endpoint(url.trim_end_matches('/'))),
+        None => chain,
+    };
+    // reqsign's errors may quote a response, so report only their kind.
+    let reason = match chain.build().provide_credential(&context).await {
+        Ok(Some(found)) => {
+            let (secret, token) = (found.secret_access_key.into(), found.session_token.map(Into::into));
+            return Ok(AwsCredentials::new(found.access_key_id, secret, token));
+        }
+        Ok(None) => "none were found".to_owned(),
+        Err(error) => format!("they can't be loaded ({:?})", error.kind()),
+    };
+    let cause = io.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let failure = Failure::new(FailureKind::Caller, reason + &cause.map(|it| format!("; {it}")).unwrap_or_default());
+    Err(failure.with_advice("give the workload an IAM role, or check its variables with `aws sts get-caller-identity`"))
+}
+
+/// The I/O that reqsign needs. It keeps the last failure, because reqsign only logs it.
+#[derive(Clone, Debug, Default)]
+struct Io(Arc<Mutex<Option<String>>>);
+
+impl Io {
+    fn fail(&self, cause: String) -> Error {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(cause.clone());
+        Error::unexpected(cause)
+    }
+}
+
+impl HttpSend for Io {
+    async fn http_send(&self, request: http::Request<Bytes>) -> reqsign_core::Result<http::Response<Bytes>> {
+        let host = request.uri().host().unwrap_or_default().to_owned();
+        let request =
+            reqwest::Request::try_from(request).map_err(|_| self.fail(format!("{host}: the URL is invalid")))?;
+        let limit = if request.url().scheme() == "https" { REMOTE_TIMEOUT } else { LOCAL_TIMEOUT };
+        let exchange = async {
+            let response = identity::send(request).await?;
+            let status = response.status();
+            Ok::<_, Failure>((status, read_body(response, IdentityRequest::MAX_RESPONSE_BYTES).await?))
+        };
+        let result = tokio::time::timeout(limit, exchange).await;
+        let result = result.map_err(|_| self.fail(format!("{host}: no response within {limit:?}")))?;
+        let (status, body) = result.map_err(|failure| self.fail(format!("{host}: {}", failure.reason())))?;
+        if !status.is_success() {
+            // The body may quote the request's token, and reqsign would log it.
+            return Err(self.fail(format!("{host} returned {status}")));
+        }
+        Ok(http::Response::new(Bytes::from_owner(body)))
+    }
+}
+
+impl FileRead for Io {
+    async fn file_read(&self, path: &str) -> reqsign_core::Result<Vec<u8>> {
+        let owned = path.to_owned();
+        let read = move || baokit_os::read_text(baokit_os::open_regular(owned)?, MAX_FILE, || "it is too long".into());
+        match spawn_blocking(read).await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(text) => Ok(text.as_bytes().to_vec()),
+            Err(error) => {
+                let failure = match error.kind() {
+                    std::io::ErrorKind::NotFound if !path.contains("token") => Error::unexpected("the file is missing"),
+                    _ => self.fail(format!("{path}: {error}")),
+                };
+                Err(failure.with_source(error))
+            }
+        }
+    }
+}
+
+impl CommandExecute for Io {
+    async fn command_execute(&self, program: &str, arguments: &[&str]) -> reqsign_core::Result<CommandOutput> {
+        let mut command = Command::new(program);
+        command.args(arguments).stdin(Stdio::null()).stderr(Stdio::inherit());
+        match spawn_blocking(move || command.output()).await.unwrap_or_else(|error| Err(error.into())) {
+            Ok(output) if output.status.success() => {
+                Ok(CommandOutput { status: 0, stdout: output.stdout, stderr: Vec::new() })
+            }
+            Ok(output) => Err(self.fail(format!("the credential_process failed ({})", output.status))),
+            Err(error) => Err(self.fail(format!("the credential_process can't be started: {error}"))),
+        }
+    }
+}
+
+/// For profiles that assume a role or use single sign-on.
+#[derive(Debug)]
+struct Hashes;
+
+impl CryptoProvider for Hashes {
+    fn sha1(&self, input: &[u8]) -> reqsign_core::Result<[u8; 20]> {
+        Ok(Sha1::digest(input).into())
+    }
+
+    fn sha256(&self, input: &[u8]) -> reqsign_core::Result<[u8; 32]> {
+        Ok(Sha256::digest(input).into())
+    }
+
+    fn hmac_sha1(&self, _: &[u8], _: &[u8]) -> reqsign_core::Result<[u8; 20]> {
+        Err(Error::unexpected("AWS signatures don't use HMAC-SHA1"))
+    }
+
+    fn hmac_sha256(&self, key: &[u8], input: &[u8]) -> reqsign_core::Result<[u8; 32]> {
+        let mac =
+            Hmac::<Sha256>::new_from_slice(key).map_err(|_| Error::unexpected("the key has an invalid length"))?;
+        Ok(mac.chain_update(input).finalize().into_bytes().into())
+    }
+}

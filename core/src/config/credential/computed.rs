@@ -1,0 +1,152 @@
+//! Logins whose request is computed again for each login: from a function, a file or a cloud's identity.
+
+use std::fmt;
+use std::sync::Arc;
+
+use secrecy::SecretString;
+use serde_json::Value;
+
+use super::source::{JWT_FUNCTION, LOGIN_FUNCTION};
+use super::{Credential, Source, TokenFunction};
+#[cfg(doc)]
+use crate::error::Code;
+use crate::error::Result;
+use crate::secret::{SecretValue, to_json};
+use crate::uri::path::{ApiPath, Mount};
+
+/// What a login function returns. See [`Credential::login_from`].
+#[derive(Clone, Debug)]
+pub struct LoginRequest {
+    path: String,
+    body: SecretValue,
+}
+
+impl LoginRequest {
+    /// `path` is below `auth/`, such as `auth/gcp/login`, and `body` is an object.
+    pub fn new(path: impl Into<String>, body: impl Into<SecretValue>) -> Self {
+        Self { path: path.into(), body: body.into() }
+    }
+
+    /// Returns the form in which a host hands it over: see [`Credential::host_login`].
+    fn into_json(mut self) -> Result<SecretString> {
+        let request = SecretValue::from(Value::from_iter([("path", self.path.into()), ("body", self.body.take())]));
+        Ok(String::from_utf8_lossy(&to_json(request.expose())?).as_ref().into())
+    }
+}
+
+/// How a [`Credential::Computed`] builds its request.
+#[derive(Clone)]
+pub struct ComputedLogin(pub(crate) Method);
+
+#[derive(Clone)]
+pub(crate) enum Method {
+    /// The source supplies the path and the body.
+    Request(Source),
+    /// The source supplies the body.
+    Aws(Source),
+    Jwt {
+        role: String,
+        source: Source,
+    },
+    AppRole {
+        role_id: SecretString,
+        file: Arc<str>,
+    },
+    Password {
+        name: Mount,
+        file: Arc<str>,
+    },
+}
+
+impl Method {
+    pub fn source(&self) -> Source {
+        match self {
+            Self::Request(source) | Self::Aws(source) | Self::Jwt { source, .. } => source.clone(),
+            Self::AppRole { file, .. } | Self::Password { file, .. } => Source::File(file.clone()),
+        }
+    }
+
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::Request(_) => "login_from",
+            Self::Aws(_) => "aws",
+            Self::Jwt { .. } => "jwt",
+            Self::AppRole { .. } => "app_role",
+            Self::Password { .. } => "user_pass",
+        }
+    }
+
+    /// Returns `true` if the login with the `loaded` value can cause a lockout. Any other value differs each time.
+    pub fn can_lock(&self, loaded: &str) -> bool {
+        match self {
+            Self::Request(_) => loaded.contains(r#""password":"#) || loaded.contains(r#""role_id":"#),
+            Self::Aws(_) | Self::Jwt { .. } => false,
+            Self::AppRole { .. } | Self::Password { .. } => true,
+        }
+    }
+
+    /// Returns the credential, at the default `mount` of its auth method.
+    pub(in crate::config) fn at(self, mount: &str) -> Result<Credential> {
+        Ok(Credential::Computed { mount: ApiPath::parse(mount)?, login: ComputedLogin(self) })
+    }
+}
+
+impl Credential {
+    /// Logs in with the request that `function` returns, which suits any auth method or plugin. The function is called
+    /// for each login, and the client renews and replaces the token as usual.
+    ///
+    /// Its failures are reported as for [`Credential::token_from`]. A path outside `auth/`, or a body that isn't an
+    /// object, fails the operation with [`Code::InvalidSetting`].
+    ///
+    /// ```
+    /// # use baokit_core as baokit;
+    /// use baokit::config::{Credential, LoginRequest};
+    ///
+    /// # fn main() -> baokit_core::Result<()> {
+    /// let credential = Credential::login_from(async || {
+    ///     let jwt = std::env::var("APP_JWT")?;
+    ///     Ok::<_, std::env::VarError>(LoginRequest::new("auth/gcp/login", serde_json::json!({"role": "app", "jwt": jwt})))
+    /// })?;
+    /// assert_eq!(format!("{credential:?}"), "login_from([redacted])");
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Never fails in practice.
+    pub fn login_from<F, E>(function: impl Fn() -> F + Send + Sync + 'static) -> Result<Self>
+    where
+        F: Future<Output = Result<LoginRequest, E>> + Send + 'static,
+        E: fmt::Display,
+    {
+        let function = TokenFunction::new(move || {
+            let request = function();
+            async { request.await.map_err(|error| error.to_string())?.into_json().map_err(|error| error.to_string()) }
+        });
+        Method::Request(Source::Function(function, LOGIN_FUNCTION)).at("login")
+    }
+
+    /// Like [`Credential::login_from`], but the host owns the function, and calls it in
+    /// [`Host::load`](crate::Host::load). It returns the JSON `{"path": …, "body": {…}}`, without white space.
+    ///
+    /// # Errors
+    /// Never fails in practice.
+    pub fn host_login() -> Result<Self> {
+        Method::Request(Source::Host(LOGIN_FUNCTION)).at("login")
+    }
+
+    /// Logs in with the JWT that `function` returns for each login. Its failures are reported as for
+    /// [`Credential::token_from`]. Endpoint: `POST auth/jwt/login`.
+    ///
+    /// # Errors
+    /// Never fails in practice: the default mount is a valid path.
+    pub fn jwt_from<F, T, E>(role: impl Into<String>, function: impl Fn() -> F + Send + Sync + 'static) -> Result<Self>
+    where
+        F: Future<Output = Result<T, E>> + Send + 'static,
+        T: Into<SecretString>,
+        E: fmt::Display,
+    {
+        Method::Jwt { role: role.into(), source: Source::Function(TokenFunction::new(function), JWT_FUNCTION) }
+            .at("jwt")
+    }
+}

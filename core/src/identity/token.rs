@@ -1,0 +1,101 @@
+//! Gets a JWT from GitHub Actions, Google Cloud or Azure.
+
+use std::time::Duration;
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use secrecy::SecretString;
+
+use super::IdentityRequest;
+use crate::host::{Host, within};
+use crate::http::{Failure, FailureKind, Response};
+use crate::secret::from_json;
+
+/// An address instead of a name, so that DNS can't redirect the request.
+const METADATA_URL: &str = "http://169.254.169.254";
+
+/// The pause before each attempt. A metadata service may fail briefly after a start or an update.
+const PAUSES: [Duration; 3] = [Duration::ZERO, Duration::from_millis(250), Duration::from_secs(1)];
+const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
+const GITHUB_TIMEOUT: Duration = Duration::from_secs(8);
+
+#[derive(Debug)]
+pub(crate) struct IdentityToken {
+    pub name: &'static str,
+    request: IdentityRequest,
+    /// The response's field with the token, or `None` if the body is the token.
+    field: Option<&'static str>,
+    timeout: Duration,
+}
+
+impl IdentityToken {
+    pub fn github(url: &str, bearer: &str, audience: &str) -> Self {
+        let url = format!("{url}{}audience={}", if url.contains('?') { '&' } else { '?' }, escape(audience));
+        let request = IdentityRequest { url, header: ("authorization", ["Bearer ", bearer].concat().into()) };
+        Self { name: "the identity token of GitHub Actions", request, field: Some("value"), timeout: GITHUB_TIMEOUT }
+    }
+
+    pub fn google(url: Option<&str>, audience: &str) -> Self {
+        let path = "computeMetadata/v1/instance/service-accounts/default/identity";
+        let url = format!("{}/{path}?audience={}&format=full", base(url), escape(audience));
+        let request = IdentityRequest { url, header: ("metadata-flavor", "Google".into()) };
+        Self { name: "the identity token of Google Cloud", request, field: None, timeout: METADATA_TIMEOUT }
+    }
+
+    pub fn azure(url: Option<&str>, audience: &str, client_id: Option<&str>) -> Self {
+        let client = client_id.map(|id| format!("&client_id={}", escape(id))).unwrap_or_default();
+        let path = "metadata/identity/oauth2/token?api-version=2018-02-01";
+        let url = format!("{}/{path}&resource={}{client}", base(url), escape(audience));
+        let request = IdentityRequest { url, header: ("metadata", "true".into()) };
+        Self { name: "Azure's managed identity", request, field: Some("access_token"), timeout: METADATA_TIMEOUT }
+    }
+
+    /// The failure's reason never quotes the response.
+    pub async fn fetch(&self, host: &impl Host) -> Result<SecretString, Failure> {
+        let mut reason = String::new();
+        for pause in PAUSES {
+            if !pause.is_zero() {
+                host.sleep(pause).await;
+            }
+            let is_final;
+            (reason, is_final) = match within(host, self.timeout, host.send_identity(self.request.clone())).await {
+                Some(Ok(response)) if response.status() == 200 => match self.token(&response) {
+                    Some(token) => return Ok(token),
+                    None => ("the response has no token".to_owned(), true),
+                },
+                // Azure returns 404 and 410 while it updates.
+                Some(Ok(response)) => {
+                    let status = response.status();
+                    (format!("the response has status {status}"), !matches!(status, 404 | 410 | 429 | 500..))
+                }
+                Some(Err(failure)) if failure.kind() == FailureKind::Caller => return Err(failure),
+                Some(Err(failure)) => (failure.into_reason().into(), false),
+                None => (format!("no response within {:?}", self.timeout), false),
+            };
+            if is_final {
+                break;
+            }
+        }
+        let address = self.request.url.split(['/', '?']).nth(2).unwrap_or_default();
+        let advice = "check that the application runs there with an identity, and identity_audience and identity_url";
+        Err(Failure::new(FailureKind::Caller, format!("{address}: {reason}")).with_advice(advice))
+    }
+
+    fn token(&self, response: &Response) -> Option<SecretString> {
+        let document = self.field.map(|_| from_json(response.body())).transpose().ok()?;
+        let token = match document.as_ref().zip(self.field) {
+            Some((document, field)) => document.expose().get(field)?.as_str()?,
+            None => str::from_utf8(response.body()).ok()?.trim(),
+        };
+        // Don't send another service's page to OpenBao.
+        let is_jwt = token.split('.').count() == 3 && token.bytes().all(|byte| byte.is_ascii_graphic());
+        is_jwt.then(|| token.into())
+    }
+}
+
+fn base(url: Option<&str>) -> &str {
+    url.unwrap_or(METADATA_URL).trim_end_matches('/')
+}
+
+fn escape(text: &str) -> impl std::fmt::Display {
+    utf8_percent_encode(text, NON_ALPHANUMERIC)
+}

@@ -1,0 +1,60 @@
+//! Reads from KV version 1, for installations that still have it. Changes need KVv2.
+//!
+//! KVv1's paths have no prefix, so the same request could read `secret/data/x` from KVv2, or create a user with
+//! `database/creds/app`. No request is sent until the server has confirmed the mount's engine.
+
+use super::{Client, Operation, ReadOptions};
+use crate::call::Call;
+use crate::error::{Code, Error, Result};
+use crate::host::Host;
+use crate::secret::{Secret, SecretValue};
+use crate::uri::{Kv1Uri, Provider};
+
+impl<H: Host> Client<H> {
+    /// Returns the provider and what follows `://`, if `text` is a KVv1 URI. A Secrets API doesn't serve them.
+    pub(super) fn as_kv1<'a>(&self, text: &'a str) -> Option<(Provider, &'a str)> {
+        Kv1Uri::split(text)
+            .filter(|(provider, _)| *provider == self.settings.provider() && !self.settings.is_via_secrets_api())
+    }
+
+    /// Reads the URI that [`Self::as_kv1`] has split.
+    pub(super) async fn read_kv1(&self, (provider, rest): (Provider, &str), options: ReadOptions) -> Result<Secret> {
+        let (uri, key) = self.settings.tenant().admit_kv1(provider, rest)?;
+        if options.strong || options.min_version > 0 {
+            let reason = "KVv1 has no versions, which strong and min_version need";
+            return Err(Error::new(Code::NotSupported).about(uri.to_string()).because(reason));
+        }
+        select(&self.begin().read_kv1(&uri).await?, &uri, key.as_deref())
+    }
+}
+
+/// Returns one key of the secret, or all of it.
+pub(super) fn select(secret: &Secret, uri: &Kv1Uri, key: Option<&str>) -> Result<Secret> {
+    secret.select(key).ok_or_else(|| {
+        let subject = format!("{uri}#{}", key.unwrap_or_default());
+        Error::new(Code::FragmentNotFound).about(subject).because("the secret has no such key")
+    })
+}
+
+impl<H: Host> Operation<'_, H> {
+    /// Reads a secret. Its version is 0.
+    pub(super) async fn read_kv1(&self, uri: &Kv1Uri) -> Result<Secret> {
+        self.require_kv1(&uri.mount).await?;
+        let call = Call::<Option<SecretValue>>::get(&format!("{}/{}", uri.mount, uri.path), |spec, response| {
+            if response.is_not_found() {
+                return Ok(None);
+            }
+            response
+                .parse(spec, |mut document| Some(document.take("data")).filter(|data| data.expose().is_object()))
+                .map(Some)
+        })?;
+        let (response, run) = self.send_read(&call.spec, None).await?;
+        let missing = || {
+            let error = Error::new(Code::SecretNotFound).about(uri.to_string());
+            error.with_advice("check the path")
+        };
+        let (value, _) =
+            self.name_node_on_error(call.parse(response).and_then(|value| value.ok_or_else(missing)), run)?;
+        Ok(Secret::new(0, value))
+    }
+}
