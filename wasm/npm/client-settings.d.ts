@@ -121,7 +121,7 @@ export interface Variables {
   OPENBAO_TOKEN_FILE?: Variable;
   /** The JWT for `jwt`. Requires `auth_role`. */
   OPENBAO_ID_TOKEN?: Variable;
-  /** Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's managed identity (`azure`). Requires `auth_role` and `identity_audience`. */
+  /** Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's managed identity (`azure`). Requires `auth_role` and `identity_audience`. GitHub sets the last two variables, which only `github` uses. */
   OPENBAO_IDENTITY?: Variable;
   /** The identity token's audience; for Azure, the resource. */
   OPENBAO_IDENTITY_AUDIENCE?: Variable;
