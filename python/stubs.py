@@ -23,7 +23,8 @@ STUB = CRATE / "python" / "baokit" / "_baokit.pyi"
 IMPORTS = """import builtins
 from collections.abc import Mapping
 from typing_extensions import Unpack
-from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, Settings, TokenFunction
+from baokit._keywords import Settings
+from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
 """
 
 # A separate pyproject.toml, because the package's own strips the symbols that hold the type information.

@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use crate::arguments::Timeout;
 use crate::errors::{Causes, logged, raise};
 use crate::run::runtime;
+use crate::settings::Configured;
 
 /// A fork-safe client. A forked child gets a new client with the same settings, because on shared connections the two
 /// processes would read each other's responses.
@@ -39,13 +40,9 @@ impl Drop for ProcessState {
 }
 
 impl ProcessClient {
-    pub fn new(py: Python<'_>, (settings, revokes): (Settings, bool)) -> PyResult<Self> {
+    pub fn new(py: Python<'_>, Configured { settings, revoke_on_close, causes }: Configured) -> PyResult<Self> {
         let state = ProcessState::new(py, settings)?;
-        Ok(Self { state: Arc::new(Mutex::new(state)), revokes, causes: Causes::default() })
-    }
-
-    pub fn with_causes(self, causes: Causes) -> Self {
-        Self { causes, ..self }
+        Ok(Self { state: Arc::new(Mutex::new(state)), revokes: revoke_on_close, causes })
     }
 
     fn lock(&self) -> MutexGuard<'_, ProcessState> {

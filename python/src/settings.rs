@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use baokit::{Code, Settings, SettingsBuilder};
 use baokit_core::config::parse;
-use baokit_core::config::table::{Group, Kind, SETTINGS, Setting};
+use baokit_core::config::table::{Group, Kind, SETTINGS};
 use pyo3::exceptions::{PyKeyError, PyTypeError, PyUnicodeEncodeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString, PyTuple};
@@ -12,7 +12,7 @@ use pyo3::types::{PyDict, PyString, PyTuple};
 use crate::arguments::{Converter, count, file_path, flag, is_path_like, text, texts};
 use crate::durations::float_seconds;
 use crate::errors::{Causes, raise, with_cause, with_code, wrong_type};
-use crate::token;
+use crate::{login, token};
 
 const CODE: Code = Code::InvalidSetting;
 
@@ -33,52 +33,67 @@ pub fn reject_positional(class: &str, positional: &Bound<'_, PyTuple>) -> PyResu
     Err(with_code::<PyTypeError>(positional.py(), message, CODE))
 }
 
-/// Builds the settings from `env` and `keywords`, which take precedence. Also returns `revoke_on_close`.
+/// A client's settings, and the keywords that core doesn't handle.
+pub struct Configured<T = Settings> {
+    pub settings: T,
+    pub revoke_on_close: bool,
+    /// The exceptions of the callbacks.
+    pub causes: Causes,
+}
+
+/// Builds the settings from `env` and `keywords`, which take precedence.
 pub fn from_keywords(
     py: Python<'_>,
     env: Option<&Bound<'_, PyAny>>,
     keywords: Option<Bound<'_, PyDict>>,
-) -> PyResult<(Settings, bool)> {
-    let (builder, revokes) = builder(env, &Keywords::new(py, keywords))?;
-    Ok((builder.build().map_err(|error| raise(py, error))?, revokes))
+) -> PyResult<Configured> {
+    let Configured { settings, revoke_on_close, causes } = builder(env, &Keywords::new(py, keywords))?;
+    Ok(Configured { settings: settings.build().map_err(|error| raise(py, error))?, revoke_on_close, causes })
 }
 
-/// Builds the settings of a Secrets API client. The exceptions of its callbacks are stored in `causes`.
+/// Builds the settings of a Secrets API client.
 pub fn for_secrets_api(
     url: &str,
     function: Bound<'_, PyAny>,
     signer: Option<Bound<'_, PyAny>>,
     keywords: Option<Bound<'_, PyDict>>,
-    causes: &Causes,
-) -> PyResult<Settings> {
+) -> PyResult<Configured> {
     let py = function.py();
     let keywords = Keywords::new(py, keywords);
-    for Setting { name, .. } in SETTINGS.iter().filter(|setting| !setting.applies_to_secrets_api()) {
+    let names = SETTINGS.iter().filter(|setting| !setting.applies_to_secrets_api()).map(|setting| setting.name);
+    for name in names.chain(login::KEYWORDS) {
         if keywords.remaining.get_item(name)?.is_some_and(|value| !value.is_none()) {
             let message = format!("{name} doesn't apply to a Secrets API client: remove it");
             return Err(with_code::<PyTypeError>(py, message, CODE));
         }
     }
-    let (builder, _) = builder(None, &keywords)?;
-    let mut builder = token::from_function(builder.secrets_api(url), function, causes)?;
+    let (builder, causes) = (builder(None, &keywords)?.settings, Causes::new(py)?);
+    let mut builder = token::from_function(builder.secrets_api(url), function, &causes)?;
     if let Some(signer) = signer {
-        builder = builder.dpop_key(token::dpop_key(&signer, causes)?);
+        builder = builder.dpop_key(token::dpop_key(&signer, &causes)?);
     }
-    builder.build().map_err(|error| raise(py, error))
+    Ok(Configured { settings: builder.build().map_err(|error| raise(py, error))?, revoke_on_close: false, causes })
 }
 
-/// Consumes all keywords. Also returns `revoke_on_close`.
-fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<(SettingsBuilder, bool)> {
+/// Consumes all keywords.
+fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<Configured<SettingsBuilder>> {
+    let py = keywords.remaining.py();
     let function = keywords.take_function("token")?;
     let provider = keywords.take("provider", text)?;
     let urls = keywords.take("urls", texts)?;
     let mounts = keywords.take("allowed_mounts", texts)?;
-    let revokes = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
+    let revoke_on_close = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
+    let mut logins = Vec::new();
+    for name in login::KEYWORDS {
+        logins.extend(keywords.take(name, login::Function::read)?);
+    }
     let mut options = Vec::new();
     for setting in SETTINGS.iter().filter(|setting| setting.is_option() && setting.group != Group::Internal) {
         options.extend(keywords.take(setting.name, reader(setting.kind))?.map(|value| (setting.name, value)));
     }
     keywords.require_end()?;
+    let given = options.iter().map(|(name, _)| *name).chain(function.as_ref().map(|_| "token"));
+    let given: Vec<_> = given.chain(logins.iter().map(login::Function::keyword)).collect();
     let lookup = |key: &str| env.map_or(Ok(None), |env| value_of(env, key));
     let mut builder = SettingsBuilder::from_environment(provider.as_deref(), lookup)?.options(options);
     if let Some(urls) = urls {
@@ -91,7 +106,12 @@ fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<
         // Drop its exceptions: a traceback would print their messages, which may contain an OpenBao token.
         builder = token::from_function(builder, function, &Causes::default())?;
     }
-    Ok((builder, revokes))
+    let mut causes = Causes::default();
+    if let Some(login) = logins.pop() {
+        causes = Causes::new(py)?;
+        builder = login.apply(py, builder, given.into_iter(), &causes)?;
+    }
+    Ok(Configured { settings: builder, revoke_on_close, causes })
 }
 
 /// Returns the function that checks an option's Python type and converts it to the text that core parses.

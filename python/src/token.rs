@@ -44,16 +44,16 @@ pub fn dpop_key(signer: &Bound<'_, PyAny>, causes: &Causes) -> PyResult<DpopKey>
 
 /// A callback of `baokit/_token.py`, which runs the application's function on a Python thread.
 #[derive(Clone)]
-struct Callback(Arc<Py<PyAny>>);
+pub struct Callback(Arc<Py<PyAny>>);
 
 impl Callback {
-    fn new(class: &str, function: Bound<'_, PyAny>, causes: &Causes) -> PyResult<Self> {
+    pub fn new(class: &str, function: Bound<'_, PyAny>, causes: &Causes) -> PyResult<Self> {
         let class = function.py().import("baokit._token")?.getattr(class)?;
         Ok(Self(Arc::new(class.call1((function, causes.by_reason()))?.unbind())))
     }
 
     /// Returns the function's result or a failure reason.
-    async fn call<T>(self, data: Option<Vec<u8>>) -> Result<T, String>
+    pub async fn call<T>(self, data: Option<Vec<u8>>) -> Result<T, String>
     where
         T: for<'py> FromPyObjectOwned<'py> + Send + 'static,
     {

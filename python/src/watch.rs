@@ -7,6 +7,7 @@ use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
 use crate::answers::{Blocking, Coroutine};
+use crate::errors::Causes;
 use crate::process::require_process;
 use crate::values::unpicklable;
 
@@ -18,7 +19,7 @@ macro_rules! watch {
     ($(#[$about:meta])* $watch:ident, $iter:ident, $next:ident, $of:ident) => {
         $(#[$about])*
         #[pyclass(module = "baokit", frozen)]
-        pub struct $watch(u32, Shared);
+        pub struct $watch(u32, Shared, Causes);
 
         #[pymethods]
         impl $watch {
@@ -28,7 +29,9 @@ macro_rules! watch {
 
             fn $next(&self, py: Python<'_>) -> PyResult<$of<Watched>> {
                 require_process(py, self.0, "watch")?;
-                $of::run(py, self.1.clone(), |watch| async move { watch.lock().await.next_change().await })
+                $of::run_with(py, self.1.clone(), self.2.clone(), |watch| async move {
+                    watch.lock().await.next_change().await
+                })
             }
 
             fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -37,8 +40,8 @@ macro_rules! watch {
         }
 
         impl $watch {
-            pub fn new(watch: baokit::Watch) -> Self {
-                Self(std::process::id(), Arc::new(Mutex::new(watch)))
+            pub fn new(watch: baokit::Watch, causes: Causes) -> Self {
+                Self(std::process::id(), Arc::new(Mutex::new(watch)), causes)
             }
         }
     };

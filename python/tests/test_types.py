@@ -33,6 +33,12 @@ class Plain:
 def connect(env: dict[str, str], **settings: Unpack[Settings]) -> Client:
     return Client.from_env(env, **settings)
 
+async def login() -> tuple[str, dict[str, str]]:
+    return "auth/gcp/login", {"role": "app"}
+
+def logins() -> list[Client]:
+    return [Client(login=login), connect({}, login=lambda: ("auth/gcp/login", {})), Client(jwt=lambda: "a.b.c", auth_role="app")]
+
 def blocking() -> str:
     with DevServer() as server, connect(server.env, timeout=timedelta(seconds=5), ca_path=Path("ca.pem")) as client:
         old, version = client.write(SecretUri.parse("openbao+kv2://secret/a"), {"b": "c", "d": [1, None]})

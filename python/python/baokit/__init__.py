@@ -31,8 +31,11 @@ __all__ = sorted(name for name in _NAMES if name[0] != "_")
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
 if TYPE_CHECKING:
     from ._codes import *
+    from ._keywords import *
     from ._lists import *
-    from ._settings import *
+    from ._settings import DpopSigner as DpopSigner
+    from ._settings import MetadataChange as MetadataChange
+    from ._settings import SecretsApiSettings as SecretsApiSettings
     from ._steps import *
 else:
 
@@ -40,8 +43,10 @@ else:
         """What few programs need is loaded by the first that does."""
         if name in _LISTS:
             from . import _lists as module
-        elif name in ("DpopSigner", "MetadataChange", "SecretsApiSettings", "Settings"):
+        elif name in ("DpopSigner", "MetadataChange", "SecretsApiSettings"):
             from . import _settings as module
+        elif name == "Settings":
+            from . import _keywords as module
         elif name == "RotationSteps":
             from . import _steps as module
         elif name == "Code":

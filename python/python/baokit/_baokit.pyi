@@ -7,7 +7,8 @@ The names that `baokit/__init__.py` re-exports or that the package's other modul
 import builtins
 from collections.abc import Mapping
 from typing_extensions import Unpack
-from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, Settings, TokenFunction
+from baokit._keywords import Settings
+from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
 from _typeshed import Incomplete, SupportsGetItem
 from baokit._answers import Change, DataKey, KeptValue, Request
 from baokit._errors import BaokitError

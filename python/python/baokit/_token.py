@@ -1,4 +1,4 @@
-"""Runs the callbacks that the application passes as `token` and `dpop_signer`."""
+"""Runs the callbacks that the application passes as `token`, `login`, `jwt` and `dpop_signer`."""
 
 from __future__ import annotations
 
@@ -80,13 +80,18 @@ class Callback:
         except BaseException as error:
             reason = self.raised.format(type(error).__name__)
             causes.record(reason, error)
-            # The exception's traceback holds this frame, so avoid a cycle.
+            # The exception's traceback holds this frame, so avoid a cycle, and drop a login that `reply` rejected.
             del causes
+            result = None
             reply(None, reason)
 
 
 class TokenCallback(Callback):
     returns, raised, returned = str, "{}", "it returned {}, not str"
+
+
+class LoginCallback(Callback):
+    returns, raised, returned = tuple, "{}", "it returned {}, not the tuple (path, body)"
 
 
 class SignCallback(Callback):

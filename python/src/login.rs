@@ -1,0 +1,86 @@
+//! The keywords `login` and `jwt`: functions that the client calls for each login.
+
+use baokit::{Code, Error, LoginRequest, SettingsBuilder};
+use baokit_core::config::table::{Group, SETTINGS};
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+
+use crate::arguments::text;
+use crate::errors::{Causes, raise, wrong_type, wrong_value};
+use crate::token::Callback;
+use crate::values::secret_value;
+
+const CODE: Code = Code::InvalidSetting;
+
+/// The keywords that take a login function.
+pub const KEYWORDS: [&str; 2] = ["login", "jwt"];
+
+/// The application's function, and the keyword that it was passed as.
+pub struct Function(&'static str, Py<PyAny>);
+
+impl Function {
+    /// Checks that the argument is callable.
+    pub fn read(label: &str, value: &Bound<'_, PyAny>, code: Code) -> PyResult<Self> {
+        let (name, expected) = match label {
+            "jwt" => ("jwt", "a function that returns a JWT (pass a string as id_token)"),
+            _ => ("login", "a function that returns (path, body)"),
+        };
+        if !value.is_callable() {
+            return Err(wrong_type(name, expected, value, code));
+        }
+        Ok(Self(name, value.clone().unbind()))
+    }
+
+    /// Makes the function the credential. Fails if one of the `given` keywords belongs to another login.
+    pub fn apply<'a>(
+        self,
+        py: Python<'_>,
+        builder: SettingsBuilder,
+        mut given: impl Iterator<Item = &'a str>,
+        causes: &Causes,
+    ) -> PyResult<SettingsBuilder> {
+        if let Some(other) = given.find(|name| *name != self.0 && !self.allows(name)) {
+            let reason = format!("{other} belongs to another login: remove one of them");
+            return Err(raise(py, Error::new(CODE).about(self.0).because(reason)));
+        }
+        let function = self.1.into_bound(py);
+        if self.0 == "jwt" {
+            let callback = Callback::new("TokenCallback", function, causes)?;
+            return Ok(builder.jwt_from(move || callback.clone().call::<String>(None)));
+        }
+        let callback = Callback::new("LoginCallback", function, causes)?;
+        Ok(builder.login_from(move || {
+            let returned = callback.clone().call::<Returned>(None);
+            async { returned.await.map(|it| it.0) }
+        }))
+    }
+
+    fn allows(&self, keyword: &str) -> bool {
+        match keyword {
+            "login" | "jwt" => false,
+            "auth_method" | "auth_role" | "auth_mount" => self.0 == "jwt",
+            "auth_namespace" | "inline" | "keep_token_alive" => true,
+            _ => !SETTINGS.iter().any(|setting| setting.name == keyword && setting.group == Group::Login),
+        }
+    }
+
+    pub fn keyword(&self) -> &'static str {
+        self.0
+    }
+}
+
+/// The `(path, body)` that a login function returns.
+struct Returned(LoginRequest);
+
+impl FromPyObject<'_, '_> for Returned {
+    type Error = PyErr;
+
+    fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
+        let pair = value.cast::<PyTuple>()?;
+        if pair.len() != 2 {
+            return Err(wrong_value(value.py(), "login", "it must return (path, body)", CODE));
+        }
+        let path = text("the login's path", &pair.get_item(0)?, CODE)?;
+        Ok(Self(LoginRequest::new(path, secret_value("the login's body", &pair.get_item(1)?, CODE)?)))
+    }
+}
