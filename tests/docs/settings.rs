@@ -142,6 +142,7 @@ fn client_tables() -> Vec<Table> {
     // Empty variables are treated as unset, so their aliases are looked up too.
     let client = Reader::new(client, [("OPENBAO_URL", ""), ("OPENBAO_TOKEN", "")]);
     let kotlin = kotlin_parameters();
+    assert_eq!(kotlin.len(), 38, "Kotlin's constructor is frozen: ClientBuilder takes new settings by name");
     for name in kotlin.iter().filter(|name| !matches!(name.as_str(), "tokenFrom" | "transport")) {
         assert!(SETTINGS.iter().any(|setting| setting.camel_case_name() == *name), "Kotlin's {name} isn't a setting");
     }

@@ -93,7 +93,7 @@ impl Client {
         more: Option<HashMap<String, String>>,
         transport: Option<Arc<dyn Transport>>,
     ) -> Result<Self> {
-        more.iter().try_for_each(check_secrets_api_options)?;
+        check_secrets_api_options(|name| more.as_ref().is_some_and(|more| more.contains_key(name)))?;
         let options = Options { allowed_mounts, ..Options::default() };
         let mut builder = builder(options, more, Some(token_from), |_| None)?.secrets_api(url);
         if let Some(key) = dpop_key {

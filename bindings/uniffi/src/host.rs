@@ -7,8 +7,9 @@ use std::time::Duration;
 use async_compat::Compat;
 use baokit_core::config::DpopKey;
 use baokit_core::http::{Failure, FailureKind, Request, Response};
+use baokit_core::identity::AwsCredentials;
 #[cfg(feature = "rust-transport")]
-use baokit_core::identity::{AwsCredentials, IdentityRequest};
+use baokit_core::identity::IdentityRequest;
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
 use secrecy::SecretString;
 
@@ -101,6 +102,12 @@ impl Host for FfiHost {
     #[cfg(feature = "rust-transport")]
     async fn aws_credentials(&self, metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
         Compat::new(baokit::NativeHost::find_aws_credentials(metadata_url)).await
+    }
+
+    #[cfg(not(feature = "rust-transport"))]
+    async fn aws_credentials(&self, _: Option<&str>) -> Result<AwsCredentials, Failure> {
+        let failure = Failure::new(FailureKind::Caller, "the mobile library can't find AWS credentials");
+        Err(failure.with_advice("use AWS's SDK in a JWT function or a login function"))
     }
 
     async fn sleep(&self, duration: Duration) {

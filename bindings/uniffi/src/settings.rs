@@ -3,14 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use baokit_core::config::table::SETTINGS;
+use baokit_core::config::table::{Group, SETTINGS};
 use baokit_core::config::{Options, SettingsBuilder};
 use baokit_core::{Code, Error, Settings};
 use zeroize::Zeroizing;
 
 use crate::error::Result;
-use crate::foreign;
-use crate::token_source::TokenSource;
+use crate::token_source::{TokenSource, token_function};
 use crate::value::Value;
 
 /// Returns the settings that a client would read from `env`, without the credential.
@@ -37,22 +36,21 @@ pub(crate) fn builder(
     env: impl Fn(&str) -> Option<String>,
 ) -> Result<SettingsBuilder> {
     if token_from.is_some() {
-        warn_of_replaced_credentials(&options, more.as_ref());
-    }
-    let builder = SettingsBuilder::from_options(options, |key| Ok::<_, Error>(env(key)))?;
-    let mut builder = builder.options(more.unwrap_or_default());
-    if let Some(source) = token_from {
-        builder = builder.token_from(move || {
-            let source = source.clone();
-            async move { foreign::call(source.token()).await }
+        warn_of_replaced_credentials("tokenFrom", |name| match name {
+            "token" => options.token.is_some(),
+            "role_id" => options.role_id.is_some(),
+            "secret_id" => options.secret_id.is_some(),
+            name => more.as_ref().is_some_and(|more| more.contains_key(name)),
         });
     }
-    Ok(builder)
+    let builder = SettingsBuilder::from_options(options, |key| Ok::<_, Error>(env(key)))?;
+    let builder = builder.options(more.unwrap_or_default());
+    Ok(token_from.into_iter().map(token_function).fold(builder, SettingsBuilder::token_from))
 }
 
 /// Rejects the options that a client of a Secrets API would ignore.
-pub(crate) fn check_secrets_api_options(more: &HashMap<String, String>) -> Result<()> {
-    match SETTINGS.iter().find(|setting| !setting.applies_to_secrets_api() && more.contains_key(setting.name)) {
+pub(crate) fn check_secrets_api_options(is_set: impl Fn(&str) -> bool) -> Result<()> {
+    match SETTINGS.iter().find(|setting| !setting.applies_to_secrets_api() && is_set(setting.name)) {
         Some(setting) => {
             let reason = "it doesn't apply to a Secrets API client: remove it";
             Err(Error::new(Code::InvalidSetting).about(setting.name).because(reason).into())
@@ -61,17 +59,12 @@ pub(crate) fn check_secrets_api_options(more: &HashMap<String, String>) -> Resul
     }
 }
 
-/// Warns about each login argument that a token function replaces.
-fn warn_of_replaced_credentials(options: &Options, more: Option<&HashMap<String, String>>) {
-    for setting in SETTINGS {
-        let is_set = match setting.name {
-            "token" => options.token.is_some(),
-            "role_id" => options.role_id.is_some(),
-            "secret_id" => options.secret_id.is_some(),
-            name => more.is_some_and(|more| more.contains_key(name)),
-        };
-        if is_set && (setting.is_credential || matches!(setting.name, "auth_method" | "auth_role" | "auth_mount")) {
-            log::warn!("{} has no effect: tokenFrom is set too; pass only one credential", setting.camel_case_name());
+/// Warns about each login argument that the token or login `function` replaces.
+pub(crate) fn warn_of_replaced_credentials(function: &str, is_set: impl Fn(&str) -> bool) {
+    for setting in SETTINGS.iter().filter(|setting| setting.group == Group::Login && is_set(setting.name)) {
+        // These apply to any credential.
+        if !matches!(setting.name, "auth_namespace" | "inline" | "revoke_on_close" | "keep_token_alive") {
+            log::warn!("{} has no effect: {function} is set too; pass only one credential", setting.camel_case_name());
         }
     }
 }

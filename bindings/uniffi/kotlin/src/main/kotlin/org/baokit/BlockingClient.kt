@@ -15,6 +15,8 @@ import kotlin.time.toDurationUnit
 /**
  * A [Client] whose calls block, for Java. Threads may share it. Interrupting a thread aborts its request, though a write that was
  * already sent may still apply.
+ *
+ * Create one with [fromEnv], or with [Client.builder] and [ClientBuilder.buildBlocking].
  */
 public class BlockingClient private constructor(private val client: Client, private val timeout: Duration?) : AutoCloseable {
     /** Wraps a client that Kotlin code created. Closing either closes both. */

@@ -1,18 +1,26 @@
-// Calls the application's token function, signer and transport, and attaches their exceptions as the cause of failed calls.
+// Calls the application's functions, signer and transport, and attaches their exceptions as the cause of failed calls.
 
 package org.baokit
 
 import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.withContext
+import org.baokit.ffi.LoginSource
 import org.baokit.ffi.TokenException
 import org.baokit.ffi.TokenSource
 import org.baokit.ffi.threads
+import org.baokit.ffi.LoginRequest as NativeLoginRequest
 
 internal fun tokenSource(function: suspend () -> String): TokenSource =
     object : TokenSource {
         override suspend fun token(): String =
             callback({ TokenException.Failed(CallbackFailures.register(it)) }) { settingText(function()) }
+    }
+
+internal fun loginSource(function: suspend () -> LoginRequest): LoginSource =
+    object : LoginSource {
+        override suspend fun login(): NativeLoginRequest =
+            callback({ TokenException.Failed(CallbackFailures.register(it)) }) { function().toNative() }
     }
 
 /** Runs the application's [code] unless the call was abandoned. Converts anything that it throws, even an `Error`. */

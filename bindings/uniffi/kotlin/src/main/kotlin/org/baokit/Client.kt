@@ -31,6 +31,8 @@ public class Client private constructor(private val native: NativeClient, privat
     /**
      * Makes a client with these settings; the others have their defaults. It sends nothing: the first call logs in.
      *
+     * These parameters are frozen, because compiled callers depend on them. [builder] takes every setting, including newer ones.
+     *
      * @param timeout the deadline of a whole operation, in seconds; 30 by default
      * @param renewalThreshold how long before it expires a token is renewed, in seconds; 600 by default
      * @param caPath a file with a private CA, or a folder of such files
@@ -587,6 +589,13 @@ public class Client private constructor(private val native: NativeClient, privat
             keepNativeThreadsAttached()
             logNativeWarnings()
         }
+
+        /** Returns a builder that takes any setting by name, and the token, login and JWT functions. */
+        @JvmStatic
+        public fun builder(): ClientBuilder = ClientBuilder()
+
+        @JvmSynthetic
+        internal fun wrap(native: NativeClient, revokes: Boolean): Client = Client(native, revokes)
 
         /**
          * Makes a client with the settings of an environment: `OPENBAO_URL`, `OPENBAO_TOKEN` and others. With [revokeOnClose],
