@@ -16,6 +16,18 @@ final class TokenAdapter: TokenSource {
     }
 }
 
+final class LoginAdapter: LoginSource {
+    private let function: @Sendable () async throws -> LoginRequest
+
+    init(_ function: @escaping @Sendable () async throws -> LoginRequest) {
+        self.function = function
+    }
+
+    func login() async throws -> LoginRequest {
+        try await callback(function) { TokenError.Failed(reason: "it threw \($0)") }
+    }
+}
+
 final class SignerAdapter: BaokitGenerated.DpopSigner {
     private let signer: any DpopSigner
 

@@ -15,36 +15,61 @@ public final class Client: Sendable {
         generated = try create()
     }
 
+    private convenience init(
+        options: [String: Value], env: [String: String], loginFrom: LoginFunction?, transport: any Transport,
+        tokenFrom: TokenProvider?
+    ) throws {
+        let (login, jwt): (LoginAdapter?, TokenAdapter?) =
+            switch loginFrom {
+            case .request(let function): (LoginAdapter(function), nil)
+            case .jwt(let function): (nil, TokenAdapter(function))
+            case nil: (nil, nil)
+            }
+        try self.init(create: {
+            try buildClient(
+                options: options, env: env, tokenFrom: tokenFrom.map(TokenAdapter.init), loginFrom: login,
+                jwtFrom: jwt, transport: TransportAdapter(transport))
+        })
+    }
+
     /// Creates a client. Sends no request: the client logs in on its first call.
     ///
-    /// `more` takes the settings that have no parameter, such as `auth_method`. `tokenFrom` overrides other
-    /// credentials. TLS and proxies are configured on the transport.
+    /// `more` takes the settings that have no parameter, such as `auth_method`. `loginFrom` computes each login, and
+    /// `tokenFrom` overrides other credentials. TLS and proxies are configured on the transport.
     public convenience init(
         url: String? = nil, urls: [String]? = nil, token: String? = nil, roleId: String? = nil,
         secretId: String? = nil, namespace: String? = nil, timeout: Seconds? = nil, renewalThreshold: Seconds? = nil,
         maxConcurrent: UInt32? = nil, tenantId: String? = nil, allowedMounts: [String]? = nil,
         acceptLegacy: Bool? = nil, provider: String = "openbao+kv2", more: [String: String]? = nil,
-        transport: any Transport = URLSessionTransport.shared, tokenFrom: TokenProvider? = nil
+        loginFrom: LoginFunction? = nil, transport: any Transport = URLSessionTransport.shared,
+        tokenFrom: TokenProvider? = nil
     ) throws {
-        try self.init(create: {
-            try BaokitGenerated.Client(
-                url: url, urls: urls, token: token, roleId: roleId, secretId: secretId, namespace: namespace,
-                timeout: timeout, renewalThreshold: renewalThreshold, maxConcurrent: maxConcurrent,
-                tenantId: tenantId, allowedMounts: allowedMounts, acceptLegacy: acceptLegacy, provider: provider,
-                more: more, tokenFrom: tokenFrom.map(TokenAdapter.init), transport: TransportAdapter(transport))
-        })
+        let texts: [String: String?] = [
+            "url": url, "token": token, "role_id": roleId, "secret_id": secretId, "namespace": namespace,
+            "tenant_id": tenantId, "provider": provider,
+        ]
+        var options = texts.compactMapValues { $0.map(Value.text) }
+        options["urls"] = urls.map { Value.array(items: $0.map(Value.text)) }
+        options["allowed_mounts"] = allowedMounts.map { Value.array(items: $0.map(Value.text)) }
+        options["timeout"] = timeout.map(Value.number)
+        options["renewal_threshold"] = renewalThreshold.map(Value.number)
+        options["max_concurrent"] = maxConcurrent.map { Value.integer(value: Int64($0)) }
+        options["accept_legacy"] = acceptLegacy.map(Value.flag)
+        for (name, value) in more ?? [:] {
+            options[name] = Value.text(value: value)
+        }
+        try self.init(options: options, env: [:], loginFrom: loginFrom, transport: transport, tokenFrom: tokenFrom)
     }
 
-    /// Creates a client from environment variables. `tokenFrom` overrides the environment's credential.
+    /// Creates a client from environment variables. `loginFrom` or `tokenFrom` overrides the environment's credential.
     public static func fromEnv(
         env: [String: String] = ProcessInfo.processInfo.environment, provider: String = "openbao+kv2",
-        transport: any Transport = URLSessionTransport.shared, tokenFrom: TokenProvider? = nil
+        loginFrom: LoginFunction? = nil, transport: any Transport = URLSessionTransport.shared,
+        tokenFrom: TokenProvider? = nil
     ) throws -> Client {
-        try Client(create: {
-            try .fromEnv(
-                env: env, provider: provider, tokenFrom: tokenFrom.map(TokenAdapter.init),
-                transport: TransportAdapter(transport))
-        })
+        try Client(
+            options: ["provider": .text(value: provider)], env: env, loginFrom: loginFrom, transport: transport,
+            tokenFrom: tokenFrom)
     }
 
     /// Creates a client that calls a Secrets API instead of OpenBao, and so needs no cluster credential.
