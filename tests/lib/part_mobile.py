@@ -17,14 +17,14 @@ MOBILE = ("--locked", "-p", "baokit-uniffi", "--no-default-features")
 ANDROID_TARGETS = ("aarch64-linux-android", "armv7-linux-androideabi", "x86_64-linux-android")
 # The release suite `xcframework` compiles the simulator's targets too.
 APPLE_TARGETS = ("aarch64-apple-ios", "aarch64-apple-darwin", "x86_64-apple-darwin")
-# The Rust transport, and the crates that compile or link C code.
-FORBIDDEN = re.compile(r"(reqwest|hyper|tokio|rustls)(-.+)?|cc|cmake|bindgen|pkg-config")
+# The Rust transport, the search for AWS credentials, and the crates that compile or link C code.
+FORBIDDEN = re.compile(r"(reqwest|reqsign|hyper|tokio|rustls)(-.+)?|cc|cmake|bindgen|pkg-config")
 MAX_SIZE = 3_300_000
 
 
 def mobile(part: Part) -> None:
-    """the mobile library has no HTTP stack, async runtime, TLS library or C code"""
-    missed = {"reqwest", "tokio", "rustls", "cc"} - _forbidden("--locked", "-p", "baokit-uniffi")
+    """the mobile library has no HTTP stack, async runtime, TLS library, AWS library or C code"""
+    missed = {"reqwest", "reqsign-core", "tokio", "rustls", "cc"} - _forbidden("--locked", "-p", "baokit-uniffi")
     part.verdict("the check detects them in the desktop library", ", ".join(sorted(missed)))
     targets = [f"--target={target}" for target in (*ANDROID_TARGETS, *APPLE_TARGETS)]
     part.verdict("the mobile library has none", ", ".join(sorted(_forbidden(*MOBILE, *targets))))
