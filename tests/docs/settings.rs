@@ -151,8 +151,7 @@ fn client_tables() -> Vec<Table> {
         let mut table = "| variable | option | meaning | default (limits) |\n|---|---|---|---|\n".to_owned();
         for setting in SETTINGS.iter().filter(|setting| setting.group == group) {
             let (variables, default) = client.cells(setting.variables, setting.default);
-            let gap = if kotlin.contains(&setting.camel_case_name()) { "" } else { ", not in Kotlin" };
-            writeln!(table, "| {variables} | `{}`{gap} | {} | {default} |", setting.name, meaning(setting)).unwrap();
+            writeln!(table, "| {variables} | `{}` | {} | {default} |", setting.name, meaning(setting)).unwrap();
         }
         tables.push((name, table));
     }
