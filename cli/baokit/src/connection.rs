@@ -13,6 +13,7 @@ use baokit_devserver::DevServer;
 use crate::environment::Environment;
 use crate::error::{Error, FAILURE, Result};
 use bao_login::BaoLogin;
+pub use bao_login::store::{Store, overriding_variables};
 
 /// The variable with the access token for a Secrets API.
 pub const ACCESS_TOKEN: &str = "BAOKIT_ACCESS_TOKEN";
@@ -48,7 +49,8 @@ pub struct Connection {
 }
 
 impl Options {
-    /// Creates a client that may use `uris`, which are URIs or prefixes of any engine.
+    /// Creates a client that may use `uris`, which are URIs or prefixes of any engine, or short paths in either KV
+    /// version.
     ///
     /// If `TENANT_ALLOWED_MOUNTS` is set, it applies. Otherwise, one request finds the mounts.
     pub async fn connect(&self, environment: &Environment, uris: &[impl AsRef<str>]) -> Result<Connection> {
@@ -131,7 +133,9 @@ impl Options {
                 None if lacks_address => {
                     Err(Error::usage("no server is configured: set BAO_ADDR and run `bao login`, or add --dev"))
                 }
-                None => Err(Error::usage("there is no credential: run `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN")),
+                None => Err(Error::usage(
+                    "there is no credential: run `baokit login` or `bao login`, or set BAO_TOKEN or OPENBAO_TOKEN",
+                )),
             },
             Err(error) => Err(error.into()),
         }

@@ -10,7 +10,7 @@ use crate::output::printable_lines;
 pub const FAILURE: u8 = 1;
 pub const USAGE: u8 = 2;
 pub const NOT_FOUND: u8 = 3;
-const DENIED: u8 = 4;
+pub const DENIED: u8 = 4;
 pub const UNAVAILABLE: u8 = 5;
 const INDETERMINATE: u8 = 6;
 pub const INTERRUPTED: u8 = 130;
@@ -92,7 +92,9 @@ fn rejected_token(error: &baokit::Error) -> Option<String> {
         return None;
     }
     let (code, server) = (error.code(), error.node().unwrap_or("the server"));
-    Some(format!("{code}: {server} rejected the token, which may have expired: run `bao login`, or set a new token"))
+    Some(format!(
+        "{code}: {server} rejected the token, which may have expired: run `baokit login` or `bao login`, or set a new token"
+    ))
 }
 
 /// Returns `true` if the error means that a secret, key or version doesn't exist.

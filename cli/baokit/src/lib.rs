@@ -3,6 +3,8 @@
 mod connection;
 mod environment;
 mod error;
+mod kv1;
+mod login;
 mod operations;
 mod output;
 mod run;
@@ -26,7 +28,7 @@ pub use crate::warnings::Warnings;
 const AFTER_HELP: &str = "\
 A URI is openbao+kv2://secret/db#password, or in arguments just secret/db#password.
 
-After `bao login`, no further setup is needed. To try a command without OpenBao, add --dev.
+After `baokit login` or `bao login`, no further setup is needed. To try a command without OpenBao, add --dev.
 
 Exit codes: 2 wrong usage, 3 not found, 4 denied, 5 unavailable, 6 a change may have been applied, 1 any other failure.";
 
@@ -51,6 +53,8 @@ enum Command {
     #[command(flatten)]
     Transfer(transfer::Command),
     #[command(flatten)]
+    Login(login::Command),
+    #[command(flatten)]
     Tool(tools::Command),
 }
 
@@ -71,10 +75,10 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> u8 {
     result.unwrap_or_else(|error| error.report())
 }
 
-/// Hides an unknown argument of a command that stores values, because it may be a misplaced value.
+/// Hides an unknown argument of a command that takes secrets, because it may be a misplaced value.
 fn redact(error: &mut clap::Error, arguments: &[OsString]) {
     let stores_values =
-        |argument: &OsString| matches!(argument.to_str(), Some("write" | "patch" | "rotate" | "import"));
+        |argument: &OsString| matches!(argument.to_str(), Some("write" | "patch" | "rotate" | "import" | "login"));
     if error.kind() == ErrorKind::UnknownArgument && arguments.iter().any(stores_values) {
         error.insert(ContextKind::InvalidArg, ContextValue::String("********".to_owned()));
         let tip = "it is hidden because it may be a secret; pass values in a pipe or a file";
@@ -93,6 +97,7 @@ fn execute(Cli { command, connection }: Cli) -> Result<u8> {
             Command::Inject(arguments) => run::inject::execute(arguments, &connection, &environment).await.map(|()| 0),
             Command::Operation(command) => operations::execute(command, &connection, &environment).await.map(|()| 0),
             Command::Transfer(command) => transfer::execute(command, &connection, &environment).await.map(|()| 0),
+            Command::Login(command) => login::execute(command, &connection, &environment).await.map(|()| 0),
             Command::Tool(command) => tools::execute(command, &connection, &environment).await,
         }
     });

@@ -3,7 +3,7 @@
 mod delete;
 mod input;
 mod list;
-mod prompt;
+pub mod prompt;
 mod read;
 mod write;
 
@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::connection::Options;
 use crate::environment::Environment;
 use crate::error::Result;
-use crate::{output, uri};
+use crate::{kv1, output, uri};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
@@ -59,7 +59,6 @@ pub enum Command {
     /// Lists the names in a folder, or the mounts
     List {
         /// A folder, such as secret/app/. Without it, the mounts are listed
-        #[arg(value_parser = crate::uri::argument)]
         folder: Option<String>,
         #[command(flatten)]
         format: Format,
@@ -106,7 +105,7 @@ pub async fn execute(command: Command, options: &Options, environment: &Environm
     }
     let connection = options.connect(environment, &uris).await?;
     let client = &connection.client;
-    match &command {
+    match &command.resolve(client)? {
         Command::Read(arguments) => read::execute(client, arguments).await,
         Command::Write(arguments) => write::write(client, arguments).await,
         Command::Patch(arguments) => write::patch(client, arguments).await,
@@ -129,6 +128,20 @@ pub async fn execute(command: Command, options: &Options, environment: &Environm
 }
 
 impl Command {
+    /// Gives the short paths that may be in KVv1 their scheme, and rejects any other use of KVv1.
+    fn resolve(mut self, client: &baokit::Client) -> Result<Self> {
+        if let Self::Read(read::Arguments { uri, .. })
+        | Self::List { folder: Some(uri), .. }
+        | Self::Copy(write::Transfer { from: uri, .. })
+        | Self::Move(write::Transfer { from: uri, .. }) = &mut self
+        {
+            *uri = kv1::resolve(client, uri);
+        }
+        let sources = usize::from(matches!(self, Self::Read(_) | Self::List { .. } | Self::Copy(_)));
+        self.uris().into_iter().skip(sources).try_for_each(|uri| kv1::reject(uri))?;
+        Ok(self)
+    }
+
     fn uris(&self) -> Vec<&String> {
         match self {
             Self::Read(read::Arguments { uri, .. })
@@ -155,5 +168,5 @@ impl Format {
 
 /// Parses a URI to inspect it. The client decides whether it accepts the legacy form.
 fn parse(uri: &str) -> Result<SecretUri> {
-    Ok(ParseOptions::new().accept_legacy(true).parse(uri)?)
+    Ok(ParseOptions::new().accept_legacy(true).parse(&kv1::as_kv2(uri))?)
 }

@@ -46,6 +46,8 @@ A variable that holds a URI gets the secret's value:
   SENTRY_DSN=optional:openbao+kv2://secret/sentry#dsn    (unset if the secret is missing)
   PGUSER=openbao+database://database/app#username        (one lease for both)
   PGPASSWORD=openbao+database://database/app#password
+  AMQP_USER=openbao+lease://rabbitmq/app#username        (any other engine with leases)
+  API_KEY=openbao+kv1://legacy/api#key
   TLS_KEY=openbao+pki://pki/web?common_name=app.example.com#private_key
 
 Env files, templates and the variables of --render may have placeholders, with the filters url, json, shell, base64 \
@@ -110,7 +112,7 @@ pub async fn execute(arguments: Arguments, mut options: Options, mut environment
         can_change || serves_command || outputs.iter().any(Output::is_file) || arguments.stop_timeout.is_some();
 
     options.follows_login = can_change;
-    let uris: Vec<_> = wanted.keys().map(|reference| &reference.uri).collect();
+    let uris: Vec<_> = wanted.keys().map(|reference| reference.as_given()).collect();
     let mut waiting = None;
     let connection = match uris.is_empty() && !options.dev {
         true => None,

@@ -12,6 +12,8 @@ use crate::error::Error;
 /// Everything but RFC 3986's unreserved characters.
 pub const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+const ISSUERS: [Engine; 3] = [Engine::Database, Engine::Pki, Engine::Lease];
+
 /// The value parser of arguments that take a URI or a short path.
 pub fn argument(text: &str) -> Result<String, Infallible> {
     Ok(from_short_path(text).unwrap_or_else(|| text.to_owned()))
@@ -49,7 +51,7 @@ pub fn names(uri: &str) -> &str {
 /// Returns the engine if it issues credentials that expire.
 pub fn issuer(uri: &str) -> Option<Engine> {
     let scheme = uri.split_once("://")?.0;
-    [Engine::Database, Engine::Pki].into_iter().find(|engine| engine.scheme().eq_ignore_ascii_case(scheme))
+    ISSUERS.into_iter().find(|engine| engine.scheme().eq_ignore_ascii_case(scheme))
 }
 
 /// Returns the error for reading a role like a stored secret. `role` is the mount and the role's name.
@@ -75,5 +77,6 @@ pub fn misspelt_scheme(text: &str) -> Option<(String, &str)> {
     let is_ours = matches!(provider, "openbao" | "bao" | "vault" | "hashicorp") && !has_provider(text);
     let engine = if engine == "kv" { "kv2" } else { engine };
     let is_uri = text.get(scheme.len()..)?.starts_with("://");
-    (is_ours && is_uri && matches!(engine, "kv2" | "database" | "pki")).then(|| (format!("openbao+{engine}"), scheme))
+    let is_engine = matches!(engine, "kv1" | "kv2" | "database" | "pki" | "lease");
+    (is_ours && is_uri && is_engine).then(|| (format!("openbao+{engine}"), scheme))
 }

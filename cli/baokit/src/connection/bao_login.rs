@@ -1,5 +1,7 @@
 //! Finds the token that `bao login` stored: in `~/.vault-token`, or with a token helper.
 
+pub mod store;
+
 use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};

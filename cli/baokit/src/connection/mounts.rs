@@ -8,25 +8,43 @@ use baokit::{Client, Code, ParseOptions, Provider, TenantGuard};
 use serde_json::Value;
 
 use crate::error::{Error, Result};
-use crate::uri;
+use crate::{kv1, uri};
 
 const ENDPOINT: &str = "sys/internal/ui/mounts";
 
 /// The type of each mount, such as `kv2` or `database`, by its path as a URI spells it.
 pub type Mounts = BTreeMap<String, String>;
 
+/// The KV version that a path may be in.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Version {
+    /// With the URI's scheme.
+    One(&'static str),
+    Two,
+    /// For a short path.
+    Either,
+}
+
 /// Returns the provider of the first KV URI, by default OpenBao.
 pub fn provider(uris: &[impl AsRef<str>]) -> Provider {
     let provider = |uri: &str| uri.split_once("://")?.0.parse().ok().filter(|provider| *provider != Provider::Yaml);
-    uris.iter().find_map(|uri| provider(uri.as_ref())).unwrap_or(Provider::OpenBao)
+    uris.iter().find_map(|uri| provider(&expand(uri.as_ref()).0)).unwrap_or(Provider::OpenBao)
+}
+
+/// Returns a URI that has a KVv2 scheme instead of none or a KVv1 scheme, and the version that `text` asks for.
+fn expand(text: &str) -> (String, Version) {
+    match (uri::from_short_path(text), kv1::scheme(text)) {
+        (Some(uri), _) => (uri, Version::Either),
+        (None, scheme) => (kv1::as_kv2(text), scheme.map_or(Version::Two, |(scheme, _)| Version::One(scheme))),
+    }
 }
 
 /// Returns a clone of `client` that may use `uris`. The server's policies still apply.
 pub async fn discover(client: &Client, uris: &[impl AsRef<str>]) -> Result<Client> {
     let tenant = client.settings().tenant().tenant();
     let (mut entries, mut paths) = (BTreeSet::new(), BTreeSet::new());
-    for uri in uris.iter().map(AsRef::as_ref) {
-        let (Some((scheme, _)), names) = (uri.split_once("://"), uri::names(uri)) else { continue };
+    for (uri, version) in uris.iter().map(|uri| expand(uri.as_ref())) {
+        let (Some((scheme, _)), names) = (uri.split_once("://"), uri::names(&uri)) else { continue };
         if scheme.parse::<Provider>().is_ok() {
             let first = names.split('/').next().unwrap_or_default();
             let is_valid = ParseOptions::new().parse_prefix(&format!("{scheme}://{first}/")).is_ok();
@@ -36,8 +54,8 @@ pub async fn discover(client: &Client, uris: &[impl AsRef<str>]) -> Result<Clien
                 ));
             }
             // Allow the first segment too, so that the server reports a missing mount or permission.
-            entries.insert(first.to_owned());
-            paths.insert(names);
+            entries.insert(if let Version::One(scheme) = version { format!("{scheme}:{first}") } else { first.into() });
+            paths.insert((names.to_owned(), version));
         } else if let Some((mount, _)) = names.rsplit_once('/') {
             let mount = mount.strip_suffix("/static-creds").unwrap_or(mount);
             entries.insert(format!("{}:{mount}", scheme.to_ascii_lowercase()));
@@ -49,14 +67,14 @@ pub async fn discover(client: &Client, uris: &[impl AsRef<str>]) -> Result<Clien
     Ok(client.with_tenant(TenantGuard::new(tenant, entries)?))
 }
 
-/// Returns the mounts that contain `paths`. Fails if one isn't KVv2.
-async fn containing(client: &Client, paths: BTreeSet<&str>) -> Result<Vec<String>> {
+/// Returns the entries that allow the mounts of `paths`. Fails if a mount has the wrong engine.
+async fn containing(client: &Client, paths: BTreeSet<(String, Version)>) -> Result<Vec<String>> {
     let (mut found, mut unknown) = (Vec::new(), BTreeSet::new());
     if paths.is_empty() {
         return Ok(found);
     }
     let Some(mut mounts) = list(client).await? else { return Ok(found) };
-    for path in paths.into_iter().filter_map(|path| wire(path.trim_end_matches('/'))) {
+    for (path, version) in paths.iter().filter_map(|(path, it)| Some((wire(path.trim_end_matches('/'))?, *it))) {
         let first = path.split('/').next().unwrap_or_default().to_owned();
         // The list omits the mounts of other namespaces.
         if mount_of(&mounts, &path).is_none() && !unknown.contains(&first) {
@@ -66,8 +84,12 @@ async fn containing(client: &Client, paths: BTreeSet<&str>) -> Result<Vec<String
             }
         }
         if let Some((mount, kind)) = mount_of(&mounts, &path) {
-            check_kind(mount, kind, &path)?;
-            found.push(mount.clone());
+            found.push(match (version, kind.as_str()) {
+                // The client explains a KVv1 URI for a KVv2 mount.
+                (Version::One(scheme), "kv1" | "kv2") => format!("{scheme}:{mount}"),
+                (Version::Either, "kv1") => format!("{}:{mount}", kv1::SCHEME),
+                _ => check_kind(mount, kind, &path).map(|()| mount.clone())?,
+            });
         }
     }
     Ok(found)
@@ -90,9 +112,21 @@ pub async fn require_kv2(client: &Client, path: &str) -> Result<()> {
 
 /// Explains a path such as `database/creds/app` that is outside the allowed KV mounts.
 pub fn reject_roles(tenant: &TenantGuard, uris: &[impl AsRef<str>]) -> Result<()> {
-    let is_kv = |uri: &&str| uri.split_once("://").is_some_and(|(scheme, _)| scheme.parse::<Provider>().is_ok());
-    let paths = uris.iter().map(AsRef::as_ref).filter(is_kv).map(uri::names).filter_map(wire);
-    for path in paths.filter(|path| tenant.check_below(path).is_err()) {
+    let is_kv = |uri: &str| uri.split_once("://").is_some_and(|(scheme, _)| scheme.parse::<Provider>().is_ok());
+    let uris = uris.iter().map(|uri| expand(uri.as_ref()));
+    let uris = uris.filter(|(uri, version)| is_kv(uri) && !matches!(version, Version::One(_)));
+    let paths = uris.filter_map(|(uri, version)| Some((wire(uri::names(&uri).trim_end_matches('/'))?, version)));
+    for (path, version) in paths.filter(|(path, _)| tenant.check_below(path).is_err()) {
+        match kv1::mount_of(tenant, &path) {
+            Some(_) if version == Version::Either => continue,
+            Some(mount) => return Err(kv1::not_kv2(mount, &path)),
+            None => {}
+        }
+        if let Some((mount, _)) = path.split_once("/creds/")
+            && tenant.check(&format!("{}:{mount}", Engine::Lease.scheme())).is_ok()
+        {
+            return check_kind(mount, "lease", &path);
+        }
         for (action, kind) in [("/creds/", "database"), ("/static-creds/", "database"), ("/issue/", "pki")] {
             path.split_once(action).map_or(Ok(()), |(mount, _)| check_kind(mount, kind, &path))?;
         }
@@ -144,8 +178,10 @@ fn check_kind(mount: &str, kind: &str, path: &str) -> Result<()> {
         "database" if rest.starts_with("static-creds/") => Err(uri::not_stored(Engine::Database, path)),
         "database" => Err(uri::not_stored(Engine::Database, &format!("{mount}/{name}"))),
         "pki" => Err(uri::not_stored(Engine::Pki, &format!("{mount}/{name}"))),
+        "kv1" => Err(kv1::not_kv2(mount, path)),
+        _ if rest.starts_with("creds/") => Err(uri::not_stored(Engine::Lease, &format!("{mount}/{name}"))),
         _ => {
-            let reason = format!("{mount} is a {} mount, not KVv2", if kind == "kv1" { "KVv1" } else { kind });
+            let reason = format!("{mount} is a {kind} mount, not KVv2");
             Err(baokit::Error::new(Code::UnsupportedEngine).about(path.to_owned()).because(reason).into())
         }
     }

@@ -18,7 +18,8 @@ pub async fn mounts(client: &Client, format: Format) -> Result<()> {
     mounts.retain(|path, kind| {
         let entry = if kind == "kv2" { path.clone() } else { format!("openbao+{kind}:{path}") };
         let is_built_in = matches!(kind.trim_start_matches("ns_"), "system" | "identity" | "cubbyhole");
-        !is_built_in && (tenant.mounts().is_empty() || tenant.check(&entry).is_ok())
+        let is_allowed = [entry, format!("openbao+lease:{path}")].iter().any(|entry| tenant.check(entry).is_ok());
+        !is_built_in && (tenant.mounts().is_empty() || is_allowed)
     });
     let rows = mounts.into_iter().map(|(path, kind)| [format!("{path}/"), kind]);
     if format.json {

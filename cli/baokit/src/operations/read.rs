@@ -16,7 +16,6 @@ const MASK: &str = "********";
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// A secret, or one #key of it; ?version=N selects a version
-    #[arg(value_parser = crate::uri::argument)]
     pub uri: String,
     /// Shows values on a terminal
     #[arg(long)]

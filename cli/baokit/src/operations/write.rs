@@ -39,7 +39,6 @@ pub struct Rotate {
 #[derive(Debug, clap::Args)]
 pub struct Transfer {
     /// The source secret
-    #[arg(value_parser = crate::uri::argument)]
     pub from: String,
     /// The destination
     #[arg(value_parser = crate::uri::argument)]

@@ -52,7 +52,7 @@ pub async fn execute(arguments: Arguments, options: &Options, environment: &Envi
     if wanted.is_empty() {
         return arguments.write(&content, &Values::new());
     }
-    let connection = options.connect(environment, &wanted.keys().map(|it| &it.uri).collect::<Vec<_>>()).await?;
+    let connection = options.connect(environment, &wanted.keys().map(|it| it.as_given()).collect::<Vec<_>>()).await?;
     let mut sources = Sources::new(connection.client.clone(), &wanted, None, None);
     let result = sources.open().await.and_then(|values| arguments.write(&content, &values));
     match result {

@@ -22,20 +22,28 @@ pub struct Reference {
     pub is_optional: bool,
     /// Whether it selects all secrets below a folder.
     pub is_folder: bool,
+    /// Whether it was given as a short path, which may be in either KV version. `uri` then has the scheme of KVv2.
+    pub is_short: bool,
 }
 
 impl Reference {
     /// Returns `None` if `text` isn't meant as a reference.
     pub fn parse(text: &str) -> Option<Self> {
         let (uri, is_optional) = split_optional(text);
-        is_reference(text).then(|| Self { uri: uri.to_owned(), is_optional, is_folder: false })
+        is_reference(text).then(|| Self { uri: uri.to_owned(), is_optional, is_folder: false, is_short: false })
     }
 
     /// Like [`Self::parse`], but also accepts a short path.
     pub fn parse_argument(text: &str) -> Option<Self> {
         let (path, is_optional) = split_optional(text);
         let short = || uri::from_short_path(path).filter(|_| path.contains('/'));
-        Self::parse(text).or_else(|| Some(Self { uri: short()?, is_optional, is_folder: false }))
+        Self::parse(text).or_else(|| Some(Self { uri: short()?, is_optional, is_folder: false, is_short: true }))
+    }
+
+    /// Returns the URI, or the short path.
+    pub fn as_given(&self) -> &str {
+        // The remaining slash keeps the path from looking like a URI.
+        self.uri.split_once(":/").filter(|_| self.is_short).map_or(&self.uri, |(_, path)| path)
     }
 
     pub fn issuer(&self) -> Option<Engine> {

@@ -1,6 +1,5 @@
 //! Converts secrets to text, one secret at a time.
 
-use baokit::SecretUri;
 use baokit::uri::unescape;
 use serde_json::Value;
 use zeroize::Zeroizing;
@@ -42,7 +41,7 @@ impl<'a> Encoder<'a> {
     }
 
     /// Returns the text for the next secret.
-    pub fn secret(&mut self, path: &str, uri: &SecretUri, data: &Value) -> Result<Zeroizing<String>> {
+    pub fn secret(&mut self, path: &str, uri: &str, data: &Value) -> Result<Zeroizing<String>> {
         let mut out = Zeroizing::new(String::new());
         match (self.format, self.is_folder) {
             (Format::Dotenv | Format::Shell | Format::Docker | Format::Github, _) => {
@@ -80,7 +79,7 @@ impl<'a> Encoder<'a> {
         if self.format == Format::Yaml && self.has_started { "] The export failed and is incomplete.\n" } else { "" }
     }
 
-    fn variables(&mut self, out: &mut String, path: &str, uri: &SecretUri, data: &Value) -> Result<()> {
+    fn variables(&mut self, out: &mut String, path: &str, uri: &str, data: &Value) -> Result<()> {
         for (key, value) in members(data) {
             let origin = format!("{uri}#{}", printable(key));
             let name = self.names.assign(&format!("{}{}", self.prefix, qualified(path, key)), &origin)?;

@@ -20,7 +20,6 @@ use crate::error::{Error, Result};
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// A secret, or a folder if it ends in a slash: secret/app/
-    #[arg(value_parser = crate::uri::argument)]
     uri: String,
     /// Writes this file instead of standard output: atomically, and readable only by you
     #[arg(short, long, value_name = "FILE")]
@@ -59,7 +58,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     }
     let connection = options.connect(environment, &[&uri]).await?;
     let client = &connection.client;
-    let location = Location::parse(client, &uri)?;
+    let location = Location::parse(client, &crate::kv1::resolve(client, &uri))?;
     let encoder = Encoder::new(format, location.is_folder(), &naming, &allow);
     let bar = if is_shown || !location.is_folder() { ProgressBar::hidden() } else { progress_bar("Exporting", 0) };
 
@@ -140,10 +139,10 @@ async fn write_secrets(
             Err(error) => return Err(Failure::Source(error.into())),
         }
     }
-    match location {
+    match location.folder() {
         // A misspelt folder must not replace a good export with an empty one.
-        Location::Folder(folder) if is_empty => {
-            let error = baokit::Error::new(Code::SecretNotFound).about(folder.to_string());
+        Some(folder) if is_empty => {
+            let error = baokit::Error::new(Code::SecretNotFound).about(folder);
             Err(Failure::Source(error.because("the folder has no secrets").into()))
         }
         _ => Ok(skipped),

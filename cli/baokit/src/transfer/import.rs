@@ -50,6 +50,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     if file.is_some_and(|file| file.to_string_lossy().contains('=') && !file.exists()) {
         return Err(Error::usage("the file doesn't exist, and key=value can't be an argument: use a file or a pipe"));
     }
+    crate::kv1::reject(&arguments.uri)?;
     let input = decode::read(file, arguments.naming.format(arguments.format, file)?)?;
     let connection = options.connect(environment, &[&arguments.uri]).await?;
     let client = &connection.client;

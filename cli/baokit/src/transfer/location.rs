@@ -11,17 +11,20 @@ use indicatif::ProgressBar;
 
 use super::CONCURRENCY;
 use crate::error::{Error, FAILURE, Result, is_missing};
+use crate::kv1;
 
 pub enum Location {
     Secret(SecretUri),
     Folder(SecretPrefix),
+    /// The URI of a secret or a folder in KVv1, which can only be read.
+    Kv1(String),
 }
 
 /// A secret that was read.
 pub struct Entry {
     /// The path below the folder. It is empty for [`Location::Secret`].
     pub path: String,
-    pub uri: SecretUri,
+    pub uri: String,
     /// The error means that the secret is missing or deleted.
     pub secret: baokit::Result<Secret>,
 }
@@ -29,42 +32,66 @@ pub struct Entry {
 impl Location {
     /// Parses a URI. A trailing slash selects a folder.
     pub fn parse(client: &Client, text: &str) -> Result<Self> {
+        if kv1::scheme(text).is_some() {
+            return Self::parse(client, &kv1::as_kv2(text)).map(|_| Self::Kv1(text.to_owned()));
+        }
         let options = ParseOptions::new().accept_legacy(client.settings().accept_legacy());
         if text.ends_with('/') {
             return Ok(Self::Folder(options.parse_prefix(text)?));
         }
         let uri = options.parse(text)?;
         match uri.fragment() {
-            Some(_) => Err(Error::usage(format!("{uri} is one key: remove the #key, or use `baokit read` or `write`"))),
+            Some(_) => {
+                Err(Error::usage(format!("{text} is one key: remove the #key, or use `baokit read` or `write`")))
+            }
             None => Ok(Self::Secret(uri)),
         }
     }
 
     pub fn is_folder(&self) -> bool {
-        matches!(self, Self::Folder(_))
+        self.folder().is_some()
+    }
+
+    /// Returns a folder's URI, which ends in a slash.
+    pub fn folder(&self) -> Option<String> {
+        match self {
+            Self::Secret(_) => None,
+            Self::Folder(folder) => Some(folder.to_string()),
+            Self::Kv1(uri) => uri.ends_with('/').then(|| uri.clone()),
+        }
     }
 
     /// Returns the URI of the secret at `path`, which is an [`Entry::path`].
     pub fn uri(&self, path: &str) -> Result<SecretUri> {
         match self {
             Self::Secret(uri) => Ok(uri.clone()),
-            Self::Folder(folder) => Ok(SecretUri::parse(&below(folder, path)?)?),
+            Self::Folder(folder) => Ok(SecretUri::parse(&below(folder.as_ref(), path)?)?),
+            Self::Kv1(uri) => Err(Error::usage(format!("{uri} is in KVv1, and changes need KVv2"))),
         }
     }
 
     /// Reads every secret, depth first. Holds one page of names for each level, and [`CONCURRENCY`] secrets.
     pub fn entries<'a>(&'a self, client: &'a Client, bar: &'a ProgressBar) -> impl Stream<Item = Result<Entry>> + 'a {
-        let paths: LocalBoxStream<'a, Result<String>> = match self {
-            Self::Secret(_) => stream::iter([Ok(String::new())]).boxed_local(),
-            Self::Folder(folder) => {
+        let paths: LocalBoxStream<'a, Result<String>> = match self.folder() {
+            None => stream::iter([Ok(String::new())]).boxed_local(),
+            Some(folder) => {
                 let walk = Walk { client, folder, bar, levels: vec![Level::default()] };
                 let next = |mut walk: Walk<'a>| async { Ok(walk.next().await?.map(|path| (path, walk))) };
                 stream::try_unfold(walk, next).boxed_local()
             }
         };
         let entry = move |path: String| async move {
-            let uri = self.uri(&path)?;
-            let secret = read(client, &uri, ReadOptions::new()).await?;
+            let (uri, secret) = match self {
+                Self::Kv1(uri) => {
+                    let uri = if path.is_empty() { uri.clone() } else { below(uri, &path)? };
+                    let secret = unless_missing(client.read(&uri).await)?;
+                    (uri, secret)
+                }
+                _ => {
+                    let uri = self.uri(&path)?;
+                    (uri.to_string(), read(client, &uri, ReadOptions::new()).await?)
+                }
+            };
             bar.inc(1);
             Ok(Entry { path, uri, secret })
         };
@@ -74,19 +101,23 @@ impl Location {
 
 /// Reads a secret, bypassing the cache. The inner error means that it is missing or deleted.
 pub async fn read(client: &Client, uri: &SecretUri, options: ReadOptions) -> Result<baokit::Result<Secret>> {
-    match client.read_uri(uri, options.max_age(Duration::ZERO)).await {
+    unless_missing(client.read_uri(uri, options.max_age(Duration::ZERO)).await)
+}
+
+fn unless_missing(result: baokit::Result<Secret>) -> Result<baokit::Result<Secret>> {
+    match result {
         Err(error) if !is_missing(&error) => Err(error.into()),
         result => Ok(result),
     }
 }
 
-fn below(folder: &SecretPrefix, path: &str) -> Result<String> {
+fn below(folder: &str, path: &str) -> Result<String> {
     Ok(format!("{folder}{}", SecretPath::parse(path)?.wire()))
 }
 
 struct Walk<'a> {
     client: &'a Client,
-    folder: &'a SecretPrefix,
+    folder: String,
     bar: &'a ProgressBar,
     levels: Vec<Level>,
 }
@@ -112,8 +143,8 @@ impl Walk<'_> {
                 continue;
             }
             let uri = match level.path.strip_suffix('/') {
-                Some(path) => below(self.folder, path)?,
-                None => self.folder.to_string(),
+                Some(path) => below(&self.folder, path)?,
+                None => self.folder.clone(),
             };
             let pages = match &mut level.pages {
                 Some(pages) => pages,

@@ -7,6 +7,9 @@
 
 mod connection;
 mod guide;
+mod kv1;
+mod login;
+mod oidc;
 mod operations;
 mod run;
 mod supervisor;

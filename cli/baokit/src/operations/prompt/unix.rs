@@ -68,7 +68,7 @@ fn read_line(prompt: &str, mut modes: Termios) -> Result<Option<Zeroizing<Vec<u8
     } else {
         return Ok(Some(line));
     };
-    Err(Error::usage(format!("the value {problem}: try again, pipe it, or use --file")))
+    Err(Error::usage(format!("the value {problem}: try again, or pipe it")))
 }
 
 /// Reads until the terminal is quiet for 0.1 s. Returns `true` if there was more than empty lines.

@@ -11,6 +11,7 @@ use serde_json::{Map, Value};
 use super::{Values, Wanted};
 use crate::connection::mounts;
 use crate::error::{self, Error, Result};
+use crate::kv1;
 use crate::run::reference::Reference;
 use crate::transfer::{Entry, Location};
 
@@ -31,14 +32,15 @@ pub async fn all(client: &Client, wanted: &Wanted) -> Result<Values> {
         Err(error) => errors.push(Error::from(error).context(name)),
     };
     for secrets in secrets.chunks(MAX_READS) {
-        let uris: Vec<_> = secrets.iter().map(|(reference, _)| &reference.uri).collect();
-        for ((reference, name), result) in secrets.iter().zip(client.read_many(&uris).await?) {
-            add(reference, name, result.and_then(|secret| not_null(secret.into_value(), &reference.uri)));
+        let uris: Vec<_> = secrets.iter().map(|(reference, _)| kv1::resolve(client, reference.as_given())).collect();
+        for (((reference, name), uri), result) in secrets.iter().zip(&uris).zip(client.read_many(&uris).await?) {
+            add(reference, name, result.and_then(|secret| not_null(secret.into_value(), uri)));
         }
     }
     for (reference, name) in folders {
-        let value = folder(client, &reference.uri).await.map_err(|error| error.context(name))?;
-        let empty = || baokit::Error::new(Code::SecretNotFound).about(reference.uri.clone());
+        let uri = kv1::resolve(client, reference.as_given());
+        let value = folder(client, &uri).await.map_err(|error| error.context(name))?;
+        let empty = || baokit::Error::new(Code::SecretNotFound).about(uri);
         add(reference, name, value.ok_or_else(|| empty().because("the folder has no secrets")));
     }
     if errors.len() > MAX_ERRORS {
@@ -56,7 +58,9 @@ pub async fn confirm_missing(client: &Client, wanted: &Wanted, values: &Values) 
         let mounts = tenant.mounts().iter().map(|mount| mount.wire());
         mounts.filter(|mount| path.starts_with(&format!("{mount}/"))).max_by_key(|mount| mount.len())
     };
-    let (found, missing): (Vec<_>, Vec<_>) = values.iter().partition(|(_, value)| value.is_some());
+    // The client has confirmed the mounts of KVv1.
+    let kv2 = values.iter().filter(|(it, _)| kv1::scheme(&kv1::resolve(client, it.as_given())).is_none());
+    let (found, missing): (Vec<_>, Vec<_>) = kv2.partition(|(_, value)| value.is_some());
     if !missing.is_empty() {
         confirmed.extend(found.into_iter().filter_map(|(reference, _)| mount_of(reference)));
     }

@@ -1,0 +1,38 @@
+//! `baokit logout`. It never revokes a token that a variable supplies.
+
+use super::server::{Failure, Server};
+use crate::connection::{Options, Store, overriding_variables};
+use crate::environment::Environment;
+use crate::error::{Error, Result};
+use crate::output;
+
+pub async fn execute(revokes: bool, options: &Options, environment: &Environment) -> Result<()> {
+    let server = Server::configured(options, environment)?;
+    let store = Store::configured(environment, server.settings())?;
+    let outcome = match store.token()? {
+        None => format!("Nobody is logged in: there is no token in {store}."),
+        Some(token) => {
+            let state = if revokes { revoke(&server, &token).await? } else { "wasn't revoked" };
+            store.erase()?;
+            format!("Logged out. The token was erased from {store}, and {state}.")
+        }
+    };
+    if let Some(variables) = overriding_variables(environment) {
+        log::warn!("other commands still have a credential until you unset {variables}");
+    }
+    output::print_line(&outcome)
+}
+
+/// Returns what became of the token. Fails if another attempt could revoke it.
+async fn revoke(server: &Server, token: &str) -> Result<&'static str> {
+    match server.revoke(token).await {
+        Ok(()) => Ok("revoked"),
+        Err(Failure::Rejected(message)) if message.contains("batch") => {
+            Ok("stays valid: a batch token can only expire")
+        }
+        Err(Failure::Rejected(_)) => {
+            Ok("wasn't revoked: it has expired, belongs to another server, or may not revoke itself")
+        }
+        Err(Failure::Other(error)) => Err(error.and(Error::usage("the token was kept: try again, or add --no-revoke"))),
+    }
+}
