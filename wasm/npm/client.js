@@ -7,6 +7,7 @@ import { DpopKey } from "./dpop.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { Kept, keep } from "./kept.js";
+import { fromAwsVariables, fromFunction } from "./login.js";
 import { checkOptions } from "./options.js";
 import { checked, texts } from "./settings.js";
 import {
@@ -42,15 +43,14 @@ export class Client {
   #kept = new Map();
 
   constructor(options = {}) {
-    const { [OURS]: env, fetch, revokeOnClose, dpopKey, ...settings } = object(options, "options", SETTING);
+    const { [OURS]: env, fetch, revokeOnClose, dpopKey, login, jwt, awsCredentials, ...settings } = object(options, "options", SETTING);
     this.#revokes = optional(boolean)(revokeOnClose, "revokeOnClose", SETTING);
     if (fetch !== undefined && typeof fetch !== "function") wrong("fetch", "a function", SETTING, fetch);
     const token = typeof settings.token === "function" ? settings.token : undefined;
     const { provider, urls, allowedMounts, ...others } = checked(token ? { ...settings, token: undefined } : settings);
     const key = dpopKey && new DpopKey(dpopKey);
-    // Exceptions are recorded by function, and clients may share one.
-    const ownToken = token && (() => token());
-    this.#raw = call(() => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), fetch, ownToken, key));
+    const supplier = fromFunction({ token, login, jwt, awsCredentials }) ?? fromAwsVariables(lookup(env ?? globalThis.process?.env ?? {}));
+    this.#raw = call(() => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), fetch, supplier, key));
   }
 
   static viaSecretsApi(url, token, options = {}) {

@@ -83,7 +83,8 @@ const exceptions = new WeakMap();
 /** Adds the token function's exception to the error that it led to, also for a call that only waited for the token. */
 function withCause(error, token) {
   const exception = exceptions.get(token);
-  if (!exception || error?.code !== "LOCAL_IO" || !error.message.includes(`: ${exception.reason}`)) return error;
+  const isFromFunction = error?.code === "LOCAL_IO" || error?.subject === "the AWS credentials";
+  if (!exception || !isFromFunction || !error.message.includes(`: ${exception.reason}`)) return error;
   return Object.defineProperty(error, "cause", { value: exception.cause, configurable: true, writable: true });
 }
 

@@ -22,7 +22,35 @@ export type Exposed = Json & { [key: string]: any };
 /** A whole number, 0 or more. */
 export type Whole = number | bigint;
 
-export interface Options extends SharedOptions {
+/** What a login function returns. */
+export interface LoginRequest {
+  /** A path below `auth/`, such as `auth/gcp/login`. */
+  path: string;
+  /** The fields of the request, as JSON. */
+  body: object;
+}
+
+/** The credentials of an IAM user or role, as the providers of the AWS SDK return them. */
+export interface AwsCredentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+}
+
+/**
+ * Functions that the client calls for each login. Set at most one, and no other credential. An exception from it is the
+ * `cause` of the call's error.
+ */
+export interface LoginFunctions {
+  /** Returns the login request for any auth method or plugin. The client renews and replaces the token. */
+  login?: (() => LoginRequest | Promise<LoginRequest>) | null;
+  /** Returns the JWT. Requires `authRole`. */
+  jwt?: (() => string | Promise<string>) | null;
+  /** Replaces `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and `AWS_SESSION_TOKEN`. Requires `authMethod: "aws"`. */
+  awsCredentials?: (() => AwsCredentials | Promise<AwsCredentials>) | null;
+}
+
+export interface Options extends SharedOptions, LoginFunctions {
   /** Called instead of the runtime's `fetch`. */
   fetch?: (input: string, init: RequestInit) => Promise<Response>;
 }
@@ -52,7 +80,7 @@ export interface Settings extends ReportedOptions {
   readonly nodes: string[];
   readonly credential:
     | "token" | "token_file" | "token_from" | "app_role" | "wrapped_app_role" | "user_pass" | "jwt" | "certificate" | "inline"
-    | "auto_auth";
+    | "auto_auth" | "login_from" | "aws";
   readonly ca: string | null;
   readonly client_certificate: [string, string] | null;
   readonly warnings: string[];

@@ -1,6 +1,6 @@
 // The types of baokit/service.
 
-import type { Environment, SecretUri, SecretValue } from "./index.js";
+import type { Environment, LoginFunctions, SecretUri, SecretValue } from "./index.js";
 export { BaokitError, SecretValue } from "./index.js";
 
 /** An audit event. docs/secrets-api.md lists all events and their fields; fields without a value are absent. */
@@ -15,7 +15,8 @@ export interface AuditEvent {
   [field: string]: unknown;
 }
 
-export interface ServiceOptions {
+/** With `jwt` and `awsCredentials`, the role and the auth method come from the environment. */
+export interface ServiceOptions extends LoginFunctions {
   /**
    * Called with each audit event. By default, events are written to `console.log` as lines of JSON. The request waits
    * for this function to return, but doesn't await a promise that it returns.

@@ -4,6 +4,7 @@ import { call, operate } from "./boundary.js";
 import { lookup, ownEnvironment } from "./environment.js";
 import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
+import { fromAwsVariables, fromFunction } from "./login.js";
 import { SETTING, SecretValue, address, object, wrong } from "./shapes.js";
 import { Upload } from "./upload.js";
 import { Service, bodyLimits } from "./wasm/service.js";
@@ -26,7 +27,7 @@ export class SecretsApi {
 
   /** @param {ServiceOptions} options */
   constructor(options = {}) {
-    const { fetch, token, audit, ...others } = object(options, "options", SETTING);
+    const { fetch, token, login, jwt, awsCredentials, audit, ...others } = object(options, "options", SETTING);
     for (const [name, value] of Object.entries({ fetch, token, audit })) {
       if (value !== undefined && typeof value !== "function") wrong(name, "a function", SETTING);
     }
@@ -37,7 +38,7 @@ export class SecretsApi {
       if (!audit) return console.log(event);
       Promise.resolve(audit(JSON.parse(event))).catch((error) => warn(`an audit event was lost: ${error}`));
     };
-    this.#options = { fetch, token, record };
+    this.#options = { fetch, supplier: fromFunction({ token, login, jwt, awsCredentials }), record };
   }
 
   /**
@@ -80,11 +81,12 @@ export class SecretsApi {
     const { text } = lookup(env);
     // Reuse the service for a copy of the environment, so that it still detects replayed DPoP proofs.
     if (!this.#newest || [...this.#settings].some(([key, value]) => text(key) !== value)) {
-      const { fetch, token, record } = this.#options;
+      const { fetch, supplier, record } = this.#options;
       const settings = new Map();
       /** @param {string} key */
       const note = (key) => settings.set(key, text(key)).get(key);
-      this.#newest = new Service({ text: note }, variableNames(env), fetch, token, { record, answer, stream, verifier });
+      const noted = { text: note };
+      this.#newest = new Service(noted, variableNames(env), fetch, supplier ?? fromAwsVariables(noted), { record, answer, stream, verifier });
       this.#settings = settings;
     }
     this.#services.set(env, this.#newest);

@@ -124,7 +124,7 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
  * @param {any} message @param {string} method
  * @returns {Reply}
  */
-function reply(message, method) {
+export function reply(message, method) {
   /** @type {[string, string[]][]} */
   const fields = Object.entries(message.headersDistinct);
   const headers = fields.flatMap(([name, values]) => values.map((value) => /** @type {Header} */ ([name, value])));

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use baokit_wasm_host::{
-    DpopKey, FetchHost, Lookup, Promise, js_error, keep_token_alive, settings, start, to_js, warn_of_setting,
+    DpopKey, FetchHost, Lookup, Promise, Supplier, js_error, keep_token_alive, settings, start, to_js, warn_of_setting,
 };
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
@@ -16,7 +16,7 @@ pub(crate) type Core = baokit_core::Client<FetchHost>;
 /// Returns the settings in `env`, without the credential. Doesn't create a client.
 #[wasm_bindgen(js_name = describeSettings)]
 pub fn describe_settings(env: &Lookup, provider: Option<String>) -> Result<JsValue, JsValue> {
-    to_js(&settings(provider, &[], None, None, Some(env), false)?.describe())
+    to_js(&settings(provider, &[], None, None, Some(env), None)?.describe())
 }
 
 /// A client of one OpenBao cluster.
@@ -50,7 +50,7 @@ impl Client {
 
 #[wasm_bindgen]
 impl Client {
-    /// Creates a client. Options override `env`; see `settings`. `token` is the token function, or undefined.
+    /// Creates a client. Options override `env`; see `settings`.
     #[allow(clippy::too_many_arguments, reason = "client.js wraps them in an options object")]
     #[wasm_bindgen(constructor, skip_typescript)]
     pub fn new(
@@ -60,15 +60,16 @@ impl Client {
         mounts: Option<Vec<String>>,
         env: Option<Lookup>,
         fetch: JsValue,
-        token: JsValue,
+        supplier: &Supplier,
         dpop_key: Option<DpopKey>,
     ) -> Result<Client, JsValue> {
         let options = Zeroizing::new(options);
-        let settings = settings(provider, &options, urls, mounts, env.as_ref(), !token.is_undefined())?;
+        let settings = settings(provider, &options, urls, mounts, env.as_ref(), Some(supplier))?;
         for warning in settings.warnings() {
             warn_of_setting(&format!("{}: {}", warning.code().as_str(), warning.text()));
         }
-        let host = FetchHost::new(fetch, token).with_dpop_key(dpop_key).with_connection_settings(&settings)?;
+        let host =
+            FetchHost::new(fetch, supplier, &settings)?.with_dpop_key(dpop_key).with_connection_settings(&settings)?;
         let core = Rc::new(Core::new(host, settings));
         if core.settings().keeps_token_alive() {
             keep_token_alive(core.clone())?;

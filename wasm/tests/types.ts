@@ -67,3 +67,13 @@ const operator = new Operator({ username: "ada", password: "a", cacheTtl: 60 });
 export const role: Promise<Role> = operator.sys().at("http://127.0.0.1:8200").appRole("approle").role("app", { timeout: 1 });
 // @ts-expect-error: there is no such field.
 void operator.sys().appRole("approle").putRole("app", { policies: [] });
+
+const provider = async (_properties?: object) => ({ accessKeyId: "id", secretAccessKey: "key", expiration: new Date() });
+export const logins = [
+  new Client({ login: async () => ({ path: "auth/gcp/login", body: { role: "app" } }) }),
+  new Client({ jwt: () => "a.b.c", authRole: "app" }),
+  new Client({ authMethod: "aws", awsCredentials: provider }),
+  new SecretsApi({ jwt: async () => "a.b.c" }),
+  // @ts-expect-error: a login has a path.
+  new Client({ login: () => ({ body: {} }) }),
+];

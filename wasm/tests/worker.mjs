@@ -52,6 +52,12 @@ const ROUTES = {
     }
     return versions.join();
   },
+  /** The errors of the logins that need Node. */
+  async refused({ url }) {
+    const logins = [{ identity: "gcp", identityAudience: "bao", identityUrl: url, authRole: "app" }, { roleId: "role", secretIdFile: "/secret" }];
+    const errors = logins.map((login) => new Client({ url, ...login }).lookupSelf().catch(({ message }) => message));
+    return (await Promise.all(errors)).join("\n");
+  },
   /** A read that nobody answers, given up once `asked` answers. */
   async abort({ url, asked }) {
     const controller = new AbortController();

@@ -51,6 +51,13 @@ test("requests that share a client log in once and do not hang, though each live
   assert.deepEqual(complaints, []);
 });
 
+test("identity tokens and files are refused without a request", async (t) => {
+  const silent = await silentServer();
+  t.after(silent.stop);
+  assert.match(await ask("refused", { url: silent.url }), /only Node .* the function jwt\n.*\/secret: NO_FILES: this runtime can't read files/);
+  assert.equal(silent.requests(), 0);
+});
+
 test("a secret is watched", async (t) => {
   const { url, stop } = await devServer();
   t.after(stop);

@@ -5,14 +5,16 @@
 use std::time::Duration;
 
 use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response, Transfer};
+use baokit_core::identity::{AwsCredentials, IdentityRequest};
 use baokit_core::{Host, Notice, Now, Settings};
 use secrecy::SecretString;
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
+use crate::login::{self, Supplier};
 use crate::settings::connect;
 use crate::task::{Effect, Outcome, outcome_of};
-use crate::values::Header;
+use crate::values::{Header, js_error};
 
 #[wasm_bindgen(raw_module = "../host.js")]
 extern "C" {
@@ -53,8 +55,15 @@ pub(crate) fn is_cross_origin(settings: &Settings) -> bool {
 
 #[wasm_bindgen(raw_module = "../files.js")]
 extern "C" {
-    /// Returns a function that reads the file at `path`.
+    /// Returns a function that reads the file at `path`, or undefined if the runtime has no files.
     fn file(path: &str) -> JsValue;
+}
+
+#[wasm_bindgen(raw_module = "../identity.js")]
+extern "C" {
+    /// Sends a `GET` request on a connection of its own. Returns `None` if the runtime can't rule out a proxy.
+    #[wasm_bindgen(js_name = sendDirectly)]
+    fn send_directly(url: &str, header: Header, limit: usize) -> Option<Effect>;
 }
 
 #[wasm_bindgen]
@@ -73,18 +82,19 @@ extern "C" {
 #[derive(Clone)]
 pub struct FetchHost {
     fetch: JsValue,
+    /// The function that supplies the credential, or undefined.
     token: JsValue,
     dpop_key: Option<DpopKey>,
     is_page: bool,
 }
 
 impl FetchHost {
-    /// Creates a host. `fetch` replaces the global `fetch`, and `token` is the token function. Both may be undefined.
-    pub fn new(fetch: JsValue, token: JsValue) -> Self {
-        Self { fetch, token, dpop_key: None, is_page: is_page() }
+    /// Creates a host. `fetch` replaces the global `fetch`, and may be undefined.
+    pub fn new(fetch: JsValue, supplier: &Supplier, settings: &Settings) -> Result<Self, JsValue> {
+        Ok(Self { fetch, token: supplier.function(settings).map_err(js_error)?, dpop_key: None, is_page: is_page() })
     }
 
-    /// Returns the application's token function, or undefined.
+    /// Returns the function that supplies the credential, or undefined.
     #[must_use]
     pub fn token_function(&self) -> &JsValue {
         &self.token
@@ -160,9 +170,27 @@ impl Host for FetchHost {
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
-        // A token function takes the place of the token file.
+        // The application's function takes the place of a file.
         let function = if self.token.is_undefined() { &file(path) } else { &self.token };
+        if function.is_undefined() {
+            let failure = Failure::new(FailureKind::Caller, "NO_FILES: this runtime can't read files");
+            return Err(failure.with_advice("pass the value itself or a function, or use Node 20.16 or later"));
+        }
         call_for_string(function, FailureKind::Caller).await.map(SecretString::from)
+    }
+
+    async fn send_identity(&self, request: IdentityRequest) -> Result<Response, Failure> {
+        let (name, value) = request.expose_header();
+        let sending = send_directly(request.url(), Header::new(name, value), IdentityRequest::MAX_RESPONSE_BYTES);
+        let sending = sending.ok_or_else(|| {
+            Failure::new(FailureKind::Caller, "only Node 20.16 or later can request an identity token safely")
+                .with_advice("get the token with the platform's SDK, and return it from the function jwt")
+        })?;
+        response(&outcome_of(sending).await)
+    }
+
+    async fn aws_credentials(&self, metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
+        login::aws_credentials(&self.token, metadata_url).await
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {

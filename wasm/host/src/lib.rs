@@ -7,11 +7,13 @@
 //! | `task` | running operations, and the I/O they wait for |
 //! | `background` | keeps an idle client's token alive |
 //! | `settings` | builds core's settings from options and environment variables |
+//! | `login` | the application's function for a token, a login, a JWT or AWS credentials |
 //! | `secrets` | passes secrets to JavaScript |
 //! | `values` | converts errors and other values |
 
 mod background;
 mod host;
+mod login;
 mod secrets;
 mod settings;
 mod task;
@@ -19,6 +21,7 @@ mod values;
 
 pub use background::keep_token_alive;
 pub use host::{DpopKey, FetchHost, call, warn};
+pub use login::Supplier;
 pub use secrets::{response, secret, secret_value};
 pub use settings::{Lookup, settings, warn_of_setting};
 pub use task::{Promise, RawTask, spawn, start};

@@ -1,11 +1,12 @@
 //! Builds core's settings from options and environment variables. Core validates them.
 
-use baokit_core::config::{Credential, Pem, Settings, SettingsBuilder};
+use baokit_core::config::{Pem, Settings, SettingsBuilder};
 use baokit_core::{Code, Error};
 use secrecy::ExposeSecret;
 use wasm_bindgen::prelude::*;
 
 use crate::host::is_cross_origin;
+use crate::login::Supplier;
 use crate::values::{js_error, pairs};
 
 #[wasm_bindgen]
@@ -54,14 +55,14 @@ extern "C" {
 }
 
 /// Builds a client's settings. Options override `env`. `options` has alternating names and values, so the lists `urls`
-/// and `mounts` are passed separately. `has_token` is `true` if the host has a token function.
+/// and `mounts` are passed separately.
 pub fn settings(
     provider: Option<String>,
     options: &[String],
     urls: Option<Vec<String>>,
     mounts: Option<Vec<String>>,
     env: Option<&Lookup>,
-    has_token: bool,
+    supplier: Option<&Supplier>,
 ) -> Result<Settings, JsValue> {
     let mut builder = read_environment(provider, env)?;
     for (name, value) in pairs(options) {
@@ -73,8 +74,8 @@ pub fn settings(
     if let Some(mounts) = mounts {
         builder = builder.allowed_mounts(mounts);
     }
-    if has_token {
-        builder = builder.credential(Credential::HostToken);
+    if let Some(supplier) = supplier {
+        builder = supplier.apply(builder, pairs(options).map(|(name, _)| name)).map_err(js_error)?;
     }
     let settings = builder.build().map_err(js_error)?;
     // A Secrets API reads with its own consistency.

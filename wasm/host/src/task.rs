@@ -76,7 +76,7 @@ pub struct RawTask(Pin<Box<dyn Future<Output = Promise>>>);
 
 /// Starts an operation, and returns its promise.
 ///
-/// `token` is the application's token function, or undefined. If it throws, the exception becomes the `cause` of the
+/// `token` is the function that supplies the credential, or undefined. If it throws, the exception becomes the `cause` of the
 /// operation's error.
 pub fn start(future: impl Future<Output = Promise> + 'static, signal: JsValue, token: &JsValue) -> JsValue {
     run(RawTask(Box::pin(future)), signal, token)

@@ -15,7 +15,9 @@ use baokit_service::audit::{Event, Sink, SinkFailed};
 use baokit_service::policy::AnyStore;
 use baokit_service::settings::misspelled;
 use baokit_service::{Code, Enforcer, Error, Operation, Outcome, SecretsApi};
-use baokit_wasm_host::{ErrorTemplate, FetchHost, Header, Lookup, Promise, js_error, secret_value, start, warn};
+use baokit_wasm_host::{
+    ErrorTemplate, FetchHost, Header, Lookup, Promise, Supplier, js_error, secret_value, start, warn,
+};
 use wasm_bindgen::prelude::*;
 use zeroize::Zeroizing;
 
@@ -52,18 +54,18 @@ pub struct Service {
 
 #[wasm_bindgen]
 impl Service {
-    /// Creates the service. `names` lists all variables in `env`. `token` returns the OpenBao token, or is undefined.
+    /// Creates the service. `names` lists all variables in `env`.
     #[wasm_bindgen(constructor)]
     pub fn new(
         env: &Lookup,
         names: Vec<String>,
         fetch: JsValue,
-        token: JsValue,
+        supplier: &Supplier,
         platform: Platform,
     ) -> Result<Service, JsValue> {
         misspelled(names, &[]).iter().for_each(|warning| warn(warning));
-        let host = FetchHost::new(fetch, token.clone());
-        let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), !token.is_undefined())?;
+        let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), Some(supplier))?;
+        let host = FetchHost::new(fetch, supplier, &client)?;
         let enforced = settings::read(env)?;
         let warnings = client.warnings().iter().map(|it| format!("{}: {}", it.code().as_str(), it.text()));
         for warning in warnings.chain(enforced.warnings().into_iter().map(str::to_owned)) {

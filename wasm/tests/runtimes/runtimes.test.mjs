@@ -173,6 +173,14 @@ after(() => console.table(rows));
 for (const [name, [program, ...args]] of Object.entries(RUNTIMES)) row(name, "import", () => run(program, ...args, "program.mjs"));
 // keep.test.mjs covers this Node.
 for (const [name, [program, ...args]] of Object.entries(RUNTIMES).slice(1)) row(name, "exit despite upkeep", () => run(program, ...args, "idle.mjs"));
+for (const [name, command] of Object.entries(RUNTIMES)) {
+  row(name, "identity token despite a proxy", async () => {
+    const proxy = await serve((_, response) => response.end("from.the.proxy"));
+    const metadata = await serve((_, response) => response.end("from.the.mock"));
+    const printed = await run("env", "NODE_USE_ENV_PROXY=1", `HTTP_PROXY=${proxy}`, `http_proxy=${proxy}`, ...command, "identity.mjs", metadata);
+    return (name.includes("Node") ? /^from\.the\.mock$/ : /only Node .* the function jwt/).test(printed) ? "ok" : printed;
+  });
+}
 row(NODE, "require, TypeScript", async () => {
   // Use only Node's types, which lack some DOM types.
   const types = ["--lib", "es2023", "--types", "node", "--typeRoots", `${TOOLS}/@types`];
