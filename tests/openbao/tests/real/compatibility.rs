@@ -144,6 +144,24 @@ async fn vault_lacks_list_pagination() {
     without_namespaces(&url).await;
 }
 
+#[tokio::test]
+#[ignore = "the suite `vault` runs it, with Vault in BAO_BIN"]
+async fn real_vault_behaves_like_its_emulation() {
+    let server = started();
+    assert!(server.log().contains("Vault v"), "BAO_BIN isn't Vault");
+    before_2_4(server.url()).await;
+    without_namespaces(server.url()).await;
+    let root = client(&[server.url()], "root");
+    let detailed = root.kv2("secret").list_detailed("many").unwrap().next().await;
+    assert_error(detailed, Code::NotSupported, &[]);
+    assert_error(root.sys().raft().promote("n2").await, Code::NotSupported, &["raft/promote"]);
+    let page = root.send("LIST", "secret/metadata/many").query("limit", "1").await.unwrap().value().unwrap();
+    assert_eq!(page.expose()["data"]["keys"], json!(["a", "b", "below/", "c"]));
+    // Vault responds with 200 instead of 404, to warn that it ignores `limit`.
+    let mut missing = root.kv2("secret").list("missing").unwrap();
+    assert_eq!((missing.next().await.unwrap(), missing.is_complete()), (None, true));
+}
+
 /// Emulates Vault's documented eventual consistency: a write returns an index, and a standby that is behind the
 /// request's index responds with 412. Forwarding to the leader is disabled, so requests that ask for it are rejected.
 #[tokio::test]
