@@ -3,10 +3,54 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
+#[cfg(all(feature = "aws", feature = "axum"))]
+#[path = "environment/aws.rs"]
+mod aws;
+#[path = "environment/identity.rs"]
+mod identity;
 mod support;
+
+use std::path::PathBuf;
 
 use baokit::{Client, Code};
 use support::{CAPTURE, MockServer, SECRET, TestCa, URI, child, json as json_response};
+
+/// A response that serves both a login and a read.
+const LOGIN_AND_SECRET: &str = r#"{
+    "auth": {"client_token": "canary", "lease_duration": 3600, "renewable": true},
+    "data": {"data": {"token": "v"}, "metadata": {"version": 1, "created_time": "2026-01-01T00:00:00Z"}}
+}"#;
+
+/// A folder that is removed on drop.
+struct TempFolder(PathBuf);
+
+impl TempFolder {
+    fn new(name: &str) -> Self {
+        Self(std::env::temp_dir().join(format!("baokit-{name}-{}", std::process::id())))
+    }
+
+    /// Writes a file, and returns its path.
+    fn file(&self, name: &str, text: &str) -> String {
+        let path = self.0.join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(&path, text).unwrap();
+        path.to_str().unwrap().to_owned()
+    }
+}
+
+impl Drop for TempFolder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Reads a secret in a child process. Returns the result and the whole log, after checking them for canaries.
+fn logged_child(variables: &[(&str, &str)]) -> String {
+    let printed =
+        child("child_main", &[variables, &[("TENANT_ALLOWED_MOUNTS", "secret"), ("WHOLE_LOG", "1")]].concat());
+    assert!(!printed.contains("canary"), "{printed}");
+    printed
+}
 
 #[tokio::test]
 #[ignore = "run as a child process by the tests below"]
@@ -17,8 +61,9 @@ async fn child_main() {
         Err(error) => Err(error),
     };
     println!("result: {}", result.unwrap_or_else(|error| error.to_string()));
-    for warning in CAPTURE.lines().iter().filter(|line| line.starts_with("WARN")) {
-        println!("{warning}");
+    let is_whole = std::env::var_os("WHOLE_LOG").is_some();
+    for line in CAPTURE.lines().iter().filter(|line| is_whole || line.starts_with("WARN")) {
+        println!("{line}");
     }
 }
 
