@@ -185,7 +185,7 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
     if response.is_success() && requires_mfa(&response.response) {
         return Err(mfa_error(spec));
     }
-    let reason = refusal_reason(&response.response);
+    let cause = refusal_cause(&response.response);
     let grant = response.auth_as(spec, |mut auth| {
         let Renewal { lease_duration, renewable } = auth.parse()?;
         let num_uses = auth.get("num_uses").filter(|uses| *uses > 0);
@@ -193,12 +193,15 @@ fn parse_log_in(spec: &RequestSpec, response: ServerResponse) -> Result<LoginRes
         Some((SecretString::from(token), lease_duration, renewable, num_uses))
     });
     let (token, lease_duration, renewable, num_uses) = grant.map_err(|error| match error.code() {
+        Code::AuthenticationFailed if cause.is_some() => error.because(cause.unwrap_or(LOG_IN_REFUSED)),
         Code::AuthenticationFailed if in_doubt => {
             error.because("an earlier attempt may have succeeded and used up the secret ID")
         }
         // Each auth method has its own rejection message. The request is well-formed, so blame the credential.
         Code::RequestRejected | Code::PermissionDenied if matches!(spec.bearer, Bearer::None) => {
-            Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
+            Error::new(Code::AuthenticationFailed)
+                .about(spec.path().to_owned())
+                .because(cause.unwrap_or(LOG_IN_REFUSED))
         }
         _ => error,
     })?;
@@ -232,8 +235,10 @@ pub(crate) fn mfa_error(spec: &RequestSpec) -> Error {
     Error::new(Code::AuthenticationFailed).about(spec.path().to_owned()).because(reason)
 }
 
-/// Explains a rejected login. The server's own message may quote the credential.
-pub(crate) fn refusal_reason(response: &Response) -> &'static str {
+pub(crate) const LOG_IN_REFUSED: &str = "the login was refused: the server doesn't accept the role or its credential";
+
+/// Explains a rejected login, if its cause is known. The server's own message may quote the credential.
+pub(crate) fn refusal_cause(response: &Response) -> Option<&'static str> {
     const CAUSES: [(&str, &str); 6] = [
         ("audience", "the login was refused: the JWT's audience isn't in the role's bound_audiences"),
         ("error validating claims", "the login was refused: the JWT's claims don't match the role's bound_claims"),
@@ -249,7 +254,7 @@ pub(crate) fn refusal_reason(response: &Response) -> &'static str {
         ),
     ];
     let cause = CAUSES.iter().find(|(words, _)| response.status() >= 400 && response.says(words));
-    cause.map_or("the login was refused: the server doesn't accept the role or its credential", |(_, reason)| reason)
+    cause.map(|(_, reason)| *reason)
 }
 
 /// Information about the client's own token.

@@ -71,7 +71,8 @@ impl Login {
         if self.method.is_some() && !self.has_method("approle") {
             return None;
         }
-        let token = self.token.as_ref().filter(|token| token.is_variable() && self.secret_id.is_some())?;
+        let has_secret_id = self.secret_id.is_some() || self.computed.secret_id_file.is_some();
+        let token = self.token.as_ref().filter(|token| token.is_variable() && has_secret_id)?;
         let (token, role_id) = (&token.key, &self.role_id.as_ref()?.key);
         let text = format!("{token} is ignored: the AppRole ({role_id}) is used instead");
         Some(Warning::new(WarningCode::TokenIgnored, text))

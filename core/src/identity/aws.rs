@@ -69,6 +69,7 @@ impl AwsLogin {
         let (region, host) = match self.region.as_deref() {
             None => ("us-east-1", "sts.amazonaws.com".to_owned()),
             Some(region) if region.starts_with("cn-") => (region, format!("sts.{region}.amazonaws.com.cn")),
+            Some(region) if region.starts_with("eusc-") => (region, format!("sts.{region}.amazonaws.eu")),
             Some(region) => (region, format!("sts.{region}.amazonaws.com")),
         };
         let time = UNIX_EPOCH.checked_add(now).filter(|_| now < END_OF_TIME)?;

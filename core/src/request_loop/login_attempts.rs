@@ -7,7 +7,7 @@ use super::retry::{Progress, RetriedRequest};
 use super::verdict::{self, Verdict};
 use super::{Input, Step};
 use crate::call::answer::ErrorResponse;
-use crate::call::auth::{Proof, mfa_error, refusal_reason, requires_mfa};
+use crate::call::auth::{LOG_IN_REFUSED, Proof, mfa_error, refusal_cause, requires_mfa};
 use crate::error::Code;
 use crate::http::{FailureKind, Response};
 use crate::session::Session;
@@ -79,9 +79,12 @@ fn outcome(request: &RetriedRequest, response: &Response) -> Outcome {
         Verdict::Success => return Outcome::Accepted,
         Verdict::Refused(refusal) => {
             let error = refusal.into_error(spec, status);
+            let cause = refusal_cause(response).filter(|_| is_login);
             match error.code() {
-                Code::AuthenticationFailed => error,
-                Code::RequestRejected | Code::PermissionDenied if is_login => error.because(refusal_reason(response)),
+                Code::AuthenticationFailed => cause.into_iter().fold(error, |error, cause| error.because(cause)),
+                Code::RequestRejected | Code::PermissionDenied if is_login => {
+                    error.because(cause.unwrap_or(LOG_IN_REFUSED))
+                }
                 _ if is_login || refusal == ErrorResponse::Foreign => return Outcome::Unchecked,
                 // The inline login succeeded, and the request itself failed.
                 _ => return Outcome::Accepted,

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::config::Credential;
+use crate::config::{Credential, Method};
 use crate::error::{Code, Error};
 use crate::hash::{EMPTY, fnv1a};
 
@@ -54,11 +54,14 @@ pub(crate) struct LoginBackoff {
     trusted_until: Duration,
     /// The hash of the credential that was last loaded from a file.
     loaded: u64,
+    /// Whether a login function has ended a backoff with a new credential since the last successful login.
+    was_replaced: bool,
 }
 
 impl LoginBackoff {
     pub fn new(credential: Option<&Credential>) -> Self {
-        Self { can_lock: credential.is_some_and(can_lock), rejection: None, trusted_until: Duration::ZERO, loaded: 0 }
+        let can_lock = credential.is_some_and(can_lock);
+        Self { can_lock, rejection: None, trusted_until: Duration::ZERO, loaded: 0, was_replaced: false }
     }
 
     /// Ends the backoff if a file now holds a different credential.
@@ -69,13 +72,22 @@ impl LoginBackoff {
         }
     }
 
-    /// Like [`Self::loaded`] if the credential `can_lock`. Any other computed credential, such as a signature, differs
-    /// each time, so that says nothing about the next login.
-    pub fn computed(&mut self, credential: &str, can_lock: bool) {
-        self.can_lock = can_lock;
-        if can_lock {
+    /// Like [`Self::loaded`] if the credential can cause a lockout. Any other computed credential, such as a signature,
+    /// differs each time, so that says nothing about the next login.
+    ///
+    /// A function may also return a new secret ID or one-time code each time, so it can end the backoff only once.
+    pub fn computed(&mut self, method: &Method, credential: &str) {
+        self.can_lock = method.can_lock(credential);
+        if self.can_lock && !self.was_replaced {
+            let was_rejected = self.rejection.is_some();
             self.loaded(credential);
+            self.was_replaced = matches!(method, Method::Request(_)) && was_rejected && self.rejection.is_none();
         }
+    }
+
+    /// Returns `true` if a different computed credential would end the backoff.
+    pub fn awaits_replacement(&self) -> bool {
+        self.risks_lockout() && !self.was_replaced
     }
 
     /// Returns `true` if one inline request must test the credential before others send it.
@@ -112,6 +124,7 @@ impl LoginBackoff {
             // A success that was sent before the last rejection says nothing about the credential now.
             Outcome::Accepted if is_counted || self.rejection.is_none() => {
                 (self.rejection, self.trusted_until) = (None, now.saturating_add(TRUST));
+                self.was_replaced = false;
             }
             Outcome::Rejected { error, is_forbidden } => {
                 let before = self.rejection.take().map_or(0, |rejection| rejection.attempts);

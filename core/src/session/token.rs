@@ -274,7 +274,7 @@ impl Tokens {
     /// Returns the last rejection if it is too early to compute another login, which would query the issuer in vain.
     pub fn blocks_loading(&self, now: Duration) -> Option<Error> {
         let is_computed = matches!(self.credential, Some(Credential::Computed { .. }));
-        self.backoff.blocks(now).filter(|_| is_computed && !self.backoff.risks_lockout())
+        self.backoff.blocks(now).filter(|_| is_computed && !self.backoff.awaits_replacement())
     }
 
     /// Returns the next step after loading the credential.
@@ -292,7 +292,7 @@ impl Tokens {
         })?;
         let text = trim_file(&text);
         match (&self.credential, text.expose_secret()) {
-            (Some(Credential::Computed { login, .. }), text) => self.backoff.computed(text, login.0.can_lock(text)),
+            (Some(Credential::Computed { login, .. }), text) => self.backoff.computed(&login.0, text),
             (_, text) => self.backoff.loaded(text),
         }
         let step = self.step(Some(&text))?;

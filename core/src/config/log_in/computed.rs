@@ -42,7 +42,10 @@ impl Login {
         let Some(&name) = names.first() else { return Ok(None) };
         let others =
             [&self.token, &self.secret_id, &self.id_token, &self.token_file, &self.password, &self.wrapped_secret_id];
-        let in_code = others.into_iter().flatten().find(|raw| !raw.is_variable()).map(|raw| raw.key.as_str());
+        let role_id = self.role_id.as_ref().filter(|_| secret_id_file.is_none());
+        let username = self.username.as_ref().filter(|_| password_file.is_none());
+        let mut others = others.into_iter().flatten().chain(role_id).chain(username);
+        let in_code = others.find(|raw| !raw.is_variable()).map(|raw| raw.key.as_str());
         if let Some(other) = names.get(1).copied().or(in_code) {
             return Err(invalid(name, format!("{other} selects another login: remove one of them")));
         }
