@@ -33,9 +33,9 @@ impl<H: Host> Client<H> {
         self.settings.tenant().admit_engine(engine, uri)
     }
 
-    /// Admits a role of the database engine, or of any other engine with leases.
+    /// Admits a role of the database engine, or of any other engine with leases, which a Secrets API doesn't serve.
     pub(super) fn admit_leased(&self, uri: &str) -> Result<EngineUri> {
-        let is_other = matches!(Engine::split(uri), Some((Engine::Lease, _)));
+        let is_other = matches!(Engine::split(uri), Some((Engine::Lease, _))) && !self.settings.is_via_secrets_api();
         self.admit_engine(if is_other { Engine::Lease } else { Engine::Database }, uri)
     }
 }

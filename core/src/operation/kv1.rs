@@ -44,6 +44,9 @@ impl<H: Host> Operation<'_, H> {
             if response.is_not_found() {
                 return Ok(None);
             }
+            if !response.is_success() {
+                return Err(response.into_error(spec));
+            }
             response
                 .parse(spec, |mut document| Some(document.take("data")).filter(|data| data.expose().is_object()))
                 .map(Some)

@@ -160,7 +160,8 @@ pub(super) fn unknown_mounts(allowed: &[String], mounts: &BTreeMap<String, Mount
         return Vec::new();
     }
     let of = |name: &String| mounts.get(&format!("{}/", name.trim_matches('/')));
-    let unknown = allowed.iter().filter(|name| !of(name).is_some_and(Mount::is_kv2));
+    // An entry such as `openbao+kv1:legacy` names another engine.
+    let unknown = allowed.iter().filter(|name| !name.contains(':') && !of(name).is_some_and(Mount::is_kv2));
     let found = unknown.map(|name| {
         let fix = format!(
             "correct TENANT_ALLOWED_MOUNTS, or create the mount: bao secrets enable -path={} -version=2 kv",

@@ -25,6 +25,10 @@ impl<H: Host, S: Store> Enforcer<H, S> {
                 if mount.contains(':') && self.providers.find(mount).is_some() {
                     continue;
                 }
+                // Applications that share the list of mounts may use engines that this service doesn't serve.
+                if matches!(mount.split_once(':'), Some(("openbao+kv1" | "hashicorp+kv1" | "openbao+lease", _))) {
+                    continue;
+                }
                 let other = mount.strip_prefix("openbao+").and_then(|other| other.split_once(':'));
                 let (engine, path) = other.unwrap_or((KV2, mount));
                 let response = require_engine(client, path, engine).await;

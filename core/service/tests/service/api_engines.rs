@@ -105,6 +105,9 @@ impl Engines {
             "openbao+database:team/database",
             "openbao+transit:transit",
             "openbao+pki:team/pki",
+            "openbao+kv1:old",
+            "hashicorp+kv1:old",
+            "openbao+lease:database",
         ];
         let client = support::client().allowed_mounts(mounts);
         let api = SecretsApi::new(Arc::new(support::enforcer(&world, client, &[])));
@@ -309,6 +312,25 @@ fn role_aliases_that_could_bypass_policy_are_rejected() {
         body["uri"] = json!(uri);
         let (_, response) = engines.send(&format!("/api/secrets/{path}"), body, &format!("secrets.{path}"));
         assert_eq!(response["code"], "TENANT_MOUNT_MISMATCH", "{uri}");
+    }
+    assert_eq!(engines.requests.borrow().len(), 0, "no request was sent");
+}
+
+#[test]
+fn kv1_and_lease_schemes_are_not_served_even_if_their_mounts_are_allowed() {
+    let engines = Engines::new();
+    for uri in ["openbao+kv1://old/app", "hashicorp+kv1://old/app", "openbao+lease://database/app"] {
+        let lease = TestRequest::post("/api/secrets/lease", json!({"uri": uri}));
+        let list = TestRequest::get("/api/secrets/metadata").query("prefix", &format!("{uri}/"));
+        for sent in [TestRequest::value(uri), TestRequest::write(uri, json!({"a": 1})), lease, list] {
+            let mut request = sent.request();
+            let mut caller = support::caller();
+            caller.scopes.insert("secrets.lease".to_owned());
+            request.caller = Some(caller);
+            let Body::Bytes(bytes) = engines.world.run(engines.api.handle(request)).body else { panic!("a stream") };
+            let response: Value = serde_json::from_slice(&bytes).unwrap();
+            assert_eq!(response["code"], "UNSUPPORTED_ENGINE", "{uri}: {response}");
+        }
     }
     assert_eq!(engines.requests.borrow().len(), 0, "no request was sent");
 }

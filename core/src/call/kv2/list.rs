@@ -82,7 +82,8 @@ impl Folder {
 
     fn target(&self, part: Part, query: &str) -> String {
         if self.is_kv1 {
-            return ["/v1/", &self.mount, "/", &self.path, query].concat();
+            // KVv1 has no pagination, and would warn about its parameters.
+            return ["/v1/", &self.mount, "/", &self.path, "?list=true"].concat();
         }
         let part = if part == Part::Names { "metadata" } else { "detailed-metadata" };
         let slash = if self.path.is_empty() { "" } else { "/" };

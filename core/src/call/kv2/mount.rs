@@ -39,8 +39,10 @@ pub(crate) fn find(path: &str) -> Call<MountInfo> {
             let path = data.get("path")?;
             let is_kv = matches!(data.get("type"), Some("kv" | "generic"));
             let options = data.object("options");
-            let is_second = options.is_some_and(|options| options.get("version") == Some("2"));
-            Some(MountInfo { path, is_kv2: is_kv && is_second, is_kv1: is_kv && !is_second })
+            let options = options.filter(|options| !options.is_null("version"));
+            let version = options.as_ref().map_or(Some("1"), |options| options.get("version"));
+            let is_kv1 = is_kv && matches!(version, Some("" | "1"));
+            Some(MountInfo { path, is_kv2: is_kv && version == Some("2"), is_kv1 })
         })
     })
 }
