@@ -1,5 +1,6 @@
 //! Tests every auth method against each real server version, and against the dev server if it supports the method.
 
+mod identity;
 mod keys;
 
 use std::path::PathBuf;

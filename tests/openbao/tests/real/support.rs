@@ -28,6 +28,14 @@ pub fn code<T: std::fmt::Debug>(result: Result<T, Error>) -> Code {
     result.unwrap_err().code()
 }
 
+/// Serves a mock on 127.0.0.1 until the test ends, and returns its URL.
+pub async fn serve(mock: axum::Router) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(axum::serve(listener, mock).into_future());
+    url
+}
+
 /// The dev server or a real server, with the root token `root`. Stops on drop.
 pub struct AnyServer {
     url: String,
