@@ -11,6 +11,7 @@ pub use self::aws::AwsCredentials;
 pub(crate) use self::aws::AwsLogin;
 pub(crate) use self::token::IdentityToken;
 use crate::config::{Origin, Scheme};
+use crate::http::{Failure, FailureKind};
 
 /// The metadata services of AWS, Google Cloud and Azure, and the credential endpoints of ECS and EKS.
 const METADATA_HOSTS: [&str; 6] = [
@@ -50,6 +51,12 @@ impl fmt::Debug for IdentityRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "GET {}", self.url)
     }
+}
+
+/// Returns `true` if a later request for the identity may succeed.
+#[must_use]
+pub fn is_outage(failure: &Failure) -> bool {
+    matches!(failure.kind(), FailureKind::Connect | FailureKind::AfterSend | FailureKind::Body | FailureKind::Timeout)
 }
 
 /// Checks the URL of a request for an identity. It must use HTTPS, unless it goes to a metadata service or loopback.

@@ -20,7 +20,7 @@ use crate::arguments::{
     Strong, Text, Timeout, ToUri, Token, Ttl, Uri, UriSans, Uris, Versions,
 };
 use crate::certificate::CertificateOptions;
-use crate::errors::raise;
+use crate::errors::{Causes, raise};
 use crate::keep::{AsyncKept, Kept, ProcessKept};
 use crate::kv2::{AsyncKv2, Kv2};
 use crate::process::{ProcessClient, revoke};
@@ -98,7 +98,9 @@ macro_rules! client {
                 dpop_signer: Option<Bound<'_, PyAny>>,
                 settings: Option<Keywords<'_>>,
             ) -> PyResult<Self> {
-                ProcessClient::new(py, settings::for_secrets_api(&url.0, token, dpop_signer, settings)?).map(Self)
+                let causes = Causes::new(py)?;
+                let settings = settings::for_secrets_api(&url.0, token, dpop_signer, settings, &causes)?;
+                Ok(Self(ProcessClient::new(py, (settings, false))?.with_causes(causes)))
             }
 
             /// Returns the settings that from_env would use, without the credential.
@@ -110,7 +112,7 @@ macro_rules! client {
                 settings: Option<Keywords<'_>>,
             ) -> PyResult<Blocking<JsonObject>> {
                 let env = settings::environment(py, env)?;
-                Blocking::of(py, JsonObject(settings::from_keywords(py, Some(&env), settings)?.settings.describe()))
+                Blocking::of(py, JsonObject(settings::from_keywords(py, Some(&env), settings)?.0.describe()))
             }
 
             /// The client's settings, without the credential.
@@ -204,9 +206,7 @@ macro_rules! client {
             ) -> PyResult<$of<Rotated>> {
                 let client = self.0.with_timeout(py, timeout)?;
                 let rotation = rotation.map_or_else(|| client.rotation(), |it| it.0);
-                $of::run_with(py, client, self.0.causes.clone(), |client| async move {
-                    client.rotate_with(uri.0, &rotation).await
-                })
+                $of::run(py, client, |client| async move { client.rotate_with(uri.0, &rotation).await })
             }
 
             /// Like rotate_with, but also changes an external system, such as a database, through steps: see
@@ -221,8 +221,7 @@ macro_rules! client {
                 steps: Steps,
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<Rotated>> {
-                let client = self.0.with_timeout(py, timeout)?;
-                $of::run_steps(py, RunningRotation::new(client, self.0.causes.clone(), uri.0, rotation.0), steps.0)
+                $of::run_steps(py, RunningRotation::new(self.0.with_timeout(py, timeout)?, uri.0, rotation.0), steps.0)
             }
 
             /// Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
@@ -323,7 +322,7 @@ macro_rules! client {
                     Some(every) => watch.every(every.0),
                     None => watch,
                 };
-                Ok($watch::new(watch, self.0.causes.clone()))
+                Ok($watch::new(watch))
             }
 
             /// Obtains a database credential, a KVv2 secret or, with the arguments of issue, a certificate, and keeps
@@ -471,7 +470,7 @@ macro_rules! client {
             ) -> PyResult<$of<Response>> {
                 let request = self.0.with_timeout(py, timeout)?.send(method.0, path.0);
                 let request = with_options(request, query, headers, body, token, namespace, checked);
-                $of::run_with(py, request, self.0.causes.clone(), |call| call.into_future())
+                $of::run(py, request, |call| call.into_future())
             }
 
             /// Looks up the client's own token. This consumes one use of a limited-use token.

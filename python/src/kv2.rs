@@ -5,7 +5,7 @@ use pyo3::exceptions::PyOverflowError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
 
-use crate::answers::{Blocking, Coroutine, Entries, IntoPython, Names, names};
+use crate::answers::{Blocking, Coroutine, Entries, Names, names};
 use crate::arguments::{
     Cas, Changes, Config, Data, Depth, Folder, MinVersion, Path, Strong, Timeout, Version, Versions, custom_metadata,
     flag, unsigned,
@@ -79,7 +79,7 @@ macro_rules! kv2 {
                 if strong.is_some_and(|it| it.0) {
                     read = read.strong();
                 }
-                self.run(py, read, |call| call.into_future())
+                $of::run(py, read, |call| call.into_future())
             }
 
             /// Writes a whole secret. If cas is given, it must match the current version (0 for a new secret).
@@ -96,7 +96,7 @@ macro_rules! kv2 {
                 if let Some(cas) = cas {
                     write = write.cas(cas.0);
                 }
-                self.run(py, write, |call| call.into_future())
+                $of::run(py, write, |call| call.into_future())
             }
 
             /// Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. If
@@ -114,7 +114,7 @@ macro_rules! kv2 {
                 if let Some(cas) = cas {
                     patch = patch.cas(cas.0);
                 }
-                self.run(py, patch, |call| call.into_future())
+                $of::run(py, patch, |call| call.into_future())
             }
 
             /// Soft-deletes the given versions, by default the latest. An empty list fails with INVALID_VERSION.
@@ -130,7 +130,7 @@ macro_rules! kv2 {
                     // A computed list that happens to be empty must not delete the newest version.
                     return Err(raise(py, Error::new(Code::InvalidVersion).about("versions").because("name at least one")));
                 }
-                self.run(py, self.at(py, timeout)?, |kv2| async move {
+                $of::run(py, self.at(py, timeout)?, |kv2| async move {
                     match versions {
                         Some(versions) => kv2.delete_versions(&path.0, &versions.0).await,
                         None => kv2.delete_newest(&path.0).await,
@@ -141,33 +141,33 @@ macro_rules! kv2 {
             /// Restores soft-deleted versions.
             #[pyo3(signature = (path, versions, *, timeout = None))]
             fn undelete(&self, py: Python<'_>, path: Path, versions: Versions, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.undelete(&path.0, &versions.0).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.undelete(&path.0, &versions.0).await })
             }
 
             /// Permanently destroys the data of the given versions.
             #[pyo3(signature = (path, versions, *, timeout = None))]
             fn destroy(&self, py: Python<'_>, path: Path, versions: Versions, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.destroy(&path.0, &versions.0).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.destroy(&path.0, &versions.0).await })
             }
 
             /// Permanently deletes a secret with all its versions and metadata.
             #[pyo3(signature = (path, *, timeout = None))]
             fn delete_key(&self, py: Python<'_>, path: Path, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.delete_key(&path.0).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.delete_key(&path.0).await })
             }
 
             /// Lists the names in a folder, or at the top of the mount.
             #[pyo3(signature = (folder = None, *, timeout = None))]
             fn list(&self, py: Python<'_>, folder: Option<Folder>, timeout: Option<Timeout>) -> PyResult<$of<Names>> {
                 let folder = folder.map_or_else(String::new, |it| it.0);
-                self.run(py, self.at(py, timeout)?, |kv2| async move { names(kv2.list(&folder)?).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { names(kv2.list(&folder)?).await })
             }
 
             /// Lists a folder, or the top of the mount, with the metadata of each secret.
             #[pyo3(signature = (folder = None, *, timeout = None))]
             fn list_detailed(&self, py: Python<'_>, folder: Option<Folder>, timeout: Option<Timeout>) -> PyResult<$of<Entries>> {
                 let folder = folder.map_or_else(String::new, |it| it.0);
-                self.run(py, self.at(py, timeout)?, |kv2| async move {
+                $of::run(py, self.at(py, timeout)?, |kv2| async move {
                     names(kv2.list_detailed(&folder)?).await
                 })
             }
@@ -176,7 +176,7 @@ macro_rules! kv2 {
             #[pyo3(signature = (folder = None, *, timeout = None))]
             fn scan(&self, py: Python<'_>, folder: Option<Folder>, timeout: Option<Timeout>) -> PyResult<$of<Names>> {
                 let folder = folder.map_or_else(String::new, |it| it.0);
-                self.run(py, self.at(py, timeout)?, |kv2| async move {
+                $of::run(py, self.at(py, timeout)?, |kv2| async move {
                     kv2.scan(&folder).await.map(Names::from)
                 })
             }
@@ -195,19 +195,19 @@ macro_rules! kv2 {
                 if let Some(version) = version {
                     subkeys = subkeys.version(version.0);
                 }
-                self.run(py, subkeys, |call| call.into_future())
+                $of::run(py, subkeys, |call| call.into_future())
             }
 
             /// Lists the versions of a secret, oldest first, without their data.
             #[pyo3(signature = (path, *, timeout = None))]
             fn versions(&self, py: Python<'_>, path: Path, timeout: Option<Timeout>) -> PyResult<$of<baokit::Versions>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.versions(&path.0).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.versions(&path.0).await })
             }
 
             /// Returns the versions, settings and custom_metadata of a secret, without its data.
             #[pyo3(signature = (path, *, timeout = None))]
             fn metadata(&self, py: Python<'_>, path: Path, timeout: Option<Timeout>) -> PyResult<$of<Metadata>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.metadata(&path.0).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.metadata(&path.0).await })
             }
 
             /// Writes the metadata of a secret: max_versions, cas_required, metadata_cas_required, delete_version_after
@@ -227,7 +227,7 @@ macro_rules! kv2 {
                 if let Some(cas) = cas {
                     write = write.cas(cas.0);
                 }
-                self.run(py, write, |call| call.into_future())
+                $of::run(py, write, |call| call.into_future())
             }
 
             /// Like write_metadata, but merges custom_metadata: other keys are kept, and None removes a key.
@@ -244,19 +244,19 @@ macro_rules! kv2 {
                 if let Some(cas) = cas {
                     patch = patch.cas(cas.0);
                 }
-                self.run(py, patch, |call| call.into_future())
+                $of::run(py, patch, |call| call.into_future())
             }
 
             /// Returns the settings of the mount.
             #[pyo3(signature = (*, timeout = None))]
             fn config(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<$of<Kv2Config>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.config().await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.config().await })
             }
 
             /// Replaces all settings of the mount: kv2.write_config(kv2.config()._replace(max_versions=5)).
             #[pyo3(signature = (config, *, timeout = None))]
             fn write_config(&self, py: Python<'_>, config: Config, timeout: Option<Timeout>) -> PyResult<$of<()>> {
-                self.run(py, self.at(py, timeout)?, |kv2| async move { kv2.write_config(&config.0).await })
+                $of::run(py, self.at(py, timeout)?, |kv2| async move { kv2.write_config(&config.0).await })
             }
 
             fn __repr__(&self) -> String {
@@ -275,16 +275,6 @@ macro_rules! kv2 {
 
             fn at(&self, py: Python<'_>, timeout: Option<Timeout>) -> PyResult<baokit::Kv2> {
                 Ok(self.0.with_timeout(py, timeout)?.kv2(self.1.as_str()))
-            }
-
-            /// Runs a call. An exception from the client's callbacks becomes the cause of its error.
-            fn run<T: IntoPython, C, F: Future<Output = baokit::Result<T>> + Send + 'static>(
-                &self,
-                py: Python<'_>,
-                prepared: C,
-                call: impl FnOnce(C) -> F,
-            ) -> PyResult<$of<T>> {
-                $of::run_with(py, prepared, self.0.causes.clone(), call)
             }
         }
     };

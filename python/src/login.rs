@@ -37,13 +37,13 @@ impl Function {
         py: Python<'_>,
         builder: SettingsBuilder,
         mut given: impl Iterator<Item = &'a str>,
-        causes: &Causes,
     ) -> PyResult<SettingsBuilder> {
         if let Some(other) = given.find(|name| *name != self.0 && !self.allows(name)) {
             let reason = format!("{other} belongs to another login: remove one of them");
             return Err(raise(py, Error::new(CODE).about(self.0).because(reason)));
         }
-        let function = self.1.into_bound(py);
+        // Drop its exceptions: a traceback would print their messages, which may contain a credential.
+        let (function, causes) = (self.1.into_bound(py), &Causes::default());
         if self.0 == "jwt" {
             let callback = Callback::new("TokenCallback", function, causes)?;
             return Ok(builder.jwt_from(move || callback.clone().call::<String>(None)));
@@ -51,7 +51,7 @@ impl Function {
         let callback = Callback::new("LoginCallback", function, causes)?;
         Ok(builder.login_from(move || {
             let returned = callback.clone().call::<Returned>(None);
-            async { returned.await.map(|it| it.0) }
+            async { returned.await.and_then(|it| it.0) }
         }))
     }
 
@@ -69,18 +69,22 @@ impl Function {
     }
 }
 
-/// The `(path, body)` that a login function returns.
-struct Returned(LoginRequest);
+/// The `(path, body)` that a login function returns, or what is wrong with it.
+struct Returned(Result<LoginRequest, String>);
 
 impl FromPyObject<'_, '_> for Returned {
     type Error = PyErr;
 
     fn extract(value: Borrowed<'_, '_, PyAny>) -> PyResult<Self> {
-        let pair = value.cast::<PyTuple>()?;
-        if pair.len() != 2 {
-            return Err(wrong_value(value.py(), "login", "it must return (path, body)", CODE));
-        }
-        let path = text("the login's path", &pair.get_item(0)?, CODE)?;
-        Ok(Self(LoginRequest::new(path, secret_value("the login's body", &pair.get_item(1)?, CODE)?)))
+        Ok(Self(request(&value).map_err(|error| error.value(value.py()).to_string())))
     }
+}
+
+fn request(value: &Bound<'_, PyAny>) -> PyResult<LoginRequest> {
+    let pair = value.cast::<PyTuple>()?;
+    if pair.len() != 2 {
+        return Err(wrong_value(value.py(), "login", "it must return (path, body)", CODE));
+    }
+    let path = text("the login's path", &pair.get_item(0)?, CODE)?;
+    Ok(LoginRequest::new(path, secret_value("the login's body", &pair.get_item(1)?, CODE)?))
 }

@@ -9,7 +9,6 @@ use tokio::runtime::Handle;
 use crate::arguments::Timeout;
 use crate::errors::{Causes, logged, raise};
 use crate::run::runtime;
-use crate::settings::Configured;
 
 /// A fork-safe client. A forked child gets a new client with the same settings, because on shared connections the two
 /// processes would read each other's responses.
@@ -40,9 +39,13 @@ impl Drop for ProcessState {
 }
 
 impl ProcessClient {
-    pub fn new(py: Python<'_>, Configured { settings, revoke_on_close, causes }: Configured) -> PyResult<Self> {
+    pub fn new(py: Python<'_>, (settings, revokes): (Settings, bool)) -> PyResult<Self> {
         let state = ProcessState::new(py, settings)?;
-        Ok(Self { state: Arc::new(Mutex::new(state)), revokes: revoke_on_close, causes })
+        Ok(Self { state: Arc::new(Mutex::new(state)), revokes, causes: Causes::default() })
+    }
+
+    pub fn with_causes(self, causes: Causes) -> Self {
+        Self { causes, ..self }
     }
 
     fn lock(&self) -> MutexGuard<'_, ProcessState> {

@@ -33,31 +33,24 @@ pub fn reject_positional(class: &str, positional: &Bound<'_, PyTuple>) -> PyResu
     Err(with_code::<PyTypeError>(positional.py(), message, CODE))
 }
 
-/// A client's settings, and the keywords that core doesn't handle.
-pub struct Configured<T = Settings> {
-    pub settings: T,
-    pub revoke_on_close: bool,
-    /// The exceptions of the callbacks.
-    pub causes: Causes,
-}
-
-/// Builds the settings from `env` and `keywords`, which take precedence.
+/// Builds the settings from `env` and `keywords`, which take precedence. Also returns `revoke_on_close`.
 pub fn from_keywords(
     py: Python<'_>,
     env: Option<&Bound<'_, PyAny>>,
     keywords: Option<Bound<'_, PyDict>>,
-) -> PyResult<Configured> {
-    let Configured { settings, revoke_on_close, causes } = builder(env, &Keywords::new(py, keywords))?;
-    Ok(Configured { settings: settings.build().map_err(|error| raise(py, error))?, revoke_on_close, causes })
+) -> PyResult<(Settings, bool)> {
+    let (builder, revokes) = builder(env, &Keywords::new(py, keywords))?;
+    Ok((builder.build().map_err(|error| raise(py, error))?, revokes))
 }
 
-/// Builds the settings of a Secrets API client.
+/// Builds the settings of a Secrets API client. The exceptions of its callbacks are stored in `causes`.
 pub fn for_secrets_api(
     url: &str,
     function: Bound<'_, PyAny>,
     signer: Option<Bound<'_, PyAny>>,
     keywords: Option<Bound<'_, PyDict>>,
-) -> PyResult<Configured> {
+    causes: &Causes,
+) -> PyResult<Settings> {
     let py = function.py();
     let keywords = Keywords::new(py, keywords);
     let names = SETTINGS.iter().filter(|setting| !setting.applies_to_secrets_api()).map(|setting| setting.name);
@@ -67,22 +60,21 @@ pub fn for_secrets_api(
             return Err(with_code::<PyTypeError>(py, message, CODE));
         }
     }
-    let (builder, causes) = (builder(None, &keywords)?.settings, Causes::new(py)?);
-    let mut builder = token::from_function(builder.secrets_api(url), function, &causes)?;
+    let (builder, _) = builder(None, &keywords)?;
+    let mut builder = token::from_function(builder.secrets_api(url), function, causes)?;
     if let Some(signer) = signer {
-        builder = builder.dpop_key(token::dpop_key(&signer, &causes)?);
+        builder = builder.dpop_key(token::dpop_key(&signer, causes)?);
     }
-    Ok(Configured { settings: builder.build().map_err(|error| raise(py, error))?, revoke_on_close: false, causes })
+    builder.build().map_err(|error| raise(py, error))
 }
 
-/// Consumes all keywords.
-fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<Configured<SettingsBuilder>> {
-    let py = keywords.remaining.py();
+/// Consumes all keywords. Also returns `revoke_on_close`.
+fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<(SettingsBuilder, bool)> {
     let function = keywords.take_function("token")?;
     let provider = keywords.take("provider", text)?;
     let urls = keywords.take("urls", texts)?;
     let mounts = keywords.take("allowed_mounts", texts)?;
-    let revoke_on_close = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
+    let revokes = keywords.take("revoke_on_close", flag)?.unwrap_or_default();
     let mut logins = Vec::new();
     for name in login::KEYWORDS {
         logins.extend(keywords.take(name, login::Function::read)?);
@@ -106,12 +98,10 @@ fn builder(env: Option<&Bound<'_, PyAny>>, keywords: &Keywords<'_>) -> PyResult<
         // Drop its exceptions: a traceback would print their messages, which may contain an OpenBao token.
         builder = token::from_function(builder, function, &Causes::default())?;
     }
-    let mut causes = Causes::default();
     if let Some(login) = logins.pop() {
-        causes = Causes::new(py)?;
-        builder = login.apply(py, builder, given.into_iter(), &causes)?;
+        builder = login.apply(keywords.remaining.py(), builder, given.into_iter())?;
     }
-    Ok(Configured { settings: builder, revoke_on_close, causes })
+    Ok((builder, revokes))
 }
 
 /// Returns the function that checks an option's Python type and converts it to the text that core parses.

@@ -11,7 +11,6 @@ use pyo3::{IntoPyObjectExt, type_hint_identifier};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
 use crate::answers::{Blocking, Coroutine, IntoPython};
-use crate::errors::Causes;
 use crate::run::ObjectResult;
 
 /// The name of a method of the application's steps, and its arguments.
@@ -79,13 +78,13 @@ struct State {
 /// A rotation driven by `baokit/_steps.py`.
 #[pyclass(frozen)]
 #[derive(Clone)]
-pub struct RunningRotation(Arc<Mutex<Option<State>>>, Causes);
+pub struct RunningRotation(Arc<Mutex<Option<State>>>);
 
 impl RunningRotation {
-    pub fn new(client: baokit::Client, causes: Causes, uri: String, rotation: Rotation) -> Self {
+    pub fn new(client: baokit::Client, uri: String, rotation: Rotation) -> Self {
         let (sender, steps) = mpsc::unbounded_channel();
         let rotation = Box::pin(async move { client.rotate_applied(uri, &rotation, &Forward(sender)).await });
-        Self(Arc::new(Mutex::new(Some(State { rotation, steps, reply: None }))), causes)
+        Self(Arc::new(Mutex::new(Some(State { rotation, steps, reply: None }))))
     }
 
     /// Reports the outcome of the last step, and runs until the next step or the end.
@@ -110,11 +109,11 @@ impl RunningRotation {
 #[pymethods]
 impl RunningRotation {
     fn resume(&self, py: Python<'_>, failure: Option<String>) -> PyResult<Blocking<Progress>> {
-        Blocking::run_with(py, self.clone(), self.1.clone(), |rotation| rotation.advance(failure))
+        Blocking::run(py, self.clone(), |rotation| rotation.advance(failure))
     }
 
     fn resume_async(&self, py: Python<'_>, failure: Option<String>) -> PyResult<Coroutine<Progress>> {
-        Coroutine::run_with(py, self.clone(), self.1.clone(), |rotation| rotation.advance(failure))
+        Coroutine::run(py, self.clone(), |rotation| rotation.advance(failure))
     }
 
     /// Drops a paused rotation, which a traceback could otherwise keep alive along with its concurrency slot.

@@ -146,8 +146,7 @@ macro_rules! operations {
                 $($($named: Option<$named_type>,)*)?
                 timeout: Option<Timeout>,
             ) -> PyResult<$of<$response>> {
-                let handle = self.0.with_client(self.0.client().with_timeout(py, timeout)?);
-                $of::run_with(py, handle, self.0.client().causes.clone(), |$handle| async move {
+                $of::run(py, self.0.with_client(self.0.client().with_timeout(py, timeout)?), |$handle| async move {
                     let $it = $open;
                     $call.await
                 })

@@ -7,7 +7,6 @@ use pyo3::prelude::*;
 use tokio::sync::Mutex;
 
 use crate::answers::{Blocking, Coroutine};
-use crate::errors::Causes;
 use crate::process::require_process;
 use crate::values::unpicklable;
 
@@ -19,7 +18,7 @@ macro_rules! watch {
     ($(#[$about:meta])* $watch:ident, $iter:ident, $next:ident, $of:ident) => {
         $(#[$about])*
         #[pyclass(module = "baokit", frozen)]
-        pub struct $watch(u32, Shared, Causes);
+        pub struct $watch(u32, Shared);
 
         #[pymethods]
         impl $watch {
@@ -29,9 +28,7 @@ macro_rules! watch {
 
             fn $next(&self, py: Python<'_>) -> PyResult<$of<Watched>> {
                 require_process(py, self.0, "watch")?;
-                $of::run_with(py, self.1.clone(), self.2.clone(), |watch| async move {
-                    watch.lock().await.next_change().await
-                })
+                $of::run(py, self.1.clone(), |watch| async move { watch.lock().await.next_change().await })
             }
 
             fn __reduce_ex__(&self, _protocol: &Bound<'_, PyAny>) -> PyResult<()> {
@@ -40,8 +37,8 @@ macro_rules! watch {
         }
 
         impl $watch {
-            pub fn new(watch: baokit::Watch, causes: Causes) -> Self {
-                Self(std::process::id(), Arc::new(Mutex::new(watch)), causes)
+            pub fn new(watch: baokit::Watch) -> Self {
+                Self(std::process::id(), Arc::new(Mutex::new(watch)))
             }
         }
     };

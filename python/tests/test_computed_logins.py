@@ -143,7 +143,7 @@ def test_secrets_api_logs_in_with_function(env: dict[str, str]) -> None:
 
 
 @pytest.mark.parametrize("name", ["login", "jwt"])
-def test_exception_from_function_is_the_cause(env: dict[str, str], name: str) -> None:
+def test_exception_from_function_shows_only_its_type(env: dict[str, str], name: str) -> None:
     def fails() -> None:
         raise KeyError(MARKER)
 
@@ -158,8 +158,8 @@ def test_exception_from_function_is_the_cause(env: dict[str, str], name: str) ->
     for call in calls:
         with Client.from_env(env, **options(name, fails)) as client, pytest.raises(BaokitError) as caught:
             call(client)
-        assert (caught.value.code, type(caught.value.__cause__)) == ("LOCAL_IO", KeyError)
-        assert MARKER not in str(caught.value)
+        assert (caught.value.code, caught.value.__cause__) == ("LOCAL_IO", None)
+        assert "KeyError" in str(caught.value) and MARKER not in str(caught.value)
 
 
 @pytest.mark.parametrize(

@@ -193,7 +193,8 @@ fn without_effect(client: &Reader) -> String {
     let variables = SETTINGS.iter().flat_map(|setting| setting.variables);
     let documented: BTreeSet<_> = variables.flat_map(|variable| client.names(variable)).collect();
     let mut found = BTreeSet::new();
-    for name in client.looked_up.difference(&documented) {
+    // The row of `identity` names GitHub's variables in its note.
+    for name in client.looked_up.difference(&documented).filter(|name| !name.starts_with("ACTIONS_")) {
         let (_, rest) = name.split_once('_').unwrap();
         let set = |key: &str| (key == name).then(|| "7".to_owned());
         let builder =

@@ -20,7 +20,7 @@ pub const ACCESS_TOKEN: &str = "BAOKIT_ACCESS_TOKEN";
 pub const SECRETS_API: &str = "BAOKIT_SECRETS_API";
 
 /// The address that `bao` uses if none is set.
-const DEFAULT_ADDRESS: &str = "https://127.0.0.1:8200";
+pub const DEFAULT_ADDRESS: &str = "https://127.0.0.1:8200";
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Connection")]

@@ -33,11 +33,13 @@ pub(super) struct Login {
 
 impl Login {
     /// Discards credentials from the environment, because `setting` supplies one in code. Also discards the auth
-    /// method's variables, unless `setting` is a JWT, a file or a wrapped secret ID, which need them. A secret ID
+    /// method's variables, unless `setting` is a JWT, a file, an LDAP user or a wrapped secret ID, which need them. A secret ID
     /// in these forms keeps the role ID too.
     pub fn override_env(&mut self, setting: &str) {
         let is_wrapped = matches!(setting, "wrapped_secret_id" | "secret_id_file");
-        let keeps_method = is_wrapped || matches!(setting, "token_file" | "id_token" | "identity" | "password_file");
+        let is_ldap = matches!(setting, "username" | "password") && self.has_method("ldap");
+        let keeps_method =
+            is_wrapped || is_ldap || matches!(setting, "token_file" | "id_token" | "identity" | "password_file");
         let Computed { secret_id_file, password_file, identity, .. } = &mut self.computed;
         let credentials = [&mut self.token, &mut self.secret_id, &mut self.token_file, &mut self.id_token];
         let username = Some(&mut self.username).filter(|_| setting != "password_file");
@@ -66,8 +68,14 @@ impl Login {
         self.token_file.take_if(|file| has_jwt && matches!(file.key.as_str(), "BAO_TOKEN_PATH" | "VAULT_TOKEN_PATH"))
     }
 
-    /// Returns a warning if an AppRole takes precedence over the environment's token.
+    /// Returns a warning if a login takes precedence over the environment's token, without being named as the method.
     pub fn ignored_token(&self) -> Option<Warning> {
+        let other = self.computed.identity.as_ref().or(self.computed.password_file.as_ref());
+        if let Some(other) = other.filter(|_| self.method.is_none()) {
+            let ignored = [&self.token, &self.secret_id].into_iter().flatten().find(|raw| raw.is_variable())?;
+            let text = format!("{} is ignored: {} is used instead", ignored.key, other.key);
+            return Some(Warning::new(WarningCode::TokenIgnored, text));
+        }
         if self.method.is_some() && !self.has_method("approle") {
             return None;
         }

@@ -173,7 +173,9 @@ pub(super) fn read_first(draft: &mut Draft, variables: &Variables<'_>, setting: 
     let own = variables.prefixes[0];
     // Many systems set VAULT_AUTH_PATH and similar variables for other applications. Ignore them if there is a token
     // or an AppRole.
-    if setting.name.starts_with("auth_") && draft.log_in.has_credential() && !found.key.starts_with(own) {
+    let is_set = |name| variables.non_empty(&format!("{own}_{name}")).is_some();
+    let is_used = || draft.log_in.has_credential() && !is_set("IDENTITY") && !is_set("PASSWORD_FILE");
+    if setting.name.starts_with("auth_") && is_used() && !found.key.starts_with(own) {
         if setting.name != "auth_role" && !matches!(found.value.as_str(), "token" | "approle") {
             draft.ignore(&found.key, &format!("with a token or an AppRole, only {own}_AUTH_* is used"));
         }

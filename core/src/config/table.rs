@@ -56,7 +56,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("secret_id_file", Login, Path)
         .doc("A file with the AppRole secret ID, which is read for each login")
         .variables(&["*_SECRET_ID_FILE"])
-        .read(lookup::read_own)
+        .own_prefix_only()
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.computed.secret_id_file, raw)),
     Setting::new("auth_method", Login, Choice(AUTH_METHODS))
@@ -95,38 +95,39 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("identity", Login, Choice(&["github", "gcp", "azure"]))
         .doc("Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's \
               managed identity (`azure`). Requires `auth_role` and `identity_audience`")
-        .variables(&["*_IDENTITY", "ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN"])
-        .note("GitHub sets the last two variables, which only `github` uses")
+        .variables(&["*_IDENTITY"])
+        .note("`github` also reads `ACTIONS_ID_TOKEN_REQUEST_URL` and `ACTIONS_ID_TOKEN_REQUEST_TOKEN`")
+        .own_prefix_only()
         .read(lookup::read_identity)
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.computed.identity, raw)),
     Setting::new("identity_audience", Login, Text)
         .doc("The identity token's audience; for Azure, the resource")
         .variables(&["*_IDENTITY_AUDIENCE"])
-        .read(lookup::read_own)
+        .own_prefix_only()
         .set(|draft, raw| store(&mut draft.log_in.computed.audience, raw)),
     Setting::new("identity_client_id", Login, Text)
         .doc("The client ID of a user-assigned identity in Azure")
         .variables(&["*_IDENTITY_CLIENT_ID"])
-        .read(lookup::read_own)
+        .own_prefix_only()
         .set(|draft, raw| store(&mut draft.log_in.computed.client_id, raw)),
     Setting::new("identity_url", Login, Text)
-        .doc("The address of the metadata service for `identity` and `aws`, or GitHub's endpoint. It must use HTTPS, \
+        .doc("The address of the metadata service of Google Cloud, Azure or EC2, or GitHub's endpoint. It must use HTTPS, \
               unless it is on this machine")
         .variables(&["*_IDENTITY_URL"])
         .default(Words("the platform's"))
-        .read(lookup::read_own)
+        .own_prefix_only()
         .set(|draft, raw| raw.parse(identity::check_url).and_then(|()| store(&mut draft.log_in.computed.url, raw))),
     Setting::new("aws_region", Login, Text)
         .doc("The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it")
         .variables(&["*_AWS_REGION"])
         .default(Words("the global endpoint"))
-        .read(lookup::read_own)
+        .own_prefix_only()
         .set(|draft, raw| raw.parse(computed::region).and_then(|()| store(&mut draft.log_in.computed.aws_region, raw))),
     Setting::new("aws_server_id", Login, Text)
         .doc("The `iam_server_id_header_value` of the server's `aws` method")
         .variables(&["*_AWS_SERVER_ID"])
-        .read(lookup::read_own)
+        .own_prefix_only()
         .set(|draft, raw| {
             raw.parse(computed::header_value).and_then(|()| store(&mut draft.log_in.computed.aws_server_id, raw))
         }),
@@ -134,7 +135,7 @@ pub const SETTINGS: &[Setting] = &[
         .doc("The username for `userpass` and `ldap`")
         .variables(&["*_USERNAME"])
         .note("The variable applies only to `password_file`")
-        .read(lookup::read_own)
+        .own_prefix_only()
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.username, raw)),
     Setting::new("password", Login, Text)
@@ -144,7 +145,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("password_file", Login, Path)
         .doc("A file with the password, which is read for each login")
         .variables(&["*_PASSWORD_FILE"])
-        .read(lookup::read_own)
+        .own_prefix_only()
         .credential()
         .set(|draft, raw| store(&mut draft.log_in.computed.password_file, raw)),
     Setting::new("wrapped_secret_id", Login, Text)
@@ -298,6 +299,8 @@ pub struct Setting {
     pub default: DefaultValue,
     /// Whether setting the option overrides credentials from the environment.
     pub is_credential: bool,
+    /// Whether its variable exists only with baokit's own prefix, and not as `BAO_…` or `VAULT_…`.
+    pub has_own_prefix_only: bool,
     /// Reads the variables into the draft.
     pub(super) read: Read,
     /// Validates and stores a value. `None` for lists, and for options that a binding applies itself.
@@ -394,6 +397,7 @@ impl Setting {
             note: "",
             default: Words("none"),
             is_credential: false,
+            has_own_prefix_only: false,
             read: lookup::read_first,
             set: None,
             get: None,
@@ -414,6 +418,10 @@ impl Setting {
 
     const fn default(self, default: DefaultValue) -> Self {
         Self { default, ..self }
+    }
+
+    const fn own_prefix_only(self) -> Self {
+        Self { has_own_prefix_only: true, read: lookup::read_own, ..self }
     }
 
     const fn credential(self) -> Self {

@@ -49,9 +49,9 @@ impl IdentityToken {
         Self { name: "Azure's managed identity", request, field: Some("access_token"), timeout: METADATA_TIMEOUT }
     }
 
-    /// The failure's reason never quotes the response.
+    /// The failure is of the kind [`FailureKind::Caller`], unless it is an outage. It never quotes the response.
     pub async fn fetch(&self, host: &impl Host) -> Result<SecretString, Failure> {
-        let mut reason = String::new();
+        let (mut reason, mut kind) = (String::new(), FailureKind::Connect);
         for pause in PAUSES {
             if !pause.is_zero() {
                 host.sleep(pause).await;
@@ -68,16 +68,17 @@ impl IdentityToken {
                     (format!("the response has status {status}"), !matches!(status, 404 | 410 | 429 | 500..))
                 }
                 Some(Err(failure)) if failure.kind() == FailureKind::Caller => return Err(failure),
-                Some(Err(failure)) => (failure.into_reason().into(), false),
+                Some(Err(failure)) => (failure.reason().to_owned(), !super::is_outage(&failure)),
                 None => (format!("no response within {:?}", self.timeout), false),
             };
             if is_final {
+                kind = FailureKind::Caller;
                 break;
             }
         }
         let address = self.request.url.split(['/', '?']).nth(2).unwrap_or_default();
         let advice = "check that the application runs there with an identity, and identity_audience and identity_url";
-        Err(Failure::new(FailureKind::Caller, format!("{address}: {reason}")).with_advice(advice))
+        Err(Failure::new(kind, format!("{address}: {reason}")).with_advice(advice))
     }
 
     fn token(&self, response: &Response) -> Option<SecretString> {

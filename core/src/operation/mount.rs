@@ -79,9 +79,8 @@ impl<H: Host> Operation<'_, H> {
 
     /// Fails unless the server confirms that KVv1 is mounted at exactly this path.
     pub(super) async fn require_kv1(&self, mount: &str) -> Result<()> {
-        // No mount has a `?` in its encoded path.
-        let key = [mount, "?kv1"].concat();
-        if self.session(|session| session.mounts.is_kv2(&key)).is_some() {
+        let now = self.client.host.now().monotonic;
+        if self.session(|session| session.mounts.kv1.contains(mount, now)) {
             return Ok(());
         }
         let error = |code, reason: String| Error::new(code).about(mount.to_owned()).because(reason);
@@ -103,7 +102,7 @@ impl<H: Host> Operation<'_, H> {
                 return Err(error(Code::UnsupportedEngine, reason.to_owned()).with_advice("use that engine's scheme"));
             }
         }
-        self.session(|session| session.mounts.note(&key, false));
+        self.session(|session| session.mounts.kv1.note(mount, now));
         Ok(())
     }
 

@@ -13,6 +13,7 @@ use crate::call::{Call, Replay, RequestSpec};
 use crate::config::{Credential, Source};
 use crate::error::{Code, Error, Result};
 use crate::http::{Failure, FailureKind};
+use crate::identity::is_outage;
 use crate::rules::{Rule, Rules};
 use crate::shared_request::{LEASE, Requester, SharedRequest, Waiter};
 
@@ -285,6 +286,7 @@ impl Tokens {
             let code = match &source {
                 Some(Source::File(..)) => Code::InvalidSetting,
                 _ if failure.kind() == FailureKind::Timeout => Code::DeadlineExceeded,
+                Some(Source::Identity(_) | Source::Aws(_)) if is_outage(&failure) => Code::ServerUnreachable,
                 Some(Source::Identity(_) | Source::Aws(_)) => Code::AuthenticationFailed,
                 _ => Code::LocalIo,
             };

@@ -204,7 +204,8 @@ fn issuer_failure_is_bounded_and_never_quotes_response() {
     for (name, issuer, attempts, reason) in cases {
         let cloud = Cloud::new(issuer);
         let error = cloud.log_in(identity(name)).unwrap_err();
-        assert!(error.code() == Code::AuthenticationFailed && error.to_string().contains(reason), "{error}");
+        let code = if attempts.len() > 1 { Code::ServerUnreachable } else { Code::AuthenticationFailed };
+        assert!(error.code() == code && error.to_string().contains(reason), "{error}");
         assert_eq!(cloud.attempts_in_millis(), attempts, "{error}");
         assert_eq!(cloud.world.seen(), []);
     }

@@ -239,3 +239,15 @@ fn lease_needs_its_own_entry_and_exact_mount() {
     assert_eq!(code(world.run(client.revoke_lease(role, "database/creds/app/a"))), Some(Code::NotFound));
     assert_eq!(world.seen(), []);
 }
+
+#[test]
+fn mount_is_verified_again_after_a_few_seconds() {
+    let world = server();
+    let client = world.client(settings(&["openbao+kv1:legacy"]));
+    world.run(async {
+        client.read(APP).await.unwrap();
+        baokit_core::Host::sleep(client.host(), 6 * SECOND).await;
+        client.read(APP).await.unwrap();
+    });
+    assert_eq!(world.targets().iter().filter(|target| target.starts_with(LOOKUP)).count(), 2);
+}

@@ -285,3 +285,13 @@ fn oidc_callback_is_never_retried() {
     let error = world.run(client.request("GET", "auth/oidc/oidc/callback", None)).unwrap_err();
     assert_eq!((error.code(), world.seen().len()), (Code::Indeterminate, 1));
 }
+
+#[test]
+fn ldap_from_the_environment_applies_to_a_user_in_code() {
+    use baokit_core::config::{Credential, SettingsBuilder};
+
+    let lookup = |name: &str| (name == "OPENBAO_AUTH_METHOD").then(|| "ldap".to_owned());
+    let builder = SettingsBuilder::from_lookup(baokit_core::uri::Provider::OpenBao, lookup).url("https://bao.example");
+    let settings = builder.option("username", "ann").option("password", "canary").build().unwrap();
+    assert!(matches!(settings.credential(), Some(Credential::UserPass { mount, .. }) if mount.wire() == "ldap"));
+}

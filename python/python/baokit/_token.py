@@ -80,9 +80,8 @@ class Callback:
         except BaseException as error:
             reason = self.raised.format(type(error).__name__)
             causes.record(reason, error)
-            # The exception's traceback holds this frame, so avoid a cycle, and drop a login that `reply` rejected.
+            # The exception's traceback holds this frame, so avoid a cycle.
             del causes
-            result = None
             reply(None, reason)
 
 

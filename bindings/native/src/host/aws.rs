@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use baokit_core::http::{Failure, FailureKind};
-use baokit_core::identity::{AwsCredentials, IdentityRequest};
+use baokit_core::identity::{AwsCredentials, IdentityRequest, is_outage};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hmac::{Hmac, KeyInit, Mac};
@@ -64,7 +64,8 @@ async fn find(metadata_url: Option<&str>) -> Result<AwsCredentials, Failure> {
         (Err(error), _) => format!("they can't be loaded ({:?})", error.kind()),
     };
     let cause = io.events().last_failure.take();
-    let failure = Failure::new(FailureKind::Caller, reason + &cause.map(|it| format!("; {it}")).unwrap_or_default());
+    let kind = if io.events().has_outage { FailureKind::Connect } else { FailureKind::Caller };
+    let failure = Failure::new(kind, reason + &cause.map(|it| format!("; {it}")).unwrap_or_default());
     Err(failure.with_advice("give the workload an IAM role, or check its variables with `aws sts get-caller-identity`"))
 }
 
@@ -86,6 +87,7 @@ struct Io(Arc<Mutex<Events>>);
 #[derive(Debug, Default)]
 struct Events {
     last_failure: Option<String>,
+    has_outage: bool,
     has_run_process: bool,
 }
 
@@ -112,6 +114,11 @@ impl HttpSend for Io {
             Ok::<_, Failure>((status, read_body(response, IdentityRequest::MAX_RESPONSE_BYTES).await?))
         };
         let result = tokio::time::timeout(limit, exchange).await;
+        self.events().has_outage = match &result {
+            Ok(Ok((status, _))) => status.is_server_error() || status.as_u16() == 429,
+            Ok(Err(failure)) => is_outage(failure),
+            Err(_) => true,
+        };
         let result = result.map_err(|_| self.fail(format!("{host}: no response within {limit:?}")))?;
         let (status, body) = result.map_err(|failure| self.fail(format!("{host}: {}", failure.reason())))?;
         if !status.is_success() {

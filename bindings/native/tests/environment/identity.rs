@@ -70,10 +70,8 @@ async fn issuer_is_verified_with_system_cas_and_gets_no_client_certificate() {
         let issuer = MockServer::serve(json(200, TOKEN), Some(tls)).await;
         let files = files.iter().map(|(name, path)| (*name, path.as_str()));
         let printed = read(&openbao, &issuer, &files.chain([("OPENBAO_VERIFY_SSL", verify)]).collect::<Vec<_>>());
-        assert!(
-            printed.contains(if is_accepted { "result: 1\n" } else { "result: AUTHENTICATION_FAILED" }),
-            "{printed}"
-        );
+        let expected = if is_accepted { "result: 1\n" } else { "the identity token of GitHub Actions" };
+        assert!(printed.contains(expected), "{printed}");
         assert_eq!(issuer.seen().is_empty(), !is_accepted);
     }
 }

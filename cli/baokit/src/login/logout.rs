@@ -1,12 +1,18 @@
 //! `baokit logout`. It never revokes a token that a variable supplies.
 
 use super::server::{Failure, Server};
-use crate::connection::{Options, Store, overriding_variables};
+use crate::connection::{DEFAULT_ADDRESS, Options, Store, overriding_variables};
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 use crate::output;
 
 pub async fn execute(revokes: bool, options: &Options, environment: &Environment) -> Result<()> {
+    let mut environment = environment.clone();
+    // Erasing the token needs no server. The other variables take precedence over this one.
+    if !revokes && environment.text("VAULT_ADDR").is_none() {
+        environment.set("VAULT_ADDR", DEFAULT_ADDRESS);
+    }
+    let environment = &environment;
     let server = Server::configured(options, environment)?;
     let store = Store::configured(environment, server.settings())?;
     let outcome = match store.token()? {

@@ -78,6 +78,9 @@ pub async fn log_in(
     };
     let wait = async {
         if let Some(state) = field("state") {
+            if url.query_pairs().any(|(name, value)| name == "redirect_uri" && value == redirect_uri) {
+                return Err(Error::usage("the role has callback_mode=direct, which baokit lacks: use `bao login`"));
+            }
             drop(listener);
             open();
             return flow.poll(state, field("poll_interval").and_then(|seconds| seconds.parse().ok())).await;

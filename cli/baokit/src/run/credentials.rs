@@ -39,5 +39,7 @@ pub fn point_at(server: &DevServer, environment: &mut Environment) {
 fn setting(variable: &str) -> Option<(&'static str, bool)> {
     let pattern = format!("*{}", PREFIXES.iter().find_map(|prefix| variable.strip_prefix(prefix))?);
     let setting = SETTINGS.iter().find(|setting| setting.variables.contains(&pattern.as_str()))?;
-    Some((setting.name, setting.is_credential))
+    let is_of_another_tool =
+        setting.has_own_prefix_only && (variable.starts_with("BAO_") || variable.starts_with("VAULT_"));
+    (!is_of_another_tool).then_some((setting.name, setting.is_credential))
 }

@@ -258,5 +258,14 @@ fn command_does_not_inherit_the_new_credentials() {
     for name in ["SECRET_ID_FILE", "PASSWORD_FILE", "USERNAME", "IDENTITY"] {
         run.env(format!("OPENBAO_{name}"), "canary").env(format!("HASHICORP_{name}"), "canary");
     }
-    assert!(!run.finish().success().contains("canary"));
+    let inherited = run.env("VAULT_PASSWORD_FILE", "of-ansible").finish().success();
+    assert!(!inherited.contains("canary") && inherited.contains("of-ansible"));
+}
+
+#[test]
+fn logout_erases_the_token_without_an_address() {
+    let fixture = Fixture::new();
+    let token = fixture.file(".vault-token", "canary");
+    fixture.command(&["logout", "--no-revoke"]).env_remove("BAO_ADDR").env_remove("BAO_TOKEN").finish().success();
+    assert!(!token.exists());
 }

@@ -28,15 +28,22 @@ pub(in crate::config) struct Computed {
 
 impl Login {
     /// Returns the credential if the settings select one of these logins. It takes precedence over a token from the
-    /// environment, unless the method is `token` or `none`.
+    /// environment, unless the method is another.
     pub(super) fn computed(&self, missing: &dyn Fn(&str) -> Error) -> Result<Option<Credential>> {
         let Computed { secret_id_file, password_file, jwt_function, identity, .. } = &self.computed;
         let (is_aws, method) = (self.has_method("aws"), self.method.as_ref().map(|it| it.value.to_ascii_lowercase()));
         self.reject_unused(is_aws)?;
+        // The method decides if the environment has the variables of several logins.
+        let fits = |raw: &&RawSetting, methods: &[&str]| {
+            !raw.is_variable() || method.as_deref().is_none_or(|method| methods.contains(&method))
+        };
+        let secret_id_file = secret_id_file.as_ref().filter(|raw| fits(raw, &["approle"]));
+        let password_file = password_file.as_ref().filter(|raw| fits(raw, &["userpass", "ldap"]));
+        let is_overridden = matches!(method.as_deref(), Some("token" | "none"))
+            || self.method.as_ref().is_some_and(|method| !method.is_variable());
+        let identity = identity.as_ref().filter(|raw| !is_overridden || fits(raw, &["jwt"]));
         let chosen = [secret_id_file, password_file, identity].into_iter().flatten();
-        let is_overridden = matches!(method.as_deref(), Some("token" | "none"));
-        let mut names =
-            chosen.filter(|raw| !(is_overridden && raw.is_variable())).map(|raw| raw.key.as_str()).collect::<Vec<_>>();
+        let mut names: Vec<_> = chosen.map(|raw| raw.key.as_str()).collect();
         names.extend(jwt_function.as_ref().map(|_| "the JWT function"));
         names.extend(self.method.as_ref().filter(|_| is_aws).map(|method| method.key.as_str()));
         let Some(&name) = names.first() else { return Ok(None) };

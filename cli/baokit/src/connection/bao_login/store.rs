@@ -82,8 +82,11 @@ pub fn overriding_variables(environment: &Environment) -> Option<String> {
     // Without a credential, the settings are incomplete.
     Settings::from_lookup(Provider::OpenBao, lookup).ok()?;
     let settings = SETTINGS.iter().filter(|setting| setting.is_credential || setting.name == "auth_method");
-    let suffixes = settings.flat_map(|setting| setting.variables).filter_map(|name| name.strip_prefix('*'));
-    let names = suffixes.flat_map(|suffix| ["OPENBAO", "BAO", "VAULT"].map(|prefix| format!("{prefix}{suffix}")));
+    let names = settings.flat_map(|setting| {
+        let prefixes = ["OPENBAO", "BAO", "VAULT"].into_iter().take(if setting.has_own_prefix_only { 1 } else { 3 });
+        let suffixes = setting.variables.iter().filter_map(|name| name.strip_prefix('*'));
+        suffixes.flat_map(move |suffix| prefixes.clone().map(move |prefix| format!("{prefix}{suffix}")))
+    });
     let names: Vec<_> = names.filter(|name| lookup(name).is_some()).collect();
     (!names.is_empty()).then(|| names.join(", "))
 }
