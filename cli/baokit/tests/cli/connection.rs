@@ -236,7 +236,7 @@ fn secrets_api_gets_the_access_token() {
 fn exit_codes_distinguish_failures() {
     let fixture = with_secrets();
     fixture.run(&["reed", KEY]).failure(2, "read");
-    fixture.run(&["read", "secret/app"]).failure(2, "openbao+kv2://");
+    fixture.run(&["read", "vault://secret/app"]).failure(2, "openbao+kv2://");
     fixture.command(&["read", KEY]).env("BAO_TIMEOUT", "soon").finish().failure(2, "BAO_TIMEOUT");
     fixture.run(&["read", "openbao+kv2://secret/missing"]).failure(3, "SECRET_NOT_FOUND");
     fixture.run(&["read", "openbao+kv2://secret/app#missing"]).failure(3, "FRAGMENT_NOT_FOUND");

@@ -151,7 +151,7 @@ fn from_rejects_keys_that_cannot_be_variables() {
         assert!(!command.env("TAKEN", PASSWORD).finish().failure(2, message).contains("s3cr3t"));
     }
     fixture.run(&["run", "--from", PASSWORD, "true"]).failure(2, "has no keys");
-    fixture.run(&["run", "--from", "secret/db", "true"]).failure(2, "[PREFIX=]URI");
+    fixture.run(&["run", "--from", "db", "true"]).failure(2, "[PREFIX=]URI");
 }
 
 #[test]

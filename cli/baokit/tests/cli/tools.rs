@@ -40,8 +40,8 @@ fn resolve_sends_no_request_and_prints_no_credential() {
     assert!(output.contains("            policies  name team/kv/data/app\n") && !output.contains("canary"), "{output}");
     resolve("openbao+kv2://other/app").failure(1, "TENANT_MOUNT_MISMATCH");
     resolve("openbao+kv2://secret").failure(1, "INVALID");
-    let error = fixture.run(&["resolve", "openbao+kv2://secret/app"]).failure(1, "may not use any mount");
-    assert!(error.contains("only the libraries need TENANT_ALLOWED_MOUNTS"), "{error}");
+    let output = fixture.run(&["resolve", "secret/app"]).success();
+    assert!(output.ends_with("The libraries need this one in TENANT_ALLOWED_MOUNTS.\n"), "{output}");
     assert!(fixture.server.requests().is_empty());
 }
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::ExitStatusExt;
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
@@ -200,7 +201,11 @@ fn interrupted_export_removes_its_temporary_file() {
         let mut process = command.env("TENANT_ID", "test").env("TENANT_ALLOWED_MOUNTS", "secret").start();
         crate::support::wait_until("the temporary file exists", || files() == 1);
         signals.iter().for_each(|signal| process.signal(*signal));
-        process.wait().failure(code, "interrupted");
+        let outcome = process.wait();
+        // It dies of SIGINT, so that a script stops too.
+        let expected = if code == 130 { (None, Some(Signal::INT.as_raw())) } else { (Some(code), None) };
+        assert_eq!((outcome.status.code(), outcome.status.signal()), expected);
+        assert!(outcome.stderr.contains("interrupted"), "{outcome:?}");
         assert_eq!(files(), 0);
     }
 }
