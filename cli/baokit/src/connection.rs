@@ -7,7 +7,7 @@ pub mod token;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use baokit::{Builder, Client, Code, Credential, Family, Origin, Provider, Settings};
+use baokit::{Builder, Client, Code, Family, Origin, Provider, Settings};
 use baokit_devserver::DevServer;
 
 use crate::environment::Environment;
@@ -122,7 +122,7 @@ impl Options {
         };
         match builder.clone().build() {
             Ok(client) => {
-                let is_agent = matches!(client.settings().credential(), Some(Credential::AutoAuth));
+                let is_agent = token::Source::of(&client) == token::Source::Agent;
                 let fallback = login.ok().filter(|login| is_agent && login.may_exist()).map(stored);
                 Ok(Connection { client, server: None, fallback })
             }

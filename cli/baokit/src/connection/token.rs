@@ -2,21 +2,49 @@
 
 use std::time::Duration;
 
-use baokit::{Client, Credential};
+use baokit::Client;
 use tokio::time::sleep;
 
 const MIN_PAUSE: Duration = Duration::from_secs(1);
 /// How long it takes to notice that a token that can't be renewed was replaced.
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 
+/// Where a client's token comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Source {
+    /// An agent adds its own.
+    Agent,
+    /// The client has no token of its own.
+    Nowhere,
+    /// A variable.
+    Given,
+    /// A file or a token helper.
+    Stored,
+    /// The client logs in, and its logout revokes the token.
+    Login,
+}
+
+impl Source {
+    pub fn of(client: &Client) -> Self {
+        // A client's settings keep only the kind of its credential.
+        match client.settings().describe().get("credential").and_then(|kind| kind.as_str()) {
+            Some("auto_auth") => Self::Agent,
+            None | Some("none" | "inline") => Self::Nowhere,
+            Some("token") => Self::Given,
+            Some("token_file" | "token_from") => Self::Stored,
+            Some(_) => Self::Login,
+        }
+    }
+}
+
 /// Runs until the client is closed, or the task is dropped.
 pub async fn keep_alive(client: Client) {
     let settings = client.settings();
-    match settings.credential() {
+    match Source::of(&client) {
         _ if settings.keeps_token_alive() || settings.is_via_secrets_api() => {}
-        None | Some(Credential::AutoAuth | Credential::Inline(..)) => {}
+        Source::Agent | Source::Nowhere => {}
         // The client leaves these to the process that wrote them, but `bao login` has exited.
-        Some(Credential::TokenFile(..) | Credential::TokenFrom(_)) => loop {
+        Source::Stored => loop {
             let pause = match renew(&client).await {
                 Ok(Some(ttl)) => Duration::from_secs(ttl) / 3,
                 Err(error) if error.is_retryable() => MIN_PAUSE,
@@ -25,7 +53,7 @@ pub async fn keep_alive(client: Client) {
             };
             sleep(pause.clamp(MIN_PAUSE, MAX_PAUSE)).await;
         },
-        Some(_) => client.keep_token_alive().await,
+        Source::Given | Source::Login => client.keep_token_alive().await,
     }
 }
 
@@ -36,11 +64,4 @@ async fn renew(client: &Client) -> baokit::Result<Option<u64>> {
         return Ok(None);
     }
     Ok(Some(client.renew_self(None).await?.lease_duration()))
-}
-
-/// Returns `true` if the client logs in, so that its logout revokes the token.
-pub fn comes_from_login(client: &Client) -> bool {
-    use Credential::{AutoAuth, Token, TokenFile, TokenFrom};
-
-    !matches!(client.settings().credential(), None | Some(AutoAuth | Token(_) | TokenFile(..) | TokenFrom(_)))
 }

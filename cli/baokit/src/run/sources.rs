@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::reference::Reference;
 use super::waiting::Waiting;
+use crate::connection::token;
 use crate::error::{Error, Result};
 use crate::warnings;
 use lease::Lease;
@@ -70,8 +71,7 @@ impl<'a> Sources<'a> {
 
     /// Returns the task that keeps the token valid, if it is needed later.
     pub fn token_upkeep(&self) -> Option<impl Future<Output = ()> + use<>> {
-        (self.interval.is_some() || !self.leases.is_empty())
-            .then(|| crate::connection::token::keep_alive(self.client.clone()))
+        (self.interval.is_some() || !self.leases.is_empty()).then(|| token::keep_alive(self.client.clone()))
     }
 
     /// Waits until a credential is replaced or expires, or until the next read of `--watch`.
@@ -116,7 +116,7 @@ impl<'a> Sources<'a> {
         let revoke = async {
             join_all(self.leases.iter().map(|lease| lease.close(REVOKE_TIMEOUT))).await;
             // A policy may deny revoking a lease. Then the logout does it, unless the token is a batch token.
-            let logs_in = crate::connection::token::comes_from_login(&self.client);
+            let logs_in = token::Source::of(&self.client) == token::Source::Login;
             let revokes_leases = logs_in
                 && !held.is_empty()
                 && self.client.lookup_self().await.is_ok_and(|token| !token.accessor().is_empty());
