@@ -101,9 +101,7 @@ pub struct Format {
 
 pub async fn execute(command: Command, options: &Options, environment: &Environment) -> Result<()> {
     let uris = command.uris();
-    if let Some((engine, uri)) = uris.iter().find_map(|uri| Some((uri::issuer(uri)?, uri))) {
-        return Err(uri::not_stored(engine, uri::names(uri)));
-    }
+    uris.iter().try_for_each(|uri| uri::require_stored(uri))?;
     let connection = options.connect(environment, &uris).await?;
     let client = &connection.client;
     match &command {

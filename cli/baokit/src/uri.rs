@@ -52,6 +52,11 @@ pub fn issuer(uri: &str) -> Option<Engine> {
     [Engine::Database, Engine::Pki].into_iter().find(|engine| engine.scheme().eq_ignore_ascii_case(scheme))
 }
 
+/// Fails if `uri` names a role instead of a stored secret.
+pub fn require_stored(uri: &str) -> Result<(), Error> {
+    issuer(uri).map_or(Ok(()), |engine| Err(not_stored(engine, names(uri))))
+}
+
 /// Returns the error for reading a role like a stored secret. `role` is the mount and the role's name.
 pub fn not_stored(engine: Engine, role: &str) -> Error {
     let uri = format!("{}://{role}", engine.scheme());

@@ -57,6 +57,7 @@ pub async fn execute(arguments: Arguments, options: &connection::Options, enviro
     if is_shown && !reveal {
         return Err(Error::usage("this would show secrets on the terminal: add --output FILE, a pipe or --reveal"));
     }
+    crate::uri::require_stored(&uri)?;
     let connection = options.connect(environment, &[&uri]).await?;
     let client = &connection.client;
     let location = Location::parse(client, &uri)?;
