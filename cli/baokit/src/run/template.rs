@@ -75,7 +75,7 @@ impl Content {
                 continue;
             }
             let unclosed = || Error::usage("the placeholder isn't closed: add }}").context(at(open));
-            let (body, after) = inside.split_once("}}").ok_or_else(unclosed)?;
+            let (body, after) = split_at_closing(inside).ok_or_else(unclosed)?;
             let (uri, filters) = body.split_once('|').map_or((body, None), |(uri, filters)| (uri, Some(filters)));
             if body.contains("{{") || uri.trim_end().contains('\n') {
                 return Err(unclosed());
@@ -147,6 +147,16 @@ pub fn warn_if_misspelt(text: &str, subject: impl Display) {
 /// Returns the offset of each `{{`, and the text from its first word. In `{{{`, the last two braces count.
 fn openings(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
+}
+
+/// Returns the text before and after the `}}`. In `${NAME}}}`, the first brace closes the variable.
+fn split_at_closing(inside: &str) -> Option<(&str, &str)> {
+    let (body, after) = inside.split_once("}}")?;
+    let ends_in_variable = body.rsplit_once("${").is_some_and(|(_, name)| !name.contains('}'));
+    match after.strip_prefix('}').filter(|_| ends_in_variable) {
+        Some(after) => Some((inside.get(..=body.len())?, after)),
+        None => Some((body, after)),
+    }
 }
 
 fn placeholder(uri: Range<usize>, filters: Option<&str>, expand: Expand<'_>) -> Result<Placeholder> {
