@@ -9,6 +9,7 @@ import built
 import part_pools
 import part_python
 import tools
+from children import ROOT
 from report import says
 
 if TYPE_CHECKING:
@@ -19,13 +20,20 @@ if TYPE_CHECKING:
 
 def cli(part: Part) -> None:
     """the `baokit` command, on the dev server and on a real OpenBao"""
+    for program, package in {"javac": "default-jdk-headless", "openssl": "openssl", "systemd-analyze": "systemd"}.items():
+        tools.system_package(program, package)
+    env = {"NODE_PATH": str(tools.npm_packages("dotenv", ROOT / "cli" / "baokit" / "tests" / "dotenv"))}
     if _fetch(part):
-        built.test(part, "baokit-cli".__eq__, "--test-threads=4")
+        # The ignored tests are those that need these programs.
+        built.test(part, "baokit-cli".__eq__, "--test-threads=6", "--include-ignored", env=env)
 
 
 def psql(part: Part) -> None:
-    """`baokit run` keeps psql working with a leased user while the leader is killed"""
-    _run_psql(part, built.programs("baokit") / "baokit", kills=1)
+    """`baokit run` keeps psql working while the leader is killed, and psql and nginx across replacements"""
+    programs = built.programs("baokit", "baokit-openbao")
+    _run_psql(part, programs / "baokit", kills=1)
+    script = [sys.executable, "-B", "tests/pools/harness/applications.py", programs / "baokit", tools.nginx()]
+    part.check("DATABASE_URL and nginx", script, expect=says("applications: ok"), env={"PROGRAMS": str(programs)})
 
 
 def wheel(part: Part) -> None:
@@ -37,10 +45,11 @@ def wheel(part: Part) -> None:
 
 
 def times(part: Part) -> None:
-    """times `baokit read` and `baokit run` beside `bao kv get`, without limits"""
+    """times `baokit read` and `baokit run` beside `bao kv get`, and checks that templates take linear time"""
     if _fetch(part) and part.check("the release build", ["cargo", "build", "--release", "--locked", "-p", "baokit-cli"]):
         binary = tools.target_folder() / "release" / "baokit"
         part.check("tests/bench/command.py", [sys.executable, "-B", "tests/bench/command.py", binary])
+        part.check("tests/bench/template.py", [sys.executable, "-B", "tests/bench/template.py", binary])
 
 
 def _run_psql(part: Part, baokit: Path, kills: int) -> None:

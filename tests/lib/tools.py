@@ -197,6 +197,13 @@ def haproxy():
     system_package("ps", "procps")
 
 
+def nginx():
+    """Installs nginx, and returns its path."""
+    path = os.pathsep.join([os.environ.get("PATH", ""), "/usr/local/sbin", "/usr/sbin", "/sbin"])
+    system_package("nginx", "nginx", lambda: shutil.which("nginx", path=path))
+    return shutil.which("nginx", path=path)
+
+
 def _install_package(program, package, is_there):
     by_hand = f"{program} is missing: install the package {package}, then run the tests again"
     if not shutil.which("apt-get"):

@@ -6,10 +6,20 @@
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used)]
 
 mod connection;
+mod env_files;
+mod files;
+mod formats;
 mod guide;
+mod layers;
 mod operations;
+mod paths;
+mod placeholders;
+mod references;
 mod run;
+mod signals;
 mod supervisor;
 mod support;
+mod tokens;
 mod tools;
 mod transfer;
+mod values;

@@ -33,20 +33,11 @@ fn supervise(fixture: &Fixture, options: &[&str], script: &str) -> Command {
 
 /// Adds a database role, and returns a command that prints its user and password.
 fn with_lease(fixture: &Fixture, ttl: &str, script: &str) -> Command {
-    fixture.api("POST", "sys/mounts/database", json!({"type": "database"}));
-    fixture.api("POST", "database/roles/app", json!({"default_ttl": ttl, "max_ttl": ttl}));
+    fixture.add_database(ttl);
     let mut command = supervise(fixture, &[], &format!("echo login $NAME $PASSWORD; {script}"));
     command.env("NAME", "openbao+database://database/app#username");
     command.env("PASSWORD", "openbao+database://database/app#password");
     command
-}
-
-/// Counts the leases that were issued, and those that were revoked.
-fn leases(fixture: &Fixture) -> [usize; 2] {
-    let requests = fixture.server.requests();
-    let count =
-        |path| requests.iter().filter(|request| request.target.starts_with(path) && request.status < 300).count();
-    ["/v1/database/creds/", "/v1/sys/leases/revoke"].map(count)
 }
 
 fn is_running(id: &str) -> bool {
@@ -321,10 +312,10 @@ fn user_and_password_share_a_lease_that_is_revoked_on_exit() {
     let fixture = fixture();
     let mut process = with_lease(&fixture, "1h", "exec sleep 120").start();
     process.wait_for("login");
-    assert_eq!(leases(&fixture), [1, 0]);
+    assert_eq!(fixture.leases(), [1, 0]);
     process.signal(Signal::TERM);
     assert_eq!(process.wait().stdout.split_whitespace().count(), 3);
-    assert_eq!(leases(&fixture), [1, 1]);
+    assert_eq!(fixture.leases(), [1, 1]);
 }
 
 #[test]
@@ -352,7 +343,7 @@ fn failed_start_revokes_the_lease() {
     let fixture = fixture();
     let mut command = with_lease(&fixture, "1h", "true");
     command.env("TYPO", "openbao+database://database/app#user").finish().failure(3, "use password or username");
-    assert_eq!(leases(&fixture), [1, 1]);
+    assert_eq!(fixture.leases(), [1, 1]);
 }
 
 #[test]

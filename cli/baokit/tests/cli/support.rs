@@ -11,6 +11,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use baokit_devserver::DevServer;
+use baokit_openbao::{Server, Version};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::{Pid, Signal};
 use rustix::pty::{self, OpenptFlags};
@@ -87,6 +88,20 @@ impl Fixture {
         created["auth"]["client_token"].as_str().unwrap().to_owned()
     }
 
+    /// Mounts `database/` with the role `app`, whose leases can't be extended beyond `ttl`.
+    pub fn add_database(&self, ttl: &str) {
+        self.api("POST", "sys/mounts/database", json!({"type": "database"}));
+        self.api("POST", "database/roles/app", json!({"default_ttl": ttl, "max_ttl": ttl}));
+    }
+
+    /// Counts the leases that were issued, and those that were revoked.
+    pub fn leases(&self) -> [usize; 2] {
+        let requests = self.server.requests();
+        let count =
+            |path| requests.iter().filter(|request| request.target.starts_with(path) && request.status < 300).count();
+        ["/v1/database/creds/", "/v1/sys/leases/revoke"].map(count)
+    }
+
     /// Writes the secret `secret/{path}`.
     pub fn put(&self, path: &str, data: Value) {
         self.api("POST", &format!("secret/data/{path}"), json!({"data": data}));
@@ -95,6 +110,47 @@ impl Fixture {
     /// Returns the data of `secret/{path}`, or null if it is missing or deleted.
     pub fn get(&self, path: &str) -> Value {
         self.api("GET", &format!("secret/data/{path}"), Value::Null)["data"]["data"].clone()
+    }
+}
+
+/// A real OpenBao in dev mode, and a [`Fixture`] for its home directory.
+pub struct Real {
+    pub server: Server,
+    pub fixture: Fixture,
+}
+
+impl Real {
+    pub fn new() -> Self {
+        Self { server: Server::start(Version::V2_7_2).unwrap(), fixture: Fixture::new() }
+    }
+
+    /// Like [`Fixture::command`], for the real server.
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.fixture.command(arguments);
+        command.env("BAO_ADDR", self.server.url());
+        command
+    }
+
+    pub fn run(&self, arguments: &[&str]) -> Outcome {
+        self.command(arguments).finish()
+    }
+
+    pub fn post(&self, path: &str, body: Value) -> Value {
+        api(self.server.address(), "POST", path, body)
+    }
+
+    /// Writes a KVv2 secret with `baokit write`, and waits for a new mount's upgrade.
+    pub fn write(&self, path: &str, data: Value) {
+        wait_until("the secret is written", || self.command(&["write", path]).feed(data.to_string()).status.success());
+    }
+
+    /// Mounts `pki/` with the role `web`, and returns the CA's certificate.
+    pub fn add_pki(&self) -> String {
+        self.post("sys/mounts/pki", json!({"type": "pki"}));
+        let root =
+            self.post("pki/root/generate/internal", json!({"common_name": "CA", "key_type": "ec", "ttl": "48h"}));
+        self.post("pki/roles/web", json!({"allow_any_name": true, "key_type": "ec", "ttl": "1h", "max_ttl": "24h"}));
+        root["data"]["certificate"].as_str().unwrap().to_owned()
     }
 }
 
@@ -292,6 +348,20 @@ impl Outcome {
     pub fn success(self) -> String {
         assert!(self.status.success(), "{self:?}");
         self.stdout
+    }
+
+    /// Asserts success without a warning, and returns standard output.
+    #[track_caller]
+    pub fn quiet(self) -> String {
+        assert_eq!(self.stderr, "");
+        self.success()
+    }
+
+    /// Asserts success with a warning that contains `message`, and returns standard output.
+    #[track_caller]
+    pub fn warning(self, message: &str) -> String {
+        assert!(self.stderr.contains(message), "no {message:?}: {self:?}");
+        self.success()
     }
 
     /// Asserts success, and parses standard output.

@@ -1,0 +1,132 @@
+//! The supervisor under a JVM, a script, a service manager and an emulator.
+
+use std::os::unix::process::ExitStatusExt;
+use std::process::Command;
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::support::{BINARY, Fixture, Launch};
+
+const FILE: &str = "--file=./key=openbao+kv2://secret/app#key";
+
+fn fixture() -> Fixture {
+    let fixture = Fixture::new();
+    fixture.put("app", json!({"key": "one"}));
+    fixture
+}
+
+/// Returns a command that doesn't inherit the test's ignored signals.
+fn with_default_signals(fixture: &Fixture, words: &[&str]) -> Command {
+    let mut command = fixture.program("env");
+    command.arg("--default-signal").args(words);
+    command
+}
+
+#[test]
+#[ignore = "needs a JDK, which `tests/run cli` installs"]
+fn jvm_is_restarted_when_a_file_changes() {
+    let fixture = fixture();
+    let main =
+        r#"System.out.println(java.nio.file.Files.readString(java.nio.file.Path.of("key"))); Thread.sleep(120000);"#;
+    fixture
+        .file("App.java", format!("class App {{ public static void main(String[] a) throws Exception {{ {main} }} }}"));
+    fixture.program("javac").args(["-J-XX:TieredStopAtLevel=1", "App.java"]).finish().success();
+    let mut process =
+        with_default_signals(&fixture, &[BINARY, "run", FILE, "--watch", "--interval=1s", "java", "App"]).start();
+    process.wait_for("one\n");
+    fixture.put("app", json!({"key": "two"}));
+    process.wait_for("two\n");
+    process.signal(Signal::TERM);
+    process.wait().failure(143, "restarting java");
+}
+
+#[test]
+fn exit_code_129_without_a_reload_is_final() {
+    assert_eq!(fixture().run(&["run", FILE, "--watch", "sh", "-c", "exit 129"]).status.code(), Some(129));
+}
+
+#[test]
+fn signal_may_have_its_prefix() {
+    for signal in ["--signal=SIGHUP", "--signal=sigusr1", "--signal=SIGUSR2"] {
+        assert_eq!(fixture().run(&["run", FILE, "--watch", signal, "cat", "key"]).quiet(), "one");
+    }
+}
+
+#[test]
+fn ctrl_c_stops_the_calling_script_after_the_cleanup() {
+    let fixture = fixture();
+    let script = r#""$0" run "$1" --file=TEMPORARY=openbao+kv2://secret/app#key -- cat key -; echo NEXT"#;
+    let mut command = with_default_signals(&fixture, &["bash", "-c", script, BINARY, FILE]);
+    let mut process = command.env("TMPDIR", fixture.home()).on_terminal();
+    process.wait_for("one");
+    process.type_keys("\x03");
+    let outcome = process.wait();
+    assert!(outcome.status.signal() == Some(Signal::INT.as_raw()) && !outcome.stdout.contains("NEXT"), "{outcome:?}");
+    assert_eq!(std::fs::read_dir(fixture.home()).unwrap().count(), 0);
+}
+
+#[test]
+fn sigint_as_pid_1_exits_with_130() {
+    let fixture = fixture();
+    let unshare = || with_default_signals(&fixture, &["unshare", "--map-root-user", "--pid", "--kill-child"]);
+    if !unshare().arg("true").finish().status.success() {
+        return eprintln!("skipped: this system doesn't allow PID namespaces");
+    }
+    let outcome = unshare().args([BINARY, "run", FILE, "sh", "-c", "kill -INT 1 & exec sleep 120"]).finish();
+    assert_eq!(outcome.status.code(), Some(130), "{outcome:?}");
+    assert!(!fixture.home().join("key").exists());
+}
+
+#[test]
+fn sigterm_to_the_process_group_still_cleans_up() {
+    let fixture = fixture();
+    let outcome = fixture.program("setsid").args([BINARY, "run", FILE, "sh", "-c", "kill -TERM 0; sleep 120"]).finish();
+    assert_eq!(outcome.status.code(), Some(143));
+    assert_eq!(std::fs::read_dir(fixture.home()).unwrap().count(), 0);
+}
+
+#[test]
+fn activated_sockets_become_the_commands() {
+    let fixture = fixture();
+    fixture.file("socket", "descriptor 3");
+    let run = |owner: &str, mode| {
+        let script = format!(r#"LISTEN_PID={owner} LISTEN_FDS=1 exec "$0" run "$1" sh -c "$2" 3<socket"#);
+        let command = r#"test "$LISTEN_PID" = $$ && cat <&3 || echo "$LISTEN_PID""#;
+        fixture.program("sh").args(["-c", &script, BINARY, mode, command]).finish().quiet()
+    };
+    for mode in ["--keep-credentials", FILE] {
+        assert_eq!(run("$$", mode), "descriptor 3");
+        assert_eq!(run("1", mode), "1\n");
+    }
+}
+
+/// Runs its arguments under a seccomp filter that fails `PR_SET_CHILD_SUBREAPER` with `EINVAL`, as qemu-user does.
+const WITHOUT_SUBREAPER: &str = r#"
+import ctypes, errno, os, struct, sys
+LOAD, JUMP_IF_EQUAL, RETURN, ERRNO, ALLOW = 0x20, 0x15, 0x06, 0x50000, 0x7FFF0000
+SET_SECCOMP, SET_CHILD_SUBREAPER, SET_NO_NEW_PRIVS = 22, 36, 38
+PRCTL = {"x86_64": 157, "aarch64": 167}[os.uname().machine]
+steps = [
+    (LOAD, 0, 0, 0), (JUMP_IF_EQUAL, 0, 3, PRCTL),
+    (LOAD, 0, 0, 16), (JUMP_IF_EQUAL, 0, 1, SET_CHILD_SUBREAPER),
+    (RETURN, 0, 0, ERRNO | errno.EINVAL), (RETURN, 0, 0, ALLOW),
+]
+code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+prctl, word = ctypes.CDLL(None).prctl, ctypes.c_ulong
+assert prctl(SET_NO_NEW_PRIVS, word(1), word(0), word(0), word(0)) == 0
+assert prctl(SET_SECCOMP, word(2), struct.pack("HP", len(steps), ctypes.addressof(code))) == 0
+assert prctl(SET_CHILD_SUBREAPER, word(1)) == -1
+os.execv(sys.argv[1], sys.argv[1:])"#;
+
+#[test]
+fn supervisor_works_without_a_subreaper() {
+    let fixture = fixture();
+    let arguments = ["-c", WITHOUT_SUBREAPER, BINARY, "run", FILE, "sh", "-c", "sleep 120 & cat key; wait"];
+    let mut process = fixture.program("python3").args(arguments).start();
+    process.wait_for("one");
+    process.signal(Signal::TERM);
+    // This also waits for the orphaned `sleep`, which holds the pipes.
+    assert_eq!(process.wait().status.code(), Some(143));
+    assert!(!fixture.home().join("key").exists());
+}
