@@ -25,4 +25,8 @@ jobs:
             3.14
       - name: Allow the mount namespace in which Swift trusts a test CA
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Install micromamba, which fetches Python and OpenJDK for Windows
+        run: |
+          conda create --yes --prefix "$RUNNER_TEMP/micromamba" --override-channels --channel conda-forge micromamba=2.9.0
+          sudo ln -s "$RUNNER_TEMP/micromamba/bin/micromamba" /usr/local/bin/
       - run: tests/run nightly
