@@ -1,26 +1,32 @@
 //! The command on Windows, which has neither `exec` nor signals. The console sends Ctrl-C to the command itself.
+//!
+//! The command runs in a job object, which all of its descendants inherit. Windows terminates the job when its last
+//! handle closes, so they also end if baokit is killed.
 
 use std::io;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use tokio::process::Child;
+use process_wrap::tokio::{ChildWrapper, CommandWrap, JobObject, KillOnDrop};
 use tokio::signal::windows::{CtrlBreak, CtrlC, ctrl_break, ctrl_c};
 
 use super::{Event, Exit, Stopped};
 use crate::error::FAILURE;
+use crate::run::STOP_TIMEOUT;
 use crate::run::supervisor::Reload;
 
 /// Waits for the command, and exits with all 32 bits of its status.
-pub async fn exec(mut command: Command) -> io::Result<u8> {
-    let _handlers = Process::new()?;
-    std::process::exit(command.status()?.code().unwrap_or(FAILURE.into()))
+pub async fn exec(command: Command) -> io::Result<u8> {
+    let mut process = Process::new()?;
+    process.spawn(command)?;
+    process.wait().await;
+    Ok(process.stop(STOP_TIMEOUT).await.exit.finish())
 }
 
 pub struct Process {
     ctrl_c: CtrlC,
     ctrl_break: CtrlBreak,
-    child: Option<Child>,
+    child: Option<Box<dyn ChildWrapper>>,
 }
 
 impl Process {
@@ -30,7 +36,8 @@ impl Process {
     }
 
     pub fn spawn(&mut self, command: Command) -> io::Result<()> {
-        self.child = Some(tokio::process::Command::from(command).kill_on_drop(true).spawn()?);
+        let mut command = CommandWrap::from(tokio::process::Command::from(command));
+        self.child = Some(command.wrap(KillOnDrop).wrap(JobObject).spawn()?);
         Ok(())
     }
 
@@ -44,8 +51,8 @@ impl Process {
 
     pub async fn wait(&mut self) -> Event {
         if let Some(child) = &mut self.child {
-            // `stop` gets the status again.
-            let _ = child.wait().await;
+            // The wrapper's own `wait` includes the descendants. `stop` gets the status again.
+            let _ = child.inner_mut().wait().await;
         }
         Event::Finished
     }
@@ -55,15 +62,12 @@ impl Process {
         false
     }
 
-    /// Terminates the command and its descendants, if it is still running.
+    /// Terminates the command and its descendants, and waits up to `limit` until they have ended.
     pub async fn stop(&mut self, limit: Duration) -> Stopped {
         let mut status = None;
         if let Some(mut child) = self.child.take() {
-            if let Some(id) = child.id() {
-                let mut taskkill = Command::new("taskkill");
-                // If it fails, dropping the child terminates at least the command.
-                let _ = taskkill.args(["/T", "/F", "/PID", &id.to_string()]).stdout(Stdio::null()).status();
-            }
+            // If it fails, dropping the child closes the job.
+            let _ = child.start_kill();
             status = tokio::time::timeout(limit, child.wait()).await.ok().and_then(Result::ok);
         }
         let code = status.as_ref().and_then(ExitStatus::code);
