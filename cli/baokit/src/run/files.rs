@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use tempfile::{Builder, TempDir};
 
@@ -16,6 +17,9 @@ use super::reference::Bytes;
 use crate::environment::Environment;
 use crate::error::{Error, Result};
 pub use access::Access;
+
+const RETRIES: u32 = 20;
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Creates a directory that only its owner can list, preferably in memory.
 pub fn private_directory(environment: &Environment, access: Access) -> Result<TempDir> {
@@ -50,14 +54,20 @@ impl Files {
         files
     }
 
+    /// Returns `true` if [`Self::update`] would change a file.
+    pub fn differ_from(&self, wanted: &BTreeMap<PathBuf, Bytes>) -> bool {
+        self.written != *wanted
+    }
+
     /// Writes and removes files so that exactly `wanted` exist. Returns `true` if anything changed.
     pub fn update(&mut self, wanted: &BTreeMap<PathBuf, Bytes>) -> Result<bool> {
-        let has_changed = self.written != *wanted;
+        let has_changed = self.differ_from(wanted);
         self.written.keys().filter(|path| !wanted.contains_key(*path)).for_each(|path| remove(path));
         self.written.retain(|path, _| wanted.contains_key(path));
         for (path, content) in wanted {
             if self.written.get(path) != Some(content) {
-                self.write(path, content).map_err(|error| failure(error).context(path.display()))?;
+                let written = retry_while_open(|| self.write(path, content));
+                written.map_err(|error| failure(error).context(path.display()))?;
                 self.written.insert(path.clone(), content.clone());
             }
         }
@@ -89,13 +99,32 @@ fn failure(error: io::Error) -> Error {
     match error.kind() {
         ErrorKind::AlreadyExists => Error::usage("the file exists: remove it, or choose another path"),
         ErrorKind::ResourceBusy => Error::usage("a running baokit uses the file: stop it, or choose another path"),
+        _ if may_be_open(&error) => Error::io("can't write the file; close it if a process has it open", error),
         _ => Error::io("can't write the file", error),
     }
 }
 
 fn remove(path: &Path) {
-    match std::fs::remove_file(path) {
+    match retry_while_open(|| std::fs::remove_file(path)) {
         Err(error) if error.kind() != ErrorKind::NotFound => log::warn!("can't remove {}: {error}", path.display()),
         _ => {}
     }
+}
+
+/// Retries for a second on Windows, where a virus scanner or a terminated process may briefly keep a file open.
+fn retry_while_open(mut operation: impl FnMut() -> io::Result<()>) -> io::Result<()> {
+    for _ in 0..RETRIES {
+        match operation() {
+            Err(error) if may_be_open(&error) => std::thread::sleep(RETRY_DELAY),
+            result => return result,
+        }
+    }
+    operation()
+}
+
+/// Returns `true` for the errors with which Windows refuses to replace or remove an open file.
+fn may_be_open(error: &io::Error) -> bool {
+    const ERROR_ACCESS_DENIED: i32 = 5;
+    const ERROR_SHARING_VIOLATION: i32 = 32;
+    cfg!(windows) && matches!(error.raw_os_error(), Some(ERROR_ACCESS_DENIED | ERROR_SHARING_VIOLATION))
 }

@@ -120,6 +120,10 @@ impl Supervisor<'_> {
                 return Ok(true);
             }
             let reload = self.policy.reload;
+            // Windows can't replace a file that the command has open, so the restart writes the files.
+            if cfg!(windows) && reload != Reload::Nothing && files.differ_from(&current.delivery.files) {
+                return Ok(true);
+            }
             match files.update(&current.delivery.files) {
                 Ok(true) if reload != Reload::Nothing && !self.process.reload(reload) => return Ok(true),
                 Ok(_) => {}
