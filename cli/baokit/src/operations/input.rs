@@ -32,6 +32,12 @@ pub struct Input {
 }
 
 impl Input {
+    /// Like [`Self::value`], but a whole secret may be the output of `bao kv get -format=json`.
+    pub fn replacement(&self, uri: &str) -> Result<SecretValue> {
+        let value = self.value(uri)?;
+        if parse(uri)?.fragment().is_none() { without_envelope(value) } else { Ok(value) }
+    }
+
     /// Reads the value for `uri`: a string for a key, or JSON for a whole secret.
     pub fn value(&self, uri: &str) -> Result<SecretValue> {
         if !self.misplaced.is_empty() {
@@ -56,7 +62,7 @@ impl Input {
             let json = not_empty(text.strip_prefix(BOM).unwrap_or(text))?;
             let value = baokit_core::from_json(json.as_bytes())?;
             require_exact_integers(json)?;
-            return if key.is_none() { without_envelope(value) } else { Ok(value) };
+            return Ok(value);
         }
         let trimmed = trim(text);
         // A multi-line value, such as a certificate, normally ends in a newline.

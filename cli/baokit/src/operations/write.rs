@@ -55,7 +55,7 @@ pub struct Transfer {
 }
 
 pub async fn write(client: &Client, Arguments { uri, input, format }: &Arguments) -> Result<()> {
-    let change = client.write(uri, input.value(uri)?).await?;
+    let change = client.write(uri, input.replacement(uri)?).await?;
     format.print(&json!(change), &wrote(change.new_version))
 }
 
@@ -72,7 +72,7 @@ pub async fn rotate(client: &Client, arguments: &Rotate) -> Result<()> {
         ));
     }
     if !arguments.generate {
-        let value = input.value(uri)?;
+        let value = input.replacement(uri)?;
         let change = if arguments.create {
             client.rotate(uri, value).await?
         } else {

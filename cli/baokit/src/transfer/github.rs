@@ -1,6 +1,7 @@
 //! Sets variables for the later steps of a GitHub Actions job, and masks their values in its log.
 
 use std::fs::{File, OpenOptions};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 
 use crate::environment::Environment;
 use crate::error::{Error, FAILURE, Result};
@@ -11,7 +12,45 @@ const RESERVED_PREFIXES: [&str; 4] = ["ACTIONS_", "GITHUB_", "INPUT_", "RUNNER_"
 pub fn open(environment: &Environment) -> Result<File> {
     let missing = || Error::usage("GITHUB_ENV isn't set: --format github only works in a step of GitHub Actions");
     let path = environment.path("GITHUB_ENV").ok_or_else(missing)?;
-    OpenOptions::new().append(true).create(true).open(&path).map_err(|error| Error::io(path.display(), error))
+    if is_output_diverted() {
+        return Err(Error::usage(
+            "the masks must reach the job's log, and baokit writes $GITHUB_ENV itself: remove the redirection",
+        ));
+    }
+    let file = OpenOptions::new().read(true).append(true).create(true).open(&path);
+    file.and_then(end_last_line).map_err(|error| Error::io(path.display(), error))
+}
+
+/// Returns `true` if standard output is a file or `/dev/null`, as after `>> "$GITHUB_ENV"`.
+#[cfg(unix)]
+fn is_output_diverted() -> bool {
+    use std::io::IsTerminal;
+
+    use rustix::fs::{FileType, fstat};
+
+    match fstat(io::stdout()).map(|status| FileType::from_raw_mode(status.st_mode)) {
+        Ok(FileType::RegularFile) => true,
+        Ok(FileType::CharacterDevice) => !io::stdout().is_terminal(),
+        _ => false,
+    }
+}
+
+/// Returns `false`, because the standard library can't tell a file from a pipe here.
+#[cfg(not(unix))]
+fn is_output_diverted() -> bool {
+    false
+}
+
+fn end_last_line(mut file: File) -> io::Result<File> {
+    let mut last = *b"\n";
+    if file.metadata()?.len() > 0 {
+        file.seek(SeekFrom::End(-1))?;
+        file.read_exact(&mut last)?;
+    }
+    if last != *b"\n" {
+        file.write_all(b"\n")?;
+    }
+    Ok(file)
 }
 
 pub fn is_reserved(name: &str) -> bool {

@@ -53,7 +53,8 @@ pub fn without_envelope(mut document: SecretValue) -> Result<SecretValue> {
     const RESPONSE: [&str; 4] = ["/request_id", "/lease_duration", "/renewable", "/data"];
     const KV2: [&str; 4] = ["/data", "/metadata/created_time", "/metadata/destroyed", "/metadata/version"];
     for fields in [RESPONSE, KV2] {
-        if fields.iter().all(|field| document.expose().pointer(field).is_some()) {
+        let has_data = document.expose().get("data").is_some_and(|data| data.is_object() || data.is_null());
+        if has_data && fields.iter().all(|field| document.expose().pointer(field).is_some()) {
             let data = document.expose_mut().get_mut("data").map(Value::take).filter(Value::is_object);
             let empty = || Error::usage("this is a response of OpenBao without data; the version may be deleted");
             document = data.ok_or_else(empty)?.into();

@@ -5,7 +5,7 @@ use std::fs;
 use baokit_openbao::Version;
 use serde_json::{Map, Value, json};
 
-use crate::support::{Fixture, Launch, Real};
+use crate::support::{BINARY, Fixture, Launch, Real};
 use crate::values::{for_all, secrets};
 
 const PEM: &str = "-----BEGIN KEY-----\nQUJDRA==\n-----END KEY-----\n";
@@ -40,6 +40,22 @@ fn github_appends_variables_and_masks_every_line() {
     }
     assert_eq!(fs::read_to_string(&path).unwrap(), written);
     fixture.run(&["export", "secret/ci", "--format=github"]).failure(2, "GITHUB_ENV isn't set");
+}
+
+#[test]
+fn github_refuses_to_lose_its_masks() {
+    let fixture = Fixture::new();
+    fixture.put("ci", json!({"A": "1"}));
+    let path = fixture.file("env", "UNFINISHED=1");
+    let export = |redirection: &str| {
+        let script = format!(r#""$0" export secret/ci --format=github {redirection}"#);
+        fixture.program("sh").args(["-c", &script, BINARY]).env("GITHUB_ENV", &path).finish()
+    };
+    for redirection in [r#">>"$GITHUB_ENV""#, ">/dev/null"] {
+        export(redirection).failure(2, "remove the redirection");
+    }
+    export("").quiet();
+    assert!(fs::read_to_string(&path).unwrap().starts_with("UNFINISHED=1\nA<<"));
 }
 
 #[test]
@@ -134,7 +150,7 @@ fn import_stores_the_data_of_bao_kv_get() {
         let mut bao = real.fixture.program(Version::V2_7_2.binary().unwrap());
         let response = bao.args(["kv", "get", format, source]).env("BAO_ADDR", real.server.url()).finish().success();
         real.fixture.put("copy", json!({}));
-        real.fixture.command(&["import", "secret/copy", &format!("-{format}")]).feed(response)
+        real.fixture.command(&["import", "openbao+kv2://secret/copy", &format!("-{format}")]).feed(response)
     };
     for (source, format) in [("secret/db", "-format=json"), ("secret/db", "-format=yaml"), ("old/db", "-format=json")] {
         import(source, format).success();
@@ -146,6 +162,19 @@ fn import_stores_the_data_of_bao_kv_get() {
     let lookalike = json!({"data": {"a": 1}, "metadata": {"version": 1}});
     real.fixture.command(&["import", "secret/own", "--format=json"]).feed(lookalike.to_string()).success();
     assert_eq!(real.fixture.get("own"), lookalike);
+}
+
+#[test]
+fn write_unwraps_a_response_but_patch_does_not() {
+    let fixture = Fixture::new();
+    let response = |data| json!({"request_id": "r", "lease_duration": 0, "renewable": false, "data": data});
+    let store = |command, input: Value| {
+        fixture.command(&[command, "secret/app"]).feed(input.to_string()).success();
+        fixture.get("app")
+    };
+    assert_eq!(store("write", response(json!({"a": 1}))), json!({"a": 1}));
+    assert_eq!(store("patch", response(json!({"b": 2})))["data"], json!({"b": 2}));
+    assert_eq!(store("write", response(json!("text"))), response(json!("text")));
 }
 
 #[test]

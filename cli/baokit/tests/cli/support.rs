@@ -141,7 +141,8 @@ impl Real {
 
     /// Writes a KVv2 secret with `baokit write`, and waits for a new mount's upgrade.
     pub fn write(&self, path: &str, data: Value) {
-        wait_until("the secret is written", || self.command(&["write", path]).feed(data.to_string()).status.success());
+        let uri = format!("openbao+kv2://{path}");
+        wait_until("the secret is written", || self.command(&["write", &uri]).feed(data.to_string()).status.success());
     }
 
     /// Mounts `pki/` with the role `web`, and returns the CA's certificate.
