@@ -107,14 +107,15 @@ fn command(helper: &Path, shell: Option<&Path>, operation: &str, address: &str) 
 fn run(helper: &Path, command: Command) -> Result<Zeroizing<String>> {
     let subject = format!("the token helper {}", helper.display());
     let (status, stdout) = get(command).map_err(|error| Error::io(&subject, error))?;
-    match std::str::from_utf8(&stdout) {
-        Ok(token) if status.success() => Ok(Zeroizing::new(token.to_owned())),
-        Ok(_) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `bao login`"))),
-        Err(_) => Err(Error::new(FAILURE, format!("{subject} didn't print a token: run `bao login`"))),
+    match (std::str::from_utf8(&stdout), status.filter(|status| !status.success())) {
+        (Ok(token), None) => Ok(Zeroizing::new(token.to_owned())),
+        (Ok(_), Some(status)) => Err(Error::new(FAILURE, format!("{subject} failed ({status}): run `bao login`"))),
+        (Err(_), _) => Err(Error::new(FAILURE, format!("{subject} didn't print a token: run `bao login`"))),
     }
 }
 
-fn get(mut command: Command) -> io::Result<(ExitStatus, Zeroizing<Vec<u8>>)> {
+/// Returns the status and the output. The status is `None` if the supervisor, which reaps every child, took it.
+fn get(mut command: Command) -> io::Result<(Option<ExitStatus>, Zeroizing<Vec<u8>>)> {
     // The helper may prompt on standard error, but standard input belongs to the command.
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     // A reallocation would leave a copy of the token behind.
@@ -127,5 +128,5 @@ fn get(mut command: Command) -> io::Result<(ExitStatus, Zeroizing<Vec<u8>>)> {
         child.wait()?;
         return Err(io::Error::other(format!("its output is longer than {MAX_TOKEN} bytes")));
     }
-    Ok((child.wait()?, stdout))
+    Ok((child.wait().ok(), stdout))
 }

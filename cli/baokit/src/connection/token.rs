@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use baokit::Client;
+use baokit::{Client, Code};
 use tokio::time::sleep;
 
 const MIN_PAUSE: Duration = Duration::from_secs(1);
+/// How long it takes to notice a new login after a rejection.
+const LOGIN_PAUSE: Duration = Duration::from_secs(5);
 /// How long it takes to notice that a token that can't be renewed was replaced.
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 
@@ -49,6 +51,7 @@ pub async fn keep_alive(client: Client) {
                 Ok(Some(ttl)) => Duration::from_secs(ttl) / 3,
                 Err(error) if error.is_retryable() => MIN_PAUSE,
                 // The next read or replacement reports a rejected token.
+                Err(error) if error.code() != Code::PermissionDenied => LOGIN_PAUSE,
                 Ok(None) | Err(_) => MAX_PAUSE,
             };
             sleep(pause.clamp(MIN_PAUSE, MAX_PAUSE)).await;

@@ -130,18 +130,49 @@ fn periodic_token_outlives_its_period() {
 
 #[test]
 fn stored_login_is_read_again_after_a_rejection() {
+    for has_helper in [false, true] {
+        let fixture = fixture();
+        let first = fixture.token(POLICY);
+        fixture.file(".vault-token", &first);
+        if has_helper {
+            // Its child keeps the pipe open until the supervisor has reaped the helper.
+            let helper = fixture.script("helper", "cat .vault-token; sleep 0.3 &");
+            fixture.file(".bao", format!("token_helper = {helper:?}"));
+        }
+        let script = "echo $KEY; test $KEY = two || exec sleep 120";
+        let mut command = without_token(fixture.command(&["run", "--watch", "--interval=1s", "sh", "-c", script]));
+        let mut process = command.env("KEY", KEY).start();
+        process.wait_for("one");
+        fixture.api("POST", "auth/token/revoke", json!({"token": first}));
+        process.wait_for("bao login");
+        fixture.put("app", json!({"key": "two"}));
+        fixture.file(".vault-token", fixture.token(POLICY));
+        assert_eq!(process.wait().success(), "one\ntwo\n");
+    }
+}
+
+#[test]
+fn new_login_is_renewed_soon_after_a_rejection() {
     let fixture = fixture();
-    let first = fixture.token(POLICY);
-    fixture.file(".vault-token", &first);
-    let script = "echo $KEY; test $KEY = two || exec sleep 120";
-    let mut command = without_token(fixture.command(&["run", "--watch", "--interval=1s", "sh", "-c", script]));
+    fixture.token(POLICY);
+    let log_in = |ttl| {
+        let created = fixture.api("POST", "auth/token/create", json!({"policies": ["test"], "ttl": ttl}));
+        fixture.file(".vault-token", created["auth"]["client_token"].as_str().unwrap());
+        created["auth"]["client_token"].clone()
+    };
+    let is_renewed =
+        || fixture.server.requests().iter().any(|it| it.target.ends_with("renew-self") && it.status == 200);
+    let first = log_in("9s");
+    let mut command = without_token(fixture.command(&["run", "--watch", "--interval=1h", "sleep", "120"]));
     let mut process = command.env("KEY", KEY).start();
-    process.wait_for("one");
+    wait_until("the first token is renewed", is_renewed);
     fixture.api("POST", "auth/token/revoke", json!({"token": first}));
-    process.wait_for("bao login");
-    fixture.put("app", json!({"key": "two"}));
-    fixture.file(".vault-token", fixture.token(POLICY));
-    assert_eq!(process.wait().success(), "one\ntwo\n");
+    wait_until("it is rejected", || fixture.server.requests().iter().any(|request| request.status == 403));
+    fixture.server.clear_requests();
+    log_in("1h");
+    wait_until("the second token is renewed", is_renewed);
+    process.signal(Signal::TERM);
+    assert_eq!(process.wait().status.code(), Some(143));
 }
 
 #[test]
