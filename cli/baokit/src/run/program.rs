@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use baokit::doctor::dotenv;
+
 use super::delivery::Delivery;
 use crate::environment::Environment;
 use crate::error::Error;
@@ -39,6 +41,11 @@ impl Program {
     pub fn child(&self, delivery: &Delivery) -> Command {
         if !cfg!(unix) || self.environment.text("LISTEN_PID") != Some(std::process::id().to_string()) {
             return self.command(delivery);
+        }
+        let inherited = self.environment.iter().filter_map(|(name, _)| name.to_str());
+        let mut names = inherited.chain(delivery.variables.values().map(|(name, _)| name.as_str()));
+        if let Some(name) = names.find(|name| !dotenv::is_name(name)) {
+            log::warn!("systemd's sockets are passed through /bin/sh, which may drop {name}: use only A-Z, 0-9 and _");
         }
         // The child's ID is known only after the fork.
         let mut command = Command::new("/bin/sh");

@@ -1,6 +1,6 @@
 //! Runs the command as a child process, and keeps its secrets current.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::task::JoinSet;
 
@@ -95,6 +95,7 @@ impl Supervisor<'_> {
 
     /// Waits until the command has to be stopped. Returns `true` if it must then be started again.
     async fn wait(&mut self, current: &mut Current, files: &mut Files) -> Result<bool> {
+        let mut reloaded = Instant::now();
         loop {
             let update = async {
                 match &mut self.sources {
@@ -104,7 +105,10 @@ impl Supervisor<'_> {
             };
             let update = tokio::select! {
                 biased;
-                event = self.process.wait() => return Ok(event == Event::KilledByReload),
+                // Later, an exit code such as 129 is the command's own.
+                event = self.process.wait() => {
+                    return Ok(event == Event::KilledByReload && reloaded.elapsed() <= self.policy.stop_timeout);
+                }
                 update = update => update,
             };
             let update = match update {
@@ -126,7 +130,8 @@ impl Supervisor<'_> {
             }
             match files.update(&current.delivery.files) {
                 Ok(true) if reload != Reload::Nothing && !self.process.reload(reload) => return Ok(true),
-                Ok(_) => {}
+                Ok(true) => reloaded = Instant::now(),
+                Ok(false) => {}
                 Err(error) => log::warn!("{error}; it keeps its previous content"),
             }
         }

@@ -47,6 +47,30 @@ fn exit_code_129_without_a_reload_is_final() {
 }
 
 #[test]
+fn exit_code_129_long_after_a_reload_is_final() {
+    let fixture = fixture();
+    let script = "trap 'sleep 3; exit 129' HUP; cat key; for _ in $(seq 1200); do sleep 0.1; done";
+    let arguments = [BINARY, "run", FILE, "--watch", "--interval=1s", "--stop-timeout=1s", "sh", "-c", script];
+    let mut process = with_default_signals(&fixture, &arguments).start();
+    process.wait_for("one");
+    fixture.put("app", json!({"key": "two"}));
+    let outcome = process.wait();
+    assert_eq!((outcome.status.code(), outcome.stdout.as_str()), (Some(129), "one"));
+}
+
+#[test]
+fn sigint_during_a_restart_is_not_a_success() {
+    let fixture = fixture();
+    let script = "trap 'exit 0' INT; trap 'kill -INT $PPID' TERM; cat key; for _ in $(seq 1200); do sleep 0.1; done";
+    let arguments = [BINARY, "run", FILE, "--watch", "--interval=1s", "--signal=restart", "sh", "-c", script];
+    let mut process = with_default_signals(&fixture, &arguments).start();
+    process.wait_for("one");
+    fixture.put("app", json!({"key": "two"}));
+    let outcome = process.wait();
+    assert_eq!((outcome.status.signal(), outcome.stdout.as_str()), (Some(Signal::INT.as_raw()), "one"));
+}
+
+#[test]
 fn signal_may_have_its_prefix() {
     for signal in ["--signal=SIGHUP", "--signal=sigusr1", "--signal=SIGUSR2"] {
         assert_eq!(fixture().run(&["run", FILE, "--watch", signal, "cat", "key"]).quiet(), "one");
@@ -99,6 +123,9 @@ fn activated_sockets_become_the_commands() {
         assert_eq!(run("$$", mode), "descriptor 3");
         assert_eq!(run("1", mode), "1\n");
     }
+    fixture.file(".env", "discovery.type=x");
+    let script = r#"LISTEN_PID=$$ exec "$0" run --watch --env-file=.env true"#;
+    fixture.program("sh").args(["-c", script, BINARY]).finish().warning("may drop discovery.type");
 }
 
 /// Runs its arguments under a seccomp filter that fails `PR_SET_CHILD_SUBREAPER` with `EINVAL`, as qemu-user does.

@@ -95,7 +95,7 @@ impl Process {
     /// Sends `SIGTERM` to the command, and once it has exited, to the processes that it left. After `limit`, kills all.
     pub async fn stop(&mut self, limit: Duration) -> Stopped {
         let (start, mut known, mut terminated) = (Instant::now(), Vec::new(), Vec::new());
-        let (mut was_interrupted, mut has_killed) = (false, false);
+        let (mut received, mut has_killed, was_running) = (Vec::new(), false, self.child.is_some());
         while self.child.is_some() || self.status.is_some() {
             known = descendants::find(&self.inherited, &known);
             let mut remaining = known.clone();
@@ -113,20 +113,20 @@ impl Process {
                 terminated.extend(&remaining);
                 send(remaining, Signal::TERM);
             }
-            was_interrupted |= timeout(POLL, self.handle_signal()).await.is_ok_and(is_interruption);
+            received.extend(timeout(POLL, self.handle_signal()).await);
         }
-        while let Ok(received) = self.signals.try_recv() {
-            was_interrupted |= is_interruption(received.signal);
-            self.has_received_sigint |= received.signal == Signal::INT;
-        }
+        received.extend(std::iter::from_fn(|| Some(self.signals.try_recv().ok()?.signal)));
+        self.has_received_sigint |= received.contains(&Signal::INT);
         self.child = None;
         let exit = match self.status.take() {
+            // The command's status responds to baokit's SIGTERM, and may look like a success.
+            _ if was_running && received.contains(&Signal::INT) => Exit::Interrupted,
             Some(status) if self.has_received_sigint && status.terminating_signal() == Some(Signal::INT.as_raw()) => {
                 Exit::Interrupted
             }
             status => Exit::Code(status.map_or(FAILURE.into(), exit_code)),
         };
-        Stopped { exit, was_interrupted }
+        Stopped { exit, was_interrupted: received.into_iter().any(is_interruption) }
     }
 
     /// Waits for a signal, and forwards it or reaps children. `SIGTERM` is left to [`Self::stop`].
