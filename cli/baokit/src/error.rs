@@ -81,6 +81,8 @@ impl From<baokit::Error> for Error {
         }
         // The command never prints a token, so the usual advice for an approval can't be followed.
         let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
+        // The command's settings are variables.
+        let message = message.replace(" allowed_mounts", " TENANT_ALLOWED_MOUNTS");
         Self::new(exit_code(error.code()), message)
     }
 }

@@ -17,6 +17,7 @@ mod supervisor;
 mod template;
 mod waiting;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 use std::time::Duration;
@@ -90,7 +91,7 @@ pub struct Arguments {
 }
 
 pub async fn execute(arguments: Arguments, mut options: Options, mut environment: Environment) -> Result<u8> {
-    let outputs = arguments.layers.load(&mut environment)?;
+    let (outputs, expanded) = arguments.layers.load(&mut environment)?;
     let mut wanted = Wanted::new();
     for output in &outputs {
         for reference in output.references() {
@@ -136,6 +137,7 @@ pub async fn execute(arguments: Arguments, mut options: Options, mut environment
     let directory = needs_directory.then(|| files::private_directory(&environment, arguments.access)).transpose()?;
     let layout = Layout {
         outputs: &outputs,
+        expanded: &expanded,
         naming: &arguments.naming,
         directory: directory.as_ref().map_or(Path::new(""), |directory| directory.path()),
     };
@@ -161,7 +163,8 @@ pub async fn execute(arguments: Arguments, mut options: Options, mut environment
 /// Supervises a command that has no secrets, and returns its exit code.
 pub async fn supervise(command: Vec<OsString>, environment: Environment) -> Result<u8> {
     let process = Process::new().map_err(|error| Error::io("the supervisor", error))?;
-    let layout = Layout { outputs: &[], naming: &Naming::default(), directory: Path::new("") };
+    let layout =
+        Layout { outputs: &[], expanded: &BTreeSet::new(), naming: &Naming::default(), directory: Path::new("") };
     let program = Program::new(command, environment);
     let policy = Policy { reload: Reload::Nothing, stop_timeout: STOP_TIMEOUT, exits_on_failure: false };
     Ok(Supervisor { program, layout, sources: None, process, policy }.run(Files::default()).await?.finish())

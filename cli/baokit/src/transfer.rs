@@ -19,7 +19,7 @@ use std::io::{self, Write};
 
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
-pub use self::destination::Replacement;
+pub use self::destination::{Replacement, require_folder};
 pub use self::encode::{inline as inline_json, members, qualified, text};
 pub use self::import::seed;
 pub use self::location::{Entry, Location};

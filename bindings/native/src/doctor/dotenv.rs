@@ -72,9 +72,14 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<Zeroizing<String>> {
     read_from(File::open(path)?, MAX_FILE)
 }
 
-/// Reads up to `limit` bytes of UTF-8, or of UTF-16 with a byte-order mark. Removes the mark, and converts CR line
-/// endings to LF.
+/// Like [`decode_from`], and converts CR line endings to LF.
 pub fn read_from(input: impl Read, limit: usize) -> io::Result<Zeroizing<String>> {
+    let text = decode_from(input, limit)?;
+    Ok(if text.contains('\n') { text } else { Zeroizing::new(text.replace('\r', "\n")) })
+}
+
+/// Reads up to `limit` bytes of UTF-8, or of UTF-16 with a byte-order mark, and removes the mark.
+pub fn decode_from(input: impl Read, limit: usize) -> io::Result<Zeroizing<String>> {
     // A reallocation would leave a copy behind, so reserve enough for any env file.
     let mut bytes = Zeroizing::new(Vec::with_capacity(limit.min(MAX_FILE) + 2));
     input.take(limit as u64 + 1).read_to_end(&mut bytes)?;
@@ -86,8 +91,7 @@ pub fn read_from(input: impl Read, limit: usize) -> io::Result<Zeroizing<String>
         [0xFE, 0xFF, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
         [0xEF, 0xBB, 0xBF, rest @ ..] | rest => decode_utf8(rest),
     };
-    let text = text.map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, problem))?;
-    Ok(if text.contains('\n') { text } else { Zeroizing::new(text.replace('\r', "\n")) })
+    text.map_err(|problem| io::Error::new(io::ErrorKind::InvalidData, problem))
 }
 
 fn decode_utf8(bytes: &[u8]) -> Result<Zeroizing<String>, Problem> {

@@ -20,6 +20,9 @@ pub async fn mounts(client: &Client, format: Format) -> Result<()> {
         let is_built_in = matches!(kind.trim_start_matches("ns_"), "system" | "identity" | "cubbyhole");
         !is_built_in && (tenant.mounts().is_empty() || tenant.check(&entry).is_ok())
     });
+    if mounts.is_empty() {
+        log::warn!("the token can't use any mount here; for those of a namespace, set BAO_NAMESPACE");
+    }
     let rows = mounts.into_iter().map(|(path, kind)| [format!("{path}/"), kind]);
     if format.json {
         return output::print_json(&rows.map(|[path, kind]| json!({"path": path, "type": kind})).collect());
@@ -34,8 +37,9 @@ pub async fn list(client: &Client, folder: &str, format: Format) -> Result<()> {
     while let Some(names) = pages.next().await? {
         let mut page = String::new();
         for name in names {
+            let separator = if std::mem::take(&mut is_first) { '[' } else { ',' };
             if format.json {
-                page.push(if std::mem::take(&mut is_first) { '[' } else { ',' });
+                page.push(separator);
                 page += &output::printable(&json!(name).to_string());
             } else {
                 page += &(output::printable(&name) + "\n");
@@ -45,6 +49,9 @@ pub async fn list(client: &Client, folder: &str, format: Format) -> Result<()> {
     }
     if !pages.is_complete() {
         return Err(Error::new(FAILURE, "the list may be incomplete: a policy hides names and limits the page size"));
+    }
+    if is_first && !format.json {
+        log::warn!("{folder} is empty, or isn't a folder");
     }
     if format.json { output::print(if is_first { "[]\n" } else { "]\n" }) } else { Ok(()) }
 }

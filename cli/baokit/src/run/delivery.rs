@@ -1,6 +1,6 @@
 //! Turns values into the variables and files that the command gets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,7 @@ use super::reference::{Bytes, Reference};
 use super::sources::Values;
 use crate::environment::identity;
 use crate::error::{Error, Result};
-use crate::transfer::{members, qualified, text};
+use crate::transfer::{members, qualified, require_folder, text};
 use crate::variables::{self, Names};
 
 /// Linux's limit for `NAME=value` and its terminator. Other systems limit only the whole environment.
@@ -42,6 +42,8 @@ pub struct Naming {
 /// Everything that determines a [`Delivery`], except the values.
 pub struct Layout<'a> {
     pub outputs: &'a [Output],
+    /// The names that `--expand` replaced before any secret was read.
+    pub expanded: &'a BTreeSet<String>,
     pub naming: &'a Naming,
     /// The directory for temporary files.
     pub directory: &'a Path,
@@ -88,13 +90,19 @@ impl Layout<'_> {
                 }
                 Output::File(path, content, _) => {
                     let Some(bytes) = render(content)? else { continue };
+                    require_folder(path).map_err(|error| Error::io(output, error))?;
                     if delivery.files.insert(path.clone(), bytes).is_some() && !self.naming.overrides {
                         return Err(Error::usage(format!("{output} is given twice")));
                     }
                 }
             }
         }
-        Ok(delivery)
+        match self.expanded.iter().find(|name| delivery.variables.contains_key(&identity(name))) {
+            Some(name) => Err(Error::usage(format!(
+                "${{{name}}} refers to a secret, which is read after the env files: write {{{{ URI }}}} instead"
+            ))),
+            None => Ok(delivery),
+        }
     }
 
     fn check_allowed(&self, name: &str, origin: &str) -> Result<()> {

@@ -23,36 +23,46 @@ const ESCAPED_IN_URI: &AsciiSet = &uri::ESCAPED.remove(b'/').remove(b',');
 
 pub struct EnvFiles<'a> {
     environment: &'a mut Environment,
+    /// The variables before any file was loaded.
+    inherited: Environment,
     treatment: &'a Treatment,
     expands: bool,
     /// The last assignment of each name, with its file's position among the arguments.
     outputs: BTreeMap<OsString, (usize, Output)>,
     expanded: usize,
+    /// The variables that were expanded in the values of others.
+    pub used: BTreeSet<String>,
 }
 
 impl<'a> EnvFiles<'a> {
     pub fn new(environment: &'a mut Environment, treatment: &'a Treatment, expands: bool) -> Self {
-        Self { environment, treatment, expands, outputs: BTreeMap::new(), expanded: 0 }
+        let inherited = environment.clone();
+        Self {
+            environment,
+            inherited,
+            treatment,
+            expands,
+            outputs: BTreeMap::new(),
+            expanded: 0,
+            used: BTreeSet::new(),
+        }
     }
 
     /// Adds a file's variables, replacing those that are set.
     pub fn load(&mut self, position: usize, path: &Path) -> Result<()> {
         let text = dotenv::read(path).map_err(|error| Error::usage(error).context(path.display()))?;
         let lines: Result<Vec<_>, _> = dotenv::parse_lines(&text).into_iter().collect();
-        let mut assignments = Vec::new();
-        for line in lines.map_err(|problem| Error::usage(problem).context(path.display()))? {
-            match line {
-                Line::Assignment(assignment) => assignments.push(assignment),
-                Line::Name { name, .. } if self.is_set(&name) => {}
-                // Don't quote it: it may be a part of a secret.
-                Line::Name { line, .. } => log::warn!(
-                    "{}: line {line} names a variable that isn't set; a value that spans lines needs quotes",
-                    path.display()
-                ),
-            }
-        }
-        let defined: BTreeSet<_> = assignments.iter().map(|assignment| assignment.name.as_str()).collect();
-        for assignment in &assignments {
+        let lines = lines.map_err(|problem| Error::usage(problem).context(path.display()))?;
+        let assigned = lines.iter().filter_map(|line| if let Line::Assignment(it) = line { Some(it) } else { None });
+        let defined: BTreeSet<_> = assigned.map(|assignment| assignment.name.as_str()).collect();
+        for line in &lines {
+            let assignment = match line {
+                Line::Assignment(assignment) => assignment,
+                Line::Name { name, line } => {
+                    self.inherit(name, *line, path);
+                    continue;
+                }
+            };
             let Assignment { name, line, value, .. } = assignment;
             let subject = format!("{}: line {line}: {name}", path.display());
             if let Some(warning) = assignment.ambiguity() {
@@ -74,8 +84,18 @@ impl<'a> EnvFiles<'a> {
         Ok(inherited.into_iter().map(|output| (0, output)).chain(self.outputs.into_values()).collect())
     }
 
-    fn is_set(&self, name: &str) -> bool {
-        self.environment.get(name).is_some() || self.outputs.contains_key(&identity(name))
+    /// Gives a variable its inherited value, if it has one.
+    fn inherit(&mut self, name: &str, line: usize, path: &Path) {
+        if let Some(value) = self.inherited.get(name) {
+            self.environment.set(name, value);
+            self.outputs.remove(&identity(name));
+        } else if !self.outputs.contains_key(&identity(name)) {
+            // Don't quote it: it may be a part of a secret.
+            log::warn!(
+                "{}: line {line} names a variable that isn't set; a value that spans lines needs quotes",
+                path.display()
+            );
+        }
     }
 
     fn assign(&mut self, assignment: &Assignment, subject: &str, path: &Path) -> Result<Output> {
@@ -106,6 +126,9 @@ impl<'a> EnvFiles<'a> {
                 || Error::usage("only ${NAME} and ${NAME:-default} are expanded; single quotes keep the text");
             let variable = variable(part(offset..range.end)).ok_or_else(invalid)?;
             let value = self.value_of(&variable)?;
+            if identity(variable.name) != identity(&assignment.name) {
+                self.used.insert(variable.name.to_owned());
+            }
             self.expanded += value.len();
             if self.expanded > MAX_EXPANSION {
                 return Err(Error::usage(format!("the variables expand to more than {} MiB", MAX_EXPANSION >> 20)));
@@ -133,6 +156,11 @@ impl<'a> EnvFiles<'a> {
             }
             _ => None,
         };
+        if default.is_some_and(is_reference) {
+            return Err(Error::usage(format!(
+                "the default of {name} can't be a reference: assign the reference, and put a bare {name} on the next line"
+            )));
+        }
         if let Some(uri) = secret {
             return Err(Error::usage(format!("${{{name}}} refers to a secret: write {{{{ {uri} }}}} instead")));
         }

@@ -68,6 +68,12 @@ impl Arguments {
         let Some(path) = &self.output else { return output::print(&*bytes) };
         let write = || {
             let mut replacement = Replacement::new(path)?;
+            if path.metadata().is_ok_and(|old| self.access.locks_out_readers_of(&old)) {
+                log::warn!(
+                    "only you can read the new {}; to share it, add --file-owner or --file-mode",
+                    path.display()
+                );
+            }
             replacement.write(&bytes)?;
             self.access.apply(replacement.file())?;
             replacement.commit()

@@ -1,5 +1,6 @@
 //! The arguments that add variables and files, in the order in which they were given.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Args, FromArgMatches};
@@ -43,11 +44,14 @@ pub struct Layers {
 
 impl Layers {
     /// Loads the env files into `environment`, and returns all outputs in order. Inherited variables come first.
-    pub fn load(&self, environment: &mut Environment) -> Result<Vec<Output>> {
+    ///
+    /// Also returns the names that `--expand` replaced.
+    pub fn load(&self, environment: &mut Environment) -> Result<(Vec<Output>, BTreeSet<String>)> {
         let (flags, [env_file, from, file, template]) = (&self.flags, &self.positions);
         let treatment = Treatment::new(&flags.literal, &flags.render)?;
         let mut env_files = EnvFiles::new(environment, &treatment, flags.expand);
         env_file.iter().zip(&flags.env_file).try_for_each(|(position, path)| env_files.load(*position, path))?;
+        let expanded = std::mem::take(&mut env_files.used);
         let mut outputs = env_files.finish()?;
         for (positions, arguments, parse) in [
             (from, &flags.from, Output::parse_keys as fn(&str) -> _),
@@ -59,7 +63,7 @@ impl Layers {
             }
         }
         outputs.sort_by_key(|(position, _)| *position);
-        Ok(outputs.into_iter().map(|(_, output)| output).collect())
+        Ok((outputs.into_iter().map(|(_, output)| output).collect(), expanded))
     }
 }
 

@@ -26,7 +26,12 @@ pub enum Output {
 impl Output {
     /// Parses `[PREFIX=]URI`.
     pub fn parse_keys(argument: &str) -> Result<Self> {
-        let (prefix, uri) = split(argument).unwrap_or(("", argument));
+        // In `secret/env=prod`, the `=` is a part of a name.
+        let is_prefixed = |(prefix, uri): &(&str, &str)| !prefix.contains('/') || reference::is_reference(uri);
+        let (prefix, uri) = split(argument).filter(is_prefixed).unwrap_or(("", argument));
+        if reference::split_filters(uri).1.is_some() {
+            return Err(Error::usage("--from takes no filters: use a variable or --file for that key"));
+        }
         let usage = || Error::usage("--from takes [PREFIX=]URI, such as DB_=secret/db");
         let reference = Reference::parse_argument(uri).ok_or_else(usage)?;
         let is_folder = reference.issuer().is_none() && uri.ends_with('/');
@@ -40,7 +45,7 @@ impl Output {
         let content = if !reference::is_reference(text) && template::has_placeholder(text) {
             Content::of_variable(text, format_args!("--file {name}"), &mut verbatim(text))?
         } else {
-            let (uri, filters) = text.split_once(" |").map_or((text, None), |(uri, it)| (uri.trim_end(), Some(it)));
+            let (uri, filters) = reference::split_filters(text);
             Content::Whole(Placeholder::new(Reference::parse_argument(uri).ok_or_else(usage)?, filters)?)
         };
         if name.contains(std::path::is_separator) {

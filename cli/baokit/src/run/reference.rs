@@ -59,6 +59,15 @@ pub fn correction(text: &str) -> Option<String> {
     }
 }
 
+/// Splits a reference without braces from its filters. A name may contain `|`, so a space or a filter must be next to it.
+pub fn split_filters(text: &str) -> (&str, Option<&str>) {
+    let is_filter = |rest: &str| rest.split('|').next().is_some_and(|name| Filter::parse(name.trim()).is_ok());
+    let mut splits = text.match_indices('|').filter_map(|(bar, _)| text.get(..bar).zip(text.get(bar + 1..)));
+    splits
+        .find(|(uri, rest)| uri.ends_with(' ') || is_filter(rest))
+        .map_or((text, None), |(uri, rest)| (uri.trim_end(), Some(rest)))
+}
+
 fn split_optional(text: &str) -> (&str, bool) {
     text.strip_prefix(OPTIONAL).map_or((text, false), |uri| (uri, true))
 }

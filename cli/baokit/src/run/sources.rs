@@ -3,7 +3,7 @@
 mod lease;
 mod read;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::time::Duration;
 
@@ -66,7 +66,16 @@ impl<'a> Sources<'a> {
         for lease in &mut self.leases {
             lease.take(&mut values)?;
         }
+        self.warn_if_keys_mismatch();
         Ok(values)
+    }
+
+    fn warn_if_keys_mismatch(&self) {
+        let with = |key| self.leases.iter().filter_map(|lease| lease.serial_number_with(key)).collect::<BTreeSet<_>>();
+        let (certificates, keys) = (with("certificate"), with("private_key"));
+        if !certificates.is_subset(&keys) && !keys.is_subset(&certificates) {
+            log::warn!("a #private_key doesn't belong to any #certificate: give both URIs the same parameters");
+        }
     }
 
     /// Returns the task that keeps the token valid, if it is needed later.

@@ -43,8 +43,7 @@ impl Content {
             warn_if_misspelt(text, &subject);
             return Self::of_template(text, &subject, expand);
         }
-        // Without braces, a filter needs a space before it, because a name may contain `|`.
-        let (uri, filters) = text.split_once(" |").map_or((text, None), |(uri, it)| (uri.trim_end(), Some(it)));
+        let (uri, filters) = reference::split_filters(text);
         placeholder(0..uri.len(), filters, expand).map(Self::Whole).map_err(|error| error.context(subject))
     }
 
@@ -52,9 +51,9 @@ impl Content {
     pub fn read(file: Option<&Path>) -> Result<Self> {
         let (name, text) = match file {
             Some(path) => {
-                (path.display().to_string(), File::open(path).and_then(|it| dotenv::read_from(it, MAX_TEMPLATE)))
+                (path.display().to_string(), File::open(path).and_then(|it| dotenv::decode_from(it, MAX_TEMPLATE)))
             }
-            None => ("standard input".to_owned(), dotenv::read_from(io::stdin(), MAX_TEMPLATE)),
+            None => ("standard input".to_owned(), dotenv::decode_from(io::stdin(), MAX_TEMPLATE)),
         };
         let text = text.map_err(|error| Error::usage(error).context(&name))?;
         Self::of_template(&text, &name, &mut verbatim(&text))
@@ -166,6 +165,9 @@ fn placeholder(uri: Range<usize>, filters: Option<&str>, expand: Expand<'_>) -> 
 
 /// Returns the correction if the text after `{{` looks like a misspelt placeholder.
 fn correction(inside: &str) -> Option<String> {
+    if inside.strip_prefix(['-', '~']).is_some_and(reference::is_reference) {
+        return Some("remove the - or ~ beside them".to_owned());
+    }
     let end = inside.find(|c: char| c.is_whitespace() || "{}|".contains(c))?;
     let (word, rest) = inside.split_at_checked(end)?;
     if !rest.trim_start().starts_with(['}', '|']) {

@@ -66,6 +66,7 @@ impl Replacement {
             Err(error) if error.kind() == ErrorKind::NotFound => std::path::absolute(path)?,
             Err(error) => return Err(error),
         };
+        require_folder(&path)?;
         Ok(Self(NamedTempFile::with_prefix_in(".baokit-export-", path.parent().unwrap_or(&path))?, path))
     }
 
@@ -80,5 +81,13 @@ impl Replacement {
     pub fn commit(self) -> io::Result<()> {
         self.file().sync_all()?;
         self.0.persist(self.1).map(drop).map_err(|error| error.error)
+    }
+}
+
+/// Fails if the folder of `path` is missing. Otherwise the error would name a temporary file.
+pub fn require_folder(path: &Path) -> io::Result<()> {
+    match path.parent().filter(|folder| *folder != Path::new("") && matches!(folder.try_exists(), Ok(false))) {
+        Some(folder) => Err(io::Error::other(format!("the folder {} doesn't exist: create it", folder.display()))),
+        None => Ok(()),
     }
 }

@@ -24,6 +24,8 @@ fn names_may_have_dots_and_dashes() {
 #[test]
 fn bare_name_inherits() {
     assert_eq!(run("STAGE\nexport INHERITED # comment", &["printenv", "STAGE", "INHERITED"]).quiet(), "prod\ns3cr3t\n");
+    let text = "STAGE=dev\nSTAGE\nINHERITED=plain\nINHERITED\nOWN=default\nOWN";
+    assert_eq!(run(text, &["printenv", "STAGE", "INHERITED", "OWN"]).quiet(), "prod\ns3cr3t\ndefault\n");
     let outcome = run("A=1\nhunter2", &["sh", "-c", "echo ${hunter2-unset}"]);
     assert!(!outcome.stderr.contains("hunter2"), "{outcome:?}");
     assert_eq!(outcome.warning("line 2 names a variable that isn't set"), "unset\n");
@@ -78,10 +80,21 @@ fn impossible_expansion_is_an_error() {
         ("A=openbao+kv2://secret/prod/db#password\nB=x${A}", placeholder),
         ("B=x${INHERITED}", placeholder),
         ("A=x{{ openbao+kv2://secret/prod/db#password }}\nB=${A}", "line 2: B: ${A} refers to a secret"),
+        ("B=${A:-x}\nA=openbao+kv2://secret/prod/db#password", "${A} refers to a secret"),
+        ("B=${A:-openbao+kv2://secret/prod/db#password}", "the default of A can't be a reference"),
         ("B=${LATER}\nLATER=1", "line 1: B: LATER isn't set"),
         ("B=${STAGE:?s3cr3t}", "only ${NAME} and ${NAME:-default}"),
         (&doubling, "more than 16 MiB"),
     ] {
         assert!(!run(text, &["--expand", "true"]).failure(2, message).contains("s3cr3t"));
     }
+}
+
+#[test]
+fn name_that_from_or_file_sets_cannot_be_expanded() {
+    for source in ["--from=secret/prod/db", "--file=PASSWORD=secret/prod/db#password"] {
+        run("URL=${PASSWORD:-dev}", &["--expand", source, "true"]).failure(2, "${PASSWORD} refers to a secret");
+    }
+    let extended = "STAGE=${STAGE}:{{ openbao+kv2://secret/prod/db#password }}";
+    assert_eq!(run(extended, &["--expand", "printenv", "STAGE"]).quiet(), "prod:s3cr3t\n");
 }

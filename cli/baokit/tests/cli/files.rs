@@ -33,6 +33,14 @@ fn mode_applies_to_every_file() {
         fixture.command(&["inject", "app.tpl", "-o", "out"]).args(options).finish().quiet();
         assert_eq!(fixture.home().join("out").metadata().unwrap().permissions().mode() & 0o777, mode);
     }
+    fixture.run(&["inject", "app.tpl", "-o", "out"]).warning("add --file-owner or --file-mode");
+}
+
+#[test]
+fn missing_folder_is_named() {
+    let fixture = fixture();
+    fixture.run(&["run", "--template=app.tpl=new/out", "true"]).failure(1, "the folder new doesn't exist");
+    fixture.run(&["inject", "app.tpl", "-o", "new/out"]).failure(1, "new doesn't exist");
 }
 
 #[test]
@@ -87,6 +95,12 @@ fn certificate_has_its_parameters_and_complete_pem_files() {
     }
     let outlives = |hours: u32| openssl(&format!("x509 -in certificate -checkend {}", hours * 3600)).status.success();
     assert_eq!([2, 4].map(outlives), [true, false]);
+
+    let key = |query| format!("--file=KEY=openbao+pki://pki/web?{query}#private_key");
+    let certificate = "--file=CERT=openbao+pki://pki/web?common_name=a&ttl=1h#certificate";
+    real.run(&["run", certificate, &key("ttl=1h&common_name=a"), "true"]).quiet();
+    real.run(&["run", certificate, &key("common_name=a"), "true"]).warning("doesn't belong to any #certificate");
+    real.run(&["run", "--from=openbao+pki://pki/issue/web?common_name=a", "true"]).failure(1, "write pki/web");
 
     for query in ["", "?alt_names=a", "?common_name=a&ttl=soon", "?common_name=a&sans=b", "?common_name=a&ttl=1&ttl=2"]
     {

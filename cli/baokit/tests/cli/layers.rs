@@ -79,3 +79,12 @@ fn keep_case_keeps_keys_and_the_prefix() {
     fixture.run(&["run", "--keep-case", "--from=secret/tf", "true"]).failure(2, "--allow https_proxy");
     fixture.run(&["export", "secret/tf", "--keep-case", "--format=shell"]).failure(2, "--allow https_proxy");
 }
+
+#[test]
+fn short_path_may_contain_an_equals_sign() {
+    let fixture = fixture();
+    fixture.put("env=secret/prod", json!({"mode": "own"}));
+    let output = fixture.run(&["run", "--from=secret/env=secret/prod", "--from=A_=secret/env=secret/prod", "env"]);
+    let output = output.quiet();
+    assert_eq!(output.lines().filter(|line| line.contains("MODE=")).collect::<Vec<_>>(), ["A_MODE=own", "MODE=own"]);
+}

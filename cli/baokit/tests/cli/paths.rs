@@ -71,7 +71,8 @@ fn path_may_start_with_a_namespace() {
     }
     let stored = crate::support::api(real.server.address(), "GET", "team/secret/data/db", Value::Null);
     assert_eq!(stored["data"]["data"]["key"], "team");
-    assert_eq!(real.run(&["list", "team/secret"]).success(), "db\n");
+    real.command(&["write", "team/secret/new#key"]).feed("value").success();
+    assert_eq!(real.run(&["list", "team/secret"]).success(), "db\nnew\n");
     let from = ["--from=A_=secret/db", "--from=B_=team/secret/db", "--from=C_=team/web/apps/kv/"];
     let output = real.command(&["run"]).args(from).args(["printenv", "A_KEY", "B_KEY", "C_DB_KEY"]).finish();
     assert_eq!(output.success(), "root\nteam\nweb\n");
@@ -140,4 +141,22 @@ fn reading_a_pki_role_shows_a_command_that_works() {
     real.run(&["read", "openbao+pki://pki/web?common_name=a.test#certificate"]).failure(2, &message);
     let output = follow_advice(&real.fixture, real.server.url(), &message, r#"sh -c 'cat "$CERT" "$KEY"'"#);
     assert!(output.contains("-----END CERTIFICATE-----\n-----BEGIN EC PRIVATE KEY-----"), "{output}");
+}
+
+#[test]
+fn role_uri_errors_name_the_correction() {
+    let fixture = Fixture::new();
+    fixture.add_database("1h");
+    let outcome = fixture.run(&["run", "--from=openbao+database://database/creds/app", "true"]);
+    assert!(!outcome.status.success() && outcome.stderr.contains("write database/app"), "{outcome:?}");
+    let mut command = fixture.command(&["run", "--from=openbao+database://database/app", "true"]);
+    command.env("TENANT_ALLOWED_MOUNTS", "secret").finish().failure(4, "TENANT_ALLOWED_MOUNTS");
+}
+
+#[test]
+fn empty_list_says_so() {
+    let fixture = Fixture::new();
+    fixture.put("db", json!({"a": 1}));
+    assert_eq!(fixture.run(&["list", "secret/db"]).warning("is empty, or isn't a folder"), "");
+    fixture.command(&["list"]).env("BAO_TOKEN", fixture.token("# none")).finish().warning("BAO_NAMESPACE");
 }

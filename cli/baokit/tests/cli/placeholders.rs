@@ -49,7 +49,7 @@ fn inject_writes_standard_output_or_a_file() {
     fixture.file("app.tpl", format!("é\r\n{URL}"));
     assert_eq!(fixture.run(&["inject", "app.tpl"]).quiet(), expected);
     let path = fixture.file("app.conf", "old");
-    assert_eq!(fixture.run(&["inject", "app.tpl", "-o", "app.conf"]).quiet(), "");
+    assert_eq!(fixture.run(&["inject", "app.tpl", "-o", "app.conf"]).success(), "");
     fixture
         .command(&["inject", "-o", "app.conf"])
         .feed("{{ openbao+kv2://secret/x#y }}")
@@ -98,6 +98,21 @@ fn filters_encode_the_value() {
 }
 
 #[test]
+fn filter_needs_no_braces_or_spaces() {
+    let fixture = fixture();
+    fixture.put("odd", json!({"a|b": "bar"}));
+    let mut command = fixture.command(&["run", "--file=./c=secret/db#password|url", "sh", "-c", "echo $A $B $(cat c)"]);
+    command.env("A", "optional:openbao+kv2://secret/db#password|url").env("B", "openbao+kv2://secret/odd#a|b | json");
+    assert_eq!(command.finish().quiet(), format!("{ENCODED} \"bar\" {ENCODED}\n"));
+    fixture.run(&["run", "--from=optional:secret/db | json", "true"]).failure(2, "takes no filters");
+}
+
+#[test]
+fn carriage_returns_of_a_template_stay() {
+    assert_eq!(inject(&fixture(), "a\rb {{ @db#port }}\r").quiet(), "a\rb 5432\r");
+}
+
+#[test]
 fn invalid_placeholder_names_its_line_and_no_value() {
     let fixture = fixture();
     for (template, code, message) in [
@@ -123,6 +138,7 @@ fn other_braces_stay() {
     for (text, advice) in [
         ("{{ secret/db#key }}", "write {{ openbao+kv2://secret/db#key }}"),
         ("{{secret/db#key|url}}", "write {{ openbao+kv2://secret/db#key }}"),
+        ("{{- openbao+kv2://secret/db#key -}}", "remove the -"),
         ("{{ vault+kv2://secret/db#key }}", "write openbao+kv2://"),
         ("{{ \"openbao+kv2://secret/db#key\" }}", "without the quotes"),
     ] {

@@ -1,6 +1,6 @@
 //! The mode and the owner of the files that baokit writes.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -28,6 +28,20 @@ impl Access {
             fchown(file, user, group).map_err(explain)?;
         }
         self.file_mode.map_or(Ok(()), |mode| file.set_permissions(PermissionsExt::from_mode(mode)))
+    }
+
+    /// Returns `true` if another user could read `old`, and no flag says who may read its replacement.
+    #[cfg(unix)]
+    pub fn locks_out_readers_of(self, old: &Metadata) -> bool {
+        use std::os::unix::fs::MetadataExt;
+
+        let was_shared = old.uid() != rustix::process::geteuid().as_raw() || old.mode() & 0o044 != 0;
+        was_shared && self.file_mode.is_none() && self.file_owner.is_none()
+    }
+
+    #[cfg(not(unix))]
+    pub fn locks_out_readers_of(self, _: &Metadata) -> bool {
+        false
     }
 
     #[cfg(not(unix))]

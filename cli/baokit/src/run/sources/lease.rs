@@ -30,12 +30,18 @@ pub struct Lease<'a> {
 impl<'a> Lease<'a> {
     /// `uri` has no `#key`.
     pub async fn open(client: &Client, uri: &str, fields: Vec<(&'a Reference, &'a str)>) -> Result<Self> {
-        let kept = keep(client, uri).await.map_err(|error| error.context(name(&fields)))?;
+        let kept = keep(client, uri).await.map_err(|error| explain_api_path(error, uri).context(name(&fields)))?;
         Ok(Self { kept, fields, generation: 0, invalid_since: None, has_expired: false })
     }
 
     pub fn is_replaced(&self) -> bool {
         self.kept.current().is_ok_and(|credential| credential.generation > self.generation)
+    }
+
+    /// Returns the certificate's serial number if a reference selects `key` of it.
+    pub fn serial_number_with(&self, key: &str) -> Option<String> {
+        self.fields.iter().find(|(reference, _)| reference.uri.split_once('#').is_some_and(|(_, it)| it == key))?;
+        Some(self.kept.current().ok()?.value.expose().get("serial_number")?.to_string())
     }
 
     /// Adds the current credential's fields to `values`.
@@ -87,6 +93,16 @@ impl<'a> Lease<'a> {
 
 fn name<'a>(fields: &[(&Reference, &'a str)]) -> &'a str {
     fields.first().map_or("", |(_, name)| name)
+}
+
+/// Adds the correction if `uri` has the path of OpenBao's API, such as `database/creds/app`.
+fn explain_api_path(error: Error, uri: &str) -> Error {
+    match uri::names(uri).rsplitn(3, '/').collect::<Vec<_>>().as_slice() {
+        [role, action @ ("creds" | "issue"), mount] => {
+            error.and(Error::usage(format!("if the mount is {mount}, leave out {action}/ and write {mount}/{role}")))
+        }
+        _ => error,
+    }
 }
 
 async fn keep(client: &Client, uri: &str) -> Result<Kept> {
