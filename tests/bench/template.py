@@ -56,13 +56,13 @@ def measure(baokit: str, env: dict[str, str], rounds: int) -> float:
     ratios: list[float] = []
     print(f"{'keys per secret':<16} {'1 MB':>10} {'10 MB':>10}  ratio")
     with tempfile.TemporaryDirectory() as folder:
-        for keys in (10, max(SIZES)):
+        for keys in (10, 250):
             cases = [prepare(baokit, env, Path(folder), count, keys) for count in SIZES]
             # The sizes take turns, so that the machine's load affects them equally.
             times = [[seconds(baokit, env, *case) for case in cases] for _ in range(rounds)]
             small, large = map(statistics.median, zip(*times, strict=True))
             ratios.append(large / small)
-            print(f"{'all' if keys in SIZES else keys:<16} {small * 1000:7.0f} ms {large * 1000:7.0f} ms  {large / small:.1f}")
+            print(f"{keys:<16} {small * 1000:7.0f} ms {large * 1000:7.0f} ms  {large / small:.1f}")
     return max(ratios)
 
 
