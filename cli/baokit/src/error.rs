@@ -72,6 +72,7 @@ pub fn interrupted() -> u8 {
     INTERRUPTED
 }
 
+const NEEDS_DEFAULT_POLICY: &str = "use a token that has the default policy";
 const SEND_WITH_BAO: &str = "send this request with bao, which prints the token to unwrap after the approval";
 
 impl From<baokit::Error> for Error {
@@ -81,10 +82,19 @@ impl From<baokit::Error> for Error {
         }
         // The command never prints a token, so the usual advice for an approval can't be followed.
         let message = error.to_string().replace(Code::ApprovalRequired.advice(), SEND_WITH_BAO);
-        // The command's settings are variables.
-        let message = message.replace(" allowed_mounts", " TENANT_ALLOWED_MOUNTS");
-        Self::new(exit_code(error.code()), message)
+        let message = match error.subject() {
+            Some("auth/token/lookup-self") => message.replace(Code::PermissionDenied.advice(), NEEDS_DEFAULT_POLICY),
+            _ => message,
+        };
+        Self::new(exit_code(error.code()), reword(&message))
     }
+}
+
+/// Replaces the library's terms with those of the command.
+pub fn reword(message: &str) -> String {
+    message
+        .replace(" allowed_mounts", " TENANT_ALLOWED_MOUNTS")
+        .replace("the function that returns the token", "the token of `bao login`")
 }
 
 /// Shortens the error for an invalid token. The client's advice covers every kind of credential.

@@ -19,7 +19,7 @@ impl Log for Warnings {
 
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
-            let message = record.args().to_string();
+            let message = crate::error::reword(&record.args().to_string());
             match &mut *held() {
                 Some(held) => held.push(message),
                 None => print(&message),

@@ -217,3 +217,22 @@ fn remaining_user_is_reported_only_if_no_logout_revokes_it() {
     let [role_id, secret_id] = approle(fixture.server.address());
     command.env("BAO_ROLE_ID", role_id).env("BAO_SECRET_ID", secret_id).finish().quiet();
 }
+
+#[test]
+fn token_messages_use_the_commands_terms() {
+    let fixture = fixture();
+    fixture.add_database("3s");
+    let token = fixture.token(POLICY);
+    let mut command = fixture.command(&["run", "--from=openbao+database://database/app", "sh", "-c"]);
+    command.arg("echo ready; exec sleep 120");
+    let limited = fixture.api("POST", "auth/token/create", json!({"policies": ["test"], "no_default_policy": true}));
+    command.env("BAO_TOKEN", limited["auth"]["client_token"].as_str().unwrap()).finish().failure(4, "default policy");
+
+    fixture.file(".vault-token", &token);
+    let mut process = without_token(command).start();
+    process.wait_for("ready");
+    fixture.api("POST", "auth/token/revoke", json!({"token": token}));
+    process.wait_for("has expired");
+    process.signal(Signal::TERM);
+    assert!(!process.wait().stderr.contains("the function"));
+}
