@@ -42,7 +42,8 @@ pub async fn list(client: &Client, folder: &str, format: Format) -> Result<()> {
                 page.push(separator);
                 page += &output::printable(&json!(name).to_string());
             } else {
-                page += &(output::printable(&name) + "\n");
+                // In a path, they would start a key or a version.
+                page += &(output::printable(&name).replace('#', "%23").replace('?', "%3F") + "\n");
             }
         }
         output::print(&page)?;

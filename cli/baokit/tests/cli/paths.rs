@@ -40,11 +40,10 @@ fn every_argument_takes_a_short_path() {
 #[test]
 fn names_are_written_as_list_prints_them() {
     let fixture = Fixture::new();
-    let names = ["a%20b", "c%23d", "e%3Ff", "100%25", "%C3%A9", "g%3Dh", "i%7Cj"];
+    let names = ["a%20b", "c%23d", "e%3Ff", "100%25", "%C3%A9", "g%3Dh", "i%7Cj", "k%231%25"];
     names.iter().for_each(|name| fixture.put(name, json!({"the key": name})));
     let listed = fixture.run(&["list", "secret/"]).success();
-    let escape = |name: &str| name.replace('#', "%23").replace('?', "%3F");
-    let read = |name| fixture.run(&["read", &format!("secret/{}#the key", escape(name))]).success();
+    let read = |name| fixture.run(&["read", &format!("secret/{name}#the key")]).success();
     let mut found: Vec<_> = listed.lines().map(read).collect();
     found.sort_by_key(|name| names.iter().position(|it| it == name));
     assert_eq!(found, names);
