@@ -24,7 +24,7 @@ A leased user or a certificate isn't renewed. `baokit run --template` keeps them
 pub struct Arguments {
     /// The template [default: standard input]
     template: Option<PathBuf>,
-    /// Writes this file instead of standard output: atomically, and readable only by you
+    /// Writes this file instead of standard output, atomically. A new file is readable only by you
     #[arg(short, long, value_name = "FILE", group = "files")]
     output: Option<PathBuf>,
     #[command(flatten)]
@@ -68,14 +68,13 @@ impl Arguments {
         let Some(path) = &self.output else { return output::print(&*bytes) };
         let write = || {
             let mut replacement = Replacement::new(path)?;
-            if path.metadata().is_ok_and(|old| self.access.locks_out_readers_of(&old)) {
-                log::warn!(
-                    "only you can read the new {}; to share it, add --file-owner or --file-mode",
-                    path.display()
-                );
-            }
             replacement.write(&bytes)?;
             self.access.apply(replacement.file())?;
+            if let Ok(old) = path.metadata()
+                && let Err(error) = self.access.keep(&old, replacement.file())
+            {
+                log::warn!("{} can't keep its owner and mode: {error}; see --file-mode", path.display());
+            }
             replacement.commit()
         };
         write().map_err(|error| Error::io(path.display(), error))

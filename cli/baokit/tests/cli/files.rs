@@ -1,7 +1,7 @@
 //! The mode, owner and content of files, and the parameters of certificates.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
 use serde_json::json;
 
@@ -33,7 +33,22 @@ fn mode_applies_to_every_file() {
         fixture.command(&["inject", "app.tpl", "-o", "out"]).args(options).finish().quiet();
         assert_eq!(fixture.home().join("out").metadata().unwrap().permissions().mode() & 0o777, mode);
     }
-    fixture.run(&["inject", "app.tpl", "-o", "out"]).warning("add --file-owner or --file-mode");
+}
+
+#[test]
+fn inject_keeps_an_existing_files_mode_and_owner() {
+    let fixture = fixture();
+    let path = fixture.file("out", "old");
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
+    if rustix::process::geteuid().is_root() {
+        std::os::unix::fs::chown(&path, Some(1234), Some(5678)).unwrap();
+    }
+    let access = || path.metadata().map(|it| (it.uid(), it.gid(), it.mode() & 0o777)).unwrap();
+    let (user, group, _) = access();
+    for (options, mode) in [(&[][..], 0o640), (&["--file-mode=400"], 0o400)] {
+        fixture.command(&["inject", "app.tpl", "-o", "out"]).args(options).finish().quiet();
+        assert_eq!((access(), fs::read_to_string(&path).unwrap().as_str()), ((user, group, mode), "one"));
+    }
 }
 
 #[test]
@@ -80,6 +95,9 @@ fn certificate_has_its_parameters_and_complete_pem_files() {
     command.args(keys.map(|key| format!("--file=./{key}={uri}#{key}"))).env("CA", format!("{uri}#issuing_ca"));
     let script = r#"mkdir saved; cp certificate private_key issuing_ca ca_chain both saved; printf %s "$CA""#;
     assert_eq!(command.args(["sh", "-c", script]).finish().quiet(), ca);
+
+    let from = real.run(&["run", &format!("--from={uri}"), "printenv", "ISSUING_CA", "CA_CHAIN"]);
+    assert_eq!(from.quiet(), format!("{ca}\n{ca}\n"));
 
     let folder = real.fixture.home().join("saved");
     let read = |name| fs::read_to_string(folder.join(name)).unwrap();

@@ -49,7 +49,7 @@ fn inject_writes_standard_output_or_a_file() {
     fixture.file("app.tpl", format!("é\r\n{URL}"));
     assert_eq!(fixture.run(&["inject", "app.tpl"]).quiet(), expected);
     let path = fixture.file("app.conf", "old");
-    assert_eq!(fixture.run(&["inject", "app.tpl", "-o", "app.conf"]).success(), "");
+    assert_eq!(fixture.run(&["inject", "app.tpl", "-o", "app.conf"]).quiet(), "");
     fixture
         .command(&["inject", "-o", "app.conf"])
         .feed("{{ openbao+kv2://secret/x#y }}")

@@ -30,18 +30,21 @@ impl Access {
         self.file_mode.map_or(Ok(()), |mode| file.set_permissions(PermissionsExt::from_mode(mode)))
     }
 
-    /// Returns `true` if another user could read `old`, and no flag says who may read its replacement.
+    /// Gives `file` the owner and the mode of `old`, unless a flag sets them.
     #[cfg(unix)]
-    pub fn locks_out_readers_of(self, old: &Metadata) -> bool {
-        use std::os::unix::fs::MetadataExt;
+    pub fn keep(self, old: &Metadata, file: &File) -> io::Result<()> {
+        use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 
-        let was_shared = old.uid() != rustix::process::geteuid().as_raw() || old.mode() & 0o044 != 0;
-        was_shared && self.file_mode.is_none() && self.file_owner.is_none()
+        if self.file_owner.is_none() {
+            // With another group, the old mode would admit other readers.
+            fchown(file, Some(old.uid()), Some(old.gid()))?;
+        }
+        file.set_permissions(PermissionsExt::from_mode(self.file_mode.unwrap_or(old.mode() & 0o777)))
     }
 
     #[cfg(not(unix))]
-    pub fn locks_out_readers_of(self, _: &Metadata) -> bool {
-        false
+    pub fn keep(self, _: &Metadata, _: &File) -> io::Result<()> {
+        Ok(())
     }
 
     #[cfg(not(unix))]

@@ -137,23 +137,29 @@ fn certificate_request(query: &str) -> Result<CertificateRequest> {
     })
 }
 
+/// Returns the keys of a value. A certificate gets `issuing_ca`, and its chain as one PEM text.
+pub fn fields(value: &SecretValue, reference: &Reference) -> SecretValue {
+    let mut fields = value.clone();
+    if let Some(keys) = fields.expose_mut().as_object_mut().filter(|_| reference.issuer() == Some(Engine::Pki))
+        && let Some(Value::Array(chain)) = keys.get("ca_chain").cloned()
+    {
+        keys.extend(chain.first().map(|issuer| ("issuing_ca".to_owned(), issuer.clone())));
+        let chain: Vec<_> = chain.iter().filter_map(Value::as_str).collect();
+        keys.insert("ca_chain".to_owned(), chain.join("\n").into());
+    }
+    fields
+}
+
 /// Returns the key of a credential that the reference names, or all of it.
 fn select(credential: &SecretValue, reference: &Reference) -> Result<Option<SecretValue>> {
     let Some((_, key)) = reference.uri.split_once('#') else { return Ok(Some(credential.clone())) };
-    let (fields, is_certificate) = (credential.expose(), reference.issuer() == Some(Engine::Pki));
-    let value = match &*unescape(key) {
-        "issuing_ca" if is_certificate => fields.pointer("/ca_chain/0"),
-        key => fields.get(key),
-    };
-    match value.filter(|value| !value.is_null()) {
-        Some(Value::Array(chain)) if is_certificate => {
-            Ok(Some(chain.iter().filter_map(Value::as_str).collect::<Vec<_>>().join("\n").into()))
-        }
+    let fields = fields(credential, reference);
+    let fields = fields.expose();
+    match fields.get(&*unescape(key)).filter(|value| !value.is_null()) {
         Some(value) => Ok(Some(value.into())),
         None if reference.is_optional => Ok(None),
         None => {
-            let keys = fields.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
-            let keys: Vec<_> = keys.chain(is_certificate.then_some("issuing_ca")).collect();
+            let keys: Vec<_> = fields.as_object().into_iter().flatten().map(|(key, _)| key.as_str()).collect();
             Err(Error::new(error::NOT_FOUND, format!("the credential has no key {key:?}: use {}", keys.join(" or "))))
         }
     }
