@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::outputs::Output;
 use super::reference::{Bytes, Reference};
-use super::sources::{Values, fields};
+use super::sources::Values;
 use crate::environment::identity;
 use crate::error::{Error, Result};
 use crate::transfer::{members, qualified, require_folder, text};
@@ -75,7 +75,7 @@ impl Layout<'_> {
                 }
                 Output::Keys(prefix, reference) => {
                     let Some(Some(value)) = values.get(reference) else { continue };
-                    for (key, value) in keys(reference, fields(value, reference).expose())? {
+                    for (key, value) in keys(reference, value.expose())? {
                         let origin = format!("key {key:?} of {}", reference.uri);
                         let name = names.assign(&format!("{prefix}{key}"), &origin)?;
                         self.check_allowed(&name, &origin)?;

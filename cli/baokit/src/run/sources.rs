@@ -17,7 +17,6 @@ use crate::connection::token;
 use crate::error::{Error, Result};
 use crate::warnings;
 use lease::Lease;
-pub use lease::fields;
 
 /// How long an exit waits for the revocation of leases.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(5);

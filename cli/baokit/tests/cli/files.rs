@@ -96,8 +96,8 @@ fn certificate_has_its_parameters_and_complete_pem_files() {
     let script = r#"mkdir saved; cp certificate private_key issuing_ca ca_chain both saved; printf %s "$CA""#;
     assert_eq!(command.args(["sh", "-c", script]).finish().quiet(), ca);
 
-    let from = real.run(&["run", &format!("--from={uri}"), "printenv", "ISSUING_CA", "CA_CHAIN"]);
-    assert_eq!(from.quiet(), format!("{ca}\n{ca}\n"));
+    let from = real.run(&["run", &format!("--from={uri}"), "printenv", "CA_CHAIN"]);
+    assert_eq!(from.json(), serde_json::json!([ca]));
 
     let folder = real.fixture.home().join("saved");
     let read = |name| fs::read_to_string(folder.join(name)).unwrap();

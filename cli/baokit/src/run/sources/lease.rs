@@ -138,7 +138,7 @@ fn certificate_request(query: &str) -> Result<CertificateRequest> {
 }
 
 /// Returns the keys of a value. A certificate gets `issuing_ca`, and its chain as one PEM text.
-pub fn fields(value: &SecretValue, reference: &Reference) -> SecretValue {
+fn fields(value: &SecretValue, reference: &Reference) -> SecretValue {
     let mut fields = value.clone();
     if let Some(keys) = fields.expose_mut().as_object_mut().filter(|_| reference.issuer() == Some(Engine::Pki))
         && let Some(Value::Array(chain)) = keys.get("ca_chain").cloned()
