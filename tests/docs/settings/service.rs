@@ -138,7 +138,11 @@ const AUDIT: &[Row] = &[
 
 const PROVIDERS: &[Row] = &[
     ("FILE_MOUNT_PATH", Literal("/run/secrets"), "The directory for `file:` pointers"),
-    ("FILE_ALLOWED_NAMES", Words("none"), "The files that may be served, comma-separated: `name` or `store:name`"),
+    (
+        "FILE_ALLOWED_NAMES",
+        Words("none"),
+        "The files that may be served, comma-separated: `name` or `store:name`. Unix only",
+    ),
     ("YAML_VAULT_PATH", Words("none"), "The secrets file for `yaml://`, in development only"),
     ("VAULT_ENABLE_FALLBACK", Literal("false"), "Tries other providers if a read reaches no node or times out"),
     (
