@@ -43,8 +43,7 @@ impl Content {
             warn_if_misspelt(text, &subject);
             return Self::of_template(text, &subject, expand);
         }
-        // Without braces, a filter needs a space before it, because a name may contain `|`.
-        let (uri, filters) = text.split_once(" |").map_or((text, None), |(uri, it)| (uri.trim_end(), Some(it)));
+        let (uri, filters) = reference::split_filters(text);
         placeholder(0..uri.len(), filters, expand).map(Self::Whole).map_err(|error| error.context(subject))
     }
 
@@ -52,9 +51,9 @@ impl Content {
     pub fn read(file: Option<&Path>) -> Result<Self> {
         let (name, text) = match file {
             Some(path) => {
-                (path.display().to_string(), File::open(path).and_then(|it| dotenv::read_from(it, MAX_TEMPLATE)))
+                (path.display().to_string(), File::open(path).and_then(|it| dotenv::decode_from(it, MAX_TEMPLATE)))
             }
-            None => ("standard input".to_owned(), dotenv::read_from(io::stdin(), MAX_TEMPLATE)),
+            None => ("standard input".to_owned(), dotenv::decode_from(io::stdin(), MAX_TEMPLATE)),
         };
         let text = text.map_err(|error| Error::usage(error).context(&name))?;
         Self::of_template(&text, &name, &mut verbatim(&text))
@@ -75,7 +74,7 @@ impl Content {
                 continue;
             }
             let unclosed = || Error::usage("the placeholder isn't closed: add }}").context(at(open));
-            let (body, after) = inside.split_once("}}").ok_or_else(unclosed)?;
+            let (body, after) = split_at_closing(inside).ok_or_else(unclosed)?;
             let (uri, filters) = body.split_once('|').map_or((body, None), |(uri, filters)| (uri, Some(filters)));
             if body.contains("{{") || uri.trim_end().contains('\n') {
                 return Err(unclosed());
@@ -149,6 +148,16 @@ fn openings(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.match_indices('{').filter_map(|(open, _)| Some((open, text.get(open..)?.strip_prefix("{{")?.trim_start())))
 }
 
+/// Returns the text before and after the `}}`. In `${NAME}}}`, the first brace closes the variable.
+fn split_at_closing(inside: &str) -> Option<(&str, &str)> {
+    let (body, after) = inside.split_once("}}")?;
+    let ends_in_variable = body.rsplit_once("${").is_some_and(|(_, name)| !name.contains('}'));
+    match after.strip_prefix('}').filter(|_| ends_in_variable) {
+        Some(after) => Some((inside.get(..=body.len())?, after)),
+        None => Some((body, after)),
+    }
+}
+
 fn placeholder(uri: Range<usize>, filters: Option<&str>, expand: Expand<'_>) -> Result<Placeholder> {
     let invalid = || Error::usage("this isn't the URI of a secret: write openbao+kv2://MOUNT/PATH#KEY");
     Placeholder::new(Reference::parse(&expand(uri, Position::Uri)?).ok_or_else(invalid)?, filters)
@@ -156,6 +165,9 @@ fn placeholder(uri: Range<usize>, filters: Option<&str>, expand: Expand<'_>) -> 
 
 /// Returns the correction if the text after `{{` looks like a misspelt placeholder.
 fn correction(inside: &str) -> Option<String> {
+    if inside.strip_prefix(['-', '~']).is_some_and(reference::is_reference) {
+        return Some("remove the - or ~ beside them".to_owned());
+    }
     let end = inside.find(|c: char| c.is_whitespace() || "{}|".contains(c))?;
     let (word, rest) = inside.split_at_checked(end)?;
     if !rest.trim_start().starts_with(['}', '|']) {

@@ -6,13 +6,23 @@
 #![allow(clippy::expect_used, clippy::indexing_slicing, clippy::panic, clippy::unwrap_used)]
 
 mod connection;
+mod env_files;
+mod files;
+mod formats;
 mod guide;
 mod kv1;
+mod layers;
 mod login;
 mod oidc;
 mod operations;
+mod paths;
+mod placeholders;
+mod references;
 mod run;
+mod signals;
 mod supervisor;
 mod support;
+mod tokens;
 mod tools;
 mod transfer;
+mod values;

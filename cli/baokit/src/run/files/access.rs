@@ -1,6 +1,6 @@
 //! The mode and the owner of the files that baokit writes.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
@@ -28,6 +28,23 @@ impl Access {
             fchown(file, user, group).map_err(explain)?;
         }
         self.file_mode.map_or(Ok(()), |mode| file.set_permissions(PermissionsExt::from_mode(mode)))
+    }
+
+    /// Gives `file` the owner and the mode of `old`, unless a flag sets them.
+    #[cfg(unix)]
+    pub fn keep(self, old: &Metadata, file: &File) -> io::Result<()> {
+        use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+
+        if self.file_owner.is_none() {
+            // With another group, the old mode would admit other readers.
+            fchown(file, Some(old.uid()), Some(old.gid()))?;
+        }
+        file.set_permissions(PermissionsExt::from_mode(self.file_mode.unwrap_or(old.mode() & 0o777)))
+    }
+
+    #[cfg(not(unix))]
+    pub fn keep(self, _: &Metadata, _: &File) -> io::Result<()> {
+        Ok(())
     }
 
     #[cfg(not(unix))]

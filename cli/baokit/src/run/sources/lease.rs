@@ -30,12 +30,18 @@ pub struct Lease<'a> {
 impl<'a> Lease<'a> {
     /// `uri` has no `#key`.
     pub async fn open(client: &Client, uri: &str, fields: Vec<(&'a Reference, &'a str)>) -> Result<Self> {
-        let kept = keep(client, uri).await.map_err(|error| error.context(name(&fields)))?;
+        let kept = keep(client, uri).await.map_err(|error| explain_api_path(error, uri).context(name(&fields)))?;
         Ok(Self { kept, fields, generation: 0, invalid_since: None, has_expired: false })
     }
 
     pub fn is_replaced(&self) -> bool {
         self.kept.current().is_ok_and(|credential| credential.generation > self.generation)
+    }
+
+    /// Returns the certificate's serial number if a reference selects `key` of it.
+    pub fn serial_number_with(&self, key: &str) -> Option<String> {
+        self.fields.iter().find(|(reference, _)| reference.uri.split_once('#').is_some_and(|(_, it)| it == key))?;
+        Some(self.kept.current().ok()?.value.expose().get("serial_number")?.to_string())
     }
 
     /// Adds the current credential's fields to `values`.
@@ -89,6 +95,16 @@ fn name<'a>(fields: &[(&Reference, &'a str)]) -> &'a str {
     fields.first().map_or("", |(_, name)| name)
 }
 
+/// Adds the correction if `uri` has the path of OpenBao's API, such as `database/creds/app`.
+fn explain_api_path(error: Error, uri: &str) -> Error {
+    match uri::names(uri).rsplitn(3, '/').collect::<Vec<_>>().as_slice() {
+        [role, action @ ("creds" | "issue"), mount] => {
+            error.and(Error::usage(format!("if the mount is {mount}, leave out {action}/ and write {mount}/{role}")))
+        }
+        _ => error,
+    }
+}
+
 async fn keep(client: &Client, uri: &str) -> Result<Kept> {
     if uri::issuer(uri) != Some(Engine::Pki) {
         return Ok(client.keep(uri).await?);
@@ -121,23 +137,29 @@ fn certificate_request(query: &str) -> Result<CertificateRequest> {
     })
 }
 
+/// Returns the keys of a value. A certificate gets `issuing_ca`, and its chain as one PEM text.
+fn fields(value: &SecretValue, reference: &Reference) -> SecretValue {
+    let mut fields = value.clone();
+    if let Some(keys) = fields.expose_mut().as_object_mut().filter(|_| reference.issuer() == Some(Engine::Pki))
+        && let Some(Value::Array(chain)) = keys.get("ca_chain").cloned()
+    {
+        keys.extend(chain.first().map(|issuer| ("issuing_ca".to_owned(), issuer.clone())));
+        let chain: Vec<_> = chain.iter().filter_map(Value::as_str).collect();
+        keys.insert("ca_chain".to_owned(), chain.join("\n").into());
+    }
+    fields
+}
+
 /// Returns the key of a credential that the reference names, or all of it.
 fn select(credential: &SecretValue, reference: &Reference) -> Result<Option<SecretValue>> {
     let Some((_, key)) = reference.uri.split_once('#') else { return Ok(Some(credential.clone())) };
-    let (fields, is_certificate) = (credential.expose(), reference.issuer() == Some(Engine::Pki));
-    let value = match &*unescape(key) {
-        "issuing_ca" if is_certificate => fields.pointer("/ca_chain/0"),
-        key => fields.get(key),
-    };
-    match value.filter(|value| !value.is_null()) {
-        Some(Value::Array(chain)) if is_certificate => {
-            Ok(Some(chain.iter().filter_map(Value::as_str).collect::<Vec<_>>().join("\n").into()))
-        }
+    let fields = fields(credential, reference);
+    let fields = fields.expose();
+    match fields.get(&*unescape(key)).filter(|value| !value.is_null()) {
         Some(value) => Ok(Some(value.into())),
         None if reference.is_optional => Ok(None),
         None => {
-            let keys = fields.as_object().into_iter().flatten().map(|(key, _)| key.as_str());
-            let keys: Vec<_> = keys.chain(is_certificate.then_some("issuing_ca")).collect();
+            let keys: Vec<_> = fields.as_object().into_iter().flatten().map(|(key, _)| key.as_str()).collect();
             Err(Error::new(error::NOT_FOUND, format!("the credential has no key {key:?}: use {}", keys.join(" or "))))
         }
     }
