@@ -36,7 +36,7 @@ export interface SharedOptions {
   identityAudience?: string | null;
   /** The client ID of a user-assigned identity in Azure. */
   identityClientId?: string | null;
-  /** The address of the metadata service for `identity` and `aws`, or GitHub's endpoint. It must use HTTPS, unless it is on this machine. Default: the platform's. */
+  /** The address of the metadata service of Google Cloud, Azure or EC2, or GitHub's endpoint. It must use HTTPS, unless it is on this machine. Default: the platform's. */
   identityUrl?: string | null;
   /** The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it. Default: the global endpoint. */
   awsRegion?: string | null;
@@ -121,13 +121,13 @@ export interface Variables {
   OPENBAO_TOKEN_FILE?: Variable;
   /** The JWT for `jwt`. Requires `auth_role`. */
   OPENBAO_ID_TOKEN?: Variable;
-  /** Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's managed identity (`azure`). Requires `auth_role` and `identity_audience`. GitHub sets the last two variables, which only `github` uses. */
+  /** Logs in to `jwt` with an identity token of GitHub Actions (`github`), Google Cloud (`gcp`) or Azure's managed identity (`azure`). Requires `auth_role` and `identity_audience`. `github` also reads `ACTIONS_ID_TOKEN_REQUEST_URL` and `ACTIONS_ID_TOKEN_REQUEST_TOKEN`. */
   OPENBAO_IDENTITY?: Variable;
   /** The identity token's audience; for Azure, the resource. */
   OPENBAO_IDENTITY_AUDIENCE?: Variable;
   /** The client ID of a user-assigned identity in Azure. */
   OPENBAO_IDENTITY_CLIENT_ID?: Variable;
-  /** The address of the metadata service for `identity` and `aws`, or GitHub's endpoint. It must use HTTPS, unless it is on this machine. */
+  /** The address of the metadata service of Google Cloud, Azure or EC2, or GitHub's endpoint. It must use HTTPS, unless it is on this machine. */
   OPENBAO_IDENTITY_URL?: Variable;
   /** The region of the STS endpoint that the server's `aws` method uses. `AWS_REGION` has no effect on it. */
   OPENBAO_AWS_REGION?: Variable;

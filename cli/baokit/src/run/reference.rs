@@ -98,6 +98,11 @@ enum Filter {
 impl Placeholder {
     /// `filters` is what follows the first `|`.
     pub fn new(reference: Reference, filters: Option<&str>) -> Result<Self> {
+        if let Some(engine) = uri::issuer(&reference.uri.replacen("hashicorp+", "openbao+", 1))
+            && reference.issuer().is_none()
+        {
+            return Err(Error::usage(format!("write {}://…, also for Vault", engine.scheme())));
+        }
         let names = || filters.into_iter().flat_map(|filters| filters.split('|'));
         if names().count() > MAX_FILTERS {
             return Err(Error::usage(format!("there are more than {MAX_FILTERS} filters: remove some")));

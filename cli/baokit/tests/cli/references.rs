@@ -65,3 +65,10 @@ fn null_is_an_error_unless_it_is_optional() {
     assert_eq!(run(&format!("optional:{uri}")).quiet(), "unset\n");
     assert_eq!(run("openbao+kv2://secret/db#text").quiet(), "null\n");
 }
+
+#[test]
+fn role_on_vault_names_its_scheme() {
+    let fixture = Fixture::new();
+    let mut command = fixture.command(&["run", "true"]);
+    command.env("USER_NAME", "hashicorp+lease://rabbitmq/app#username").finish().failure(2, "write openbao+lease://");
+}
