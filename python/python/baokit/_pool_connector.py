@@ -1,4 +1,4 @@
-"""Opens, checks and evicts the connections of a SQLAlchemy engine, for one handle in one process."""
+"""Opens and checks the connections of a pool, for one handle in one process. It depends on no framework or driver."""
 
 from __future__ import annotations
 
@@ -8,28 +8,26 @@ import re
 import threading
 import time
 import weakref
+from collections.abc import Callable
 from concurrent import futures
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
-
-from sqlalchemy import util
-from sqlalchemy.pool import QueuePool
-from sqlalchemy.util.queue import Empty
+from typing import Any, TypeAlias, TypeVar
 
 from . import AsyncKept, BaokitError, Kept
 from ._pool_logins import Login, Logins
 
-if TYPE_CHECKING:
-    from sqlalchemy.engine import Engine
-    from sqlalchemy.engine.interfaces import DBAPIConnection
-    from sqlalchemy.pool import ConnectionPoolEntry
+# A DB-API connection.
+Connection: TypeAlias = Any
+# Opens a connection with the given `user` and `password`.
+LogIn: TypeAlias = Callable[[dict[str, str]], Connection]
+_Handle = TypeVar("_Handle")
 
-# An AsyncEngine runs its listeners in a greenlet, which can wait for a coroutine. SQLAlchemy 2.1 renamed the function.
-wait_for = getattr(util, "await_", None) or util.await_only
-
-# The key of a connection's `State` in its `info`.
-STATE = "baokit"
+INSUFFICIENT_PRIVILEGE = "42501"
+# The seconds that a login may wait for a credential: at least, and if the pool has no timeout.
+MIN_TIMEOUT, DEFAULT_TIMEOUT = 1.0, 30.0
+# The seconds between two attempts that a control group defers, since each files a request for approval.
+_APPROVAL_PAUSE = 300
 # The seconds between two logins of a user that may not be replicated yet, and between two searches for idle connections.
 _PAUSE = 0.5
 _MAX_LOGINS = 30
@@ -51,35 +49,54 @@ class State:
     is_new: bool = True
 
 
+class Requester:
+    """Obtains a process's handle at its first connection. `error` is the driver's `OperationalError`."""
+
+    def __init__(self, error: type[Exception]) -> None:
+        self._error = error
+        # Until when no credential is requested, and why.
+        self._pause = (0.0, "")
+
+    def request(self, keep: Callable[[], _Handle]) -> _Handle:
+        until, reason = self._pause
+        if time.monotonic() < until:
+            raise no_credential(self._error, reason)
+        try:
+            return keep()
+        except BaokitError as error:
+            if error.code == "APPROVAL_REQUIRED":
+                self._pause = (time.monotonic() + _APPROVAL_PAUSE, str(error))
+            raise no_credential(self._error, str(error)) from error
+
+
 class Connector:
-    def __init__(self, engine: Engine, kept: Kept | AsyncKept) -> None:
+    """The rules that all pools share. A subclass evicts idle connections. `error` is the driver's `OperationalError`."""
+
+    # How messages name the time limit of a login.
+    timeout_name = "the timeout"
+
+    def __init__(self, kept: Kept | AsyncKept, error: type[Exception]) -> None:
         self.kept = kept
         self.process = os.getpid()
         self.is_stopped = False
-        self._engine = engine
+        self._error = error
         self._logins = Logins(kept)
         self._failed_checks = 0
-        self._arguments: tuple[list[Any], dict[str, Any]] = ([], {})
         self._lock = threading.Lock()
-        self._entries: weakref.WeakSet[ConnectionPoolEntry] = weakref.WeakSet()
         self._refreshing: futures.Future[object] | None = None
-        self._evicting: futures.Future[object] | None = None
-        self._loop: asyncio.AbstractEventLoop | None = None
         with suppress(BaokitError):
             self._logins.update()
         threading.Thread(target=_watch, args=[weakref.ref(self)], name="baokit-pool", daemon=True).start()
 
-    def connect(self, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any], deadline: float) -> DBAPIConnection:
+    def connect(self, log_in: LogIn, deadline: float) -> tuple[Connection, State]:
         """Logs in. It waits for a usable credential until `deadline`, on the monotonic clock."""
-        self._arguments = (args, params)
-        self._loop = asyncio.get_running_loop() if isinstance(self.kept, AsyncKept) else None
         reason, has_refreshed = "the credential has expired", False
         for _ in range(_MAX_LOGINS):
             self._logins.update()
             step = "refresh"
             if login := self._logins.choose():
                 try:
-                    return self._open(entry, login)
+                    return self._log_in(log_in, login), State(self, login.value.generation, self._failed_checks)
                 except Exception as error:
                     if sqlstate(error) not in _REJECTED_LOGIN and not _REJECTED_LOGIN_MESSAGE.search(str(error)):
                         raise
@@ -94,39 +111,27 @@ class Connector:
                 try:
                     self._refresh(remaining)
                 except (BaokitError, asyncio.TimeoutError, futures.TimeoutError) as error:
-                    cause = str(error) or "OpenBao didn't respond within pool_timeout"
-                    raise no_credential(self._engine, f"{reason}, and it wasn't replaced: {cause}") from error
-        raise no_credential(self._engine, reason)
+                    cause = str(error) or f"OpenBao didn't respond within {self.timeout_name}"
+                    raise no_credential(self._error, f"{reason}, and it wasn't replaced: {cause}") from error
+        raise no_credential(self._error, reason)
 
-    def is_usable(self, connection: DBAPIConnection, state: State) -> bool:
-        """Returns `True` if the connection may be checked out."""
-        # The pool reconnects only once per checkout, so accept a connection whose credential was replaced during its login.
-        if state.is_new:
-            state.is_new = False
-            return True
+    def is_usable(self, connection: Connection, state: State, log_in: LogIn) -> bool:
+        """Returns `True` if the connection may be checked out. It may try a new user with `log_in`."""
         self._logins.update()
         if login := self._logins.probe():
             # After any failure, the previous user keeps serving.
             with suppress(Exception):
-                self._log_in(login).close()
+                self._log_in(log_in, login).close()
         if self._logins.is_retired(state.generation):
             return False
         return state.checked == self._failed_checks or self.check(connection, state)
 
-    def _open(self, entry: ConnectionPoolEntry, login: Login) -> DBAPIConnection:
-        connection = self._log_in(login)
-        entry.info[STATE] = State(self, login.value.generation, self._failed_checks)
-        with self._lock:
-            self._entries.add(entry)
-        return connection
-
-    def _log_in(self, login: Login) -> DBAPIConnection:
-        args, params = self._arguments
-        connection = self._engine.dialect.connect(*args, **{**params, **login.parameters()})
+    def _log_in(self, log_in: LogIn, login: Login) -> Connection:
+        connection = log_in(login.parameters())
         self._logins.accept(login)
         return connection
 
-    def check(self, connection: DBAPIConnection, state: State) -> bool:
+    def check(self, connection: Connection, state: State) -> bool:
         """Returns `True` if the connection's user still exists."""
         state.checked = self._failed_checks
         try:
@@ -140,15 +145,9 @@ class Connector:
         return True
 
     def _sleep(self, seconds: float) -> None:
-        if isinstance(self.kept, AsyncKept):
-            wait_for(asyncio.sleep(seconds))
-        else:
-            time.sleep(seconds)
+        time.sleep(seconds)
 
     def _refresh(self, timeout: float) -> None:
-        if isinstance(self.kept, AsyncKept):
-            wait_for(asyncio.wait_for(self.kept.refresh(), timeout))
-            return
         # A blocking refresh has no timeout of its own, so the callers share one on another thread.
         with self._lock:
             if self._refreshing is None or self._refreshing.done():
@@ -164,32 +163,10 @@ class Connector:
         except BaokitError as error:
             if error.code == "CLIENT_CLOSED":
                 self.is_stopped = True
-        with self._lock:
-            entries = list(self._entries)
-        if not any(not entry.in_use and self._is_retired(entry) for entry in entries):
-            return
-        if self._loop is None:
-            self._evict()
-        elif self._loop.is_running() and (self._evicting is None or self._evicting.done()):
-            self._evicting = asyncio.run_coroutine_threadsafe(util.greenlet_spawn(self._evict), self._loop)
+        self._evict_retired()
 
-    def _is_retired(self, entry: ConnectionPoolEntry) -> bool:
-        state = entry.info.get(STATE)
-        return entry.dbapi_connection is not None and state is not None and self._logins.is_retired(state.generation)
-
-    def _evict(self) -> None:
-        pool = self._engine.pool
-        if not isinstance(pool, QueuePool):
-            return
-        # No public method takes an idle connection without reconnecting it, and `dispose` miscounts those in use.
-        with ExitStack() as returns:
-            idle = []
-            with suppress(Empty):
-                for _ in range(pool.checkedin()):
-                    idle.append(pool._pool.get(False))
-                    returns.callback(pool._do_return_conn, idle[-1])
-            for entry in filter(self._is_retired, idle):
-                entry.invalidate()
+    def _evict_retired(self) -> None:
+        raise NotImplementedError
 
 
 def _watch(reference: weakref.ref[Connector]) -> None:
@@ -207,10 +184,9 @@ def _refresh(kept: Kept, result: futures.Future[object]) -> None:
         result.set_exception(error)
 
 
-def no_credential(engine: Engine, reason: str) -> Exception:
-    """Returns the driver's `OperationalError`, which SQLAlchemy wraps in its own."""
-    error: Exception = engine.dialect.loaded_dbapi.OperationalError(f"no valid database credential: {reason}")
-    return error
+def no_credential(error: type[Exception], reason: str) -> Exception:
+    """Returns the driver's `OperationalError`, which the framework wraps in its own."""
+    return error(f"no valid database credential: {reason}")
 
 
 def sqlstate(error: BaseException) -> str | None:

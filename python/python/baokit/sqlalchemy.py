@@ -19,8 +19,9 @@ from sqlalchemy.engine import Dialect, Engine, ExceptionContext
 from sqlalchemy.exc import DisconnectionError, MissingGreenlet
 from sqlalchemy.pool import ConnectionPoolEntry, Pool, PoolProxiedConnection, QueuePool
 
-from . import AsyncClient, AsyncKept, BaokitError, Client, Kept
-from ._pool_connector import STATE, Connector, no_credential, sqlstate, wait_for
+from . import AsyncClient, AsyncKept, Client, Kept
+from ._pool_connector import DEFAULT_TIMEOUT, INSUFFICIENT_PRIVILEGE, MIN_TIMEOUT, Requester, sqlstate
+from ._sqlalchemy_connector import STATE, EngineConnector, wait_for
 
 if TYPE_CHECKING:
     from sqlalchemy.engine.interfaces import DBAPIConnection
@@ -33,11 +34,6 @@ if TYPE_CHECKING:
 __all__ = ["use_credential"]
 
 _LOGIN_KEYS = {"user", "password"}
-_INSUFFICIENT_PRIVILEGE = "42501"
-# The seconds that a login may wait for a credential: at least, and if the pool has no `pool_timeout`.
-_MIN_TIMEOUT, _DEFAULT_TIMEOUT = 1.0, 30.0
-# The seconds between two attempts that a control group defers, since each files a request for approval.
-_APPROVAL_PAUSE = 300
 
 _bindings: weakref.WeakSet[_Binding] = weakref.WeakSet()
 # A forked child keeps its parent's pools, because a driver may end a session when its connection is collected.
@@ -86,7 +82,7 @@ class _Binding:
         self.engine = engine
         self._process = os.getpid()
         self._lock = threading.Lock()
-        self._connector: Connector | None = None
+        self._connector: EngineConnector | None = None
         self._bind(source)
         event.listen(engine, "do_connect", self._connect)
         event.listen(engine, "checkout", self._checkout)
@@ -114,9 +110,8 @@ class _Binding:
 
     def _bind(self, source: _Source) -> None:
         self._source = source
-        # Until when no credential is requested, and why.
-        self._pause = (0.0, "")
-        self._connector = None if isinstance(source, tuple) else Connector(self.engine, source)
+        self._requester = Requester(self.engine.dialect.loaded_dbapi.OperationalError)
+        self._connector = None if isinstance(source, tuple) else EngineConnector(self.engine, source)
 
     def _connect(self, _dialect: Dialect, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any]) -> object:
         # SQLAlchemy doesn't expose `connect_args` any earlier.
@@ -125,29 +120,21 @@ class _Binding:
         self.follow_fork()
         pool = self.engine.pool
         timeout = pool.timeout() if isinstance(pool, QueuePool) else None
-        timeout = _DEFAULT_TIMEOUT if timeout is None else max(timeout, _MIN_TIMEOUT)
+        timeout = DEFAULT_TIMEOUT if timeout is None else max(timeout, MIN_TIMEOUT)
         deadline = time.monotonic() + timeout
-        return (self._connector or self._start(timeout)).connect(entry, args, params, deadline)
+        return (self._connector or self._start(timeout)).open(entry, args, params, deadline)
 
-    def _start(self, timeout: float) -> Connector:
+    def _start(self, timeout: float) -> EngineConnector:
         kept = self._keep(*self._source, timeout) if isinstance(self._source, tuple) else self._source
         # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
         with self._lock:
-            self._connector = self._connector or Connector(self.engine, kept)
+            self._connector = self._connector or EngineConnector(self.engine, kept)
             return self._connector
 
     def _keep(self, client: Client | AsyncClient, uri: str, timeout: float) -> Kept | AsyncKept:
-        until, reason = self._pause
-        if time.monotonic() < until:
-            raise no_credential(self.engine, reason)
-        try:
-            if isinstance(client, Client):
-                return client.keep(uri, timeout=timeout)
-            kept: AsyncKept = wait_for(client.keep(uri, timeout=timeout))
-        except BaokitError as error:
-            if error.code == "APPROVAL_REQUIRED":
-                self._pause = (time.monotonic() + _APPROVAL_PAUSE, str(error))
-            raise no_credential(self.engine, str(error)) from error
+        if isinstance(client, Client):
+            return self._requester.request(lambda: client.keep(uri, timeout=timeout))
+        kept: AsyncKept = self._requester.request(lambda: wait_for(client.keep(uri, timeout=timeout)))
         return kept
 
     def _checkout(self, connection: DBAPIConnection, entry: ConnectionPoolEntry, proxy: PoolProxiedConnection) -> None:
@@ -155,7 +142,7 @@ class _Binding:
         if state and state.connector.process != os.getpid():
             # A server that forks in C doesn't run Python's hooks. Don't let the pool close the parent's session.
             entry.dbapi_connection = proxy.dbapi_connection = None
-        elif state and state.connector.is_usable(connection, state):
+        elif state and state.connector.can_check_out(connection, state):
             return
         raise DisconnectionError("the connection's user was replaced or revoked")
 
@@ -167,7 +154,7 @@ class _Binding:
 
     def _handle_error(self, context: ExceptionContext) -> None:
         # Either the user was revoked or the statement isn't allowed. The check on its return tells which.
-        is_denial = sqlstate(context.original_exception) == _INSUFFICIENT_PRIVILEGE
+        is_denial = sqlstate(context.original_exception) == INSUFFICIENT_PRIVILEGE
         if is_denial and context.connection is not None and (state := context.connection.info.get(STATE)):
             state.checked = None
 

@@ -1,0 +1,99 @@
+"""Applies the pool rules to a SQLAlchemy engine: its dialect, its asyncio form, and its idle connections."""
+
+from __future__ import annotations
+
+import asyncio
+import weakref
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Any
+
+from sqlalchemy import util
+from sqlalchemy.pool import QueuePool
+from sqlalchemy.util.queue import Empty
+
+from . import AsyncKept, Kept
+from ._pool_connector import Connector, State
+
+if TYPE_CHECKING:
+    from concurrent import futures
+
+    from sqlalchemy.engine import Engine
+    from sqlalchemy.engine.interfaces import DBAPIConnection
+    from sqlalchemy.pool import ConnectionPoolEntry
+
+# An AsyncEngine runs its listeners in a greenlet, which can wait for a coroutine. SQLAlchemy 2.1 renamed the function.
+wait_for = getattr(util, "await_", None) or util.await_only
+
+# The key of a connection's `State` in its `info`.
+STATE = "baokit"
+
+
+class EngineConnector(Connector):
+    timeout_name = "pool_timeout"
+
+    def __init__(self, engine: Engine, kept: Kept | AsyncKept) -> None:
+        self._engine = engine
+        self._arguments: tuple[list[Any], dict[str, Any]] = ([], {})
+        self._entries: weakref.WeakSet[ConnectionPoolEntry] = weakref.WeakSet()
+        self._evicting: futures.Future[object] | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        super().__init__(kept, engine.dialect.loaded_dbapi.OperationalError)
+
+    def open(self, entry: ConnectionPoolEntry, args: list[Any], params: dict[str, Any], deadline: float) -> DBAPIConnection:
+        self._arguments = (args, params)
+        self._loop = asyncio.get_running_loop() if isinstance(self.kept, AsyncKept) else None
+        connection, entry.info[STATE] = self.connect(self._dial, deadline)
+        with self._lock:
+            self._entries.add(entry)
+        return connection
+
+    def can_check_out(self, connection: DBAPIConnection, state: State) -> bool:
+        # The pool reconnects only once per checkout, so accept a connection whose credential was replaced during its login.
+        if state.is_new:
+            state.is_new = False
+            return True
+        return self.is_usable(connection, state, self._dial)
+
+    def _dial(self, login: dict[str, str]) -> DBAPIConnection:
+        args, params = self._arguments
+        return self._engine.dialect.connect(*args, **{**params, **login})
+
+    def _sleep(self, seconds: float) -> None:
+        if isinstance(self.kept, AsyncKept):
+            wait_for(asyncio.sleep(seconds))
+        else:
+            super()._sleep(seconds)
+
+    def _refresh(self, timeout: float) -> None:
+        if isinstance(self.kept, AsyncKept):
+            wait_for(asyncio.wait_for(self.kept.refresh(), timeout))
+        else:
+            super()._refresh(timeout)
+
+    def _evict_retired(self) -> None:
+        with self._lock:
+            entries = list(self._entries)
+        if not any(not entry.in_use and self._is_retired(entry) for entry in entries):
+            return
+        if self._loop is None:
+            self._evict()
+        elif self._loop.is_running() and (self._evicting is None or self._evicting.done()):
+            self._evicting = asyncio.run_coroutine_threadsafe(util.greenlet_spawn(self._evict), self._loop)
+
+    def _is_retired(self, entry: ConnectionPoolEntry) -> bool:
+        state = entry.info.get(STATE)
+        return entry.dbapi_connection is not None and state is not None and self._logins.is_retired(state.generation)
+
+    def _evict(self) -> None:
+        pool = self._engine.pool
+        if not isinstance(pool, QueuePool):
+            return
+        # No public method takes an idle connection without reconnecting it, and `dispose` miscounts those in use.
+        with ExitStack() as returns:
+            idle = []
+            with suppress(Empty):
+                for _ in range(pool.checkedin()):
+                    idle.append(pool._pool.get(False))
+                    returns.callback(pool._do_return_conn, idle[-1])
+            for entry in filter(self._is_retired, idle):
+                entry.invalidate()
