@@ -19,7 +19,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TypedDict
 from typing_extensions import Unpack
-from baokit import AsyncClient, BaokitError, Client, Secret, SecretUri, Settings
+from baokit import AsyncClient, BaokitError, Client, Secret, SecretUri, Settings, resolve_references
 from baokit.sys import Role
 from baokit.testing import DevServer
 
@@ -35,6 +35,9 @@ def connect(env: dict[str, str], **settings: Unpack[Settings]) -> Client:
 
 async def login() -> tuple[str, dict[str, str]]:
     return "auth/gcp/login", {"role": "app"}
+
+def resolved(client: Client) -> dict[str, str]:
+    return resolve_references({"a": "b"}, client=client, literal=["a"])
 
 def logins() -> list[Client]:
     return [Client(login=login), connect({}, login=lambda: ("auth/gcp/login", {})), Client(jwt=lambda: "a.b.c", auth_role="app")]

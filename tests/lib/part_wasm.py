@@ -70,6 +70,7 @@ def wasm(part, every_runtime=False):
     with tempfile.TemporaryDirectory() as folder:
         project = Path(folder)
         shutil.copytree(FACE / "tests", project, dirs_exist_ok=True)
+        shutil.copy(ROOT / "tests" / "vectors" / "references.json", project)
         shutil.copytree(ROOT / "examples" / "edge", project / "edge", ignore=shutil.ignore_patterns("node_modules"))
         (project / "package.json").write_text(json.dumps({"private": True, "type": "module"}))
         status, text = run(["npm", "pack", npm, "--pack-destination", project, "--json"], timeout=60, quiet=True)

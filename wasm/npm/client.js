@@ -9,6 +9,7 @@ import { warn } from "./host.js";
 import { Kept, keep } from "./kept.js";
 import { fromAwsVariables, fromFunction } from "./login.js";
 import { checkOptions } from "./options.js";
+import { resolve } from "./references.js";
 import { checked, texts } from "./settings.js";
 import {
   ApiResponse, Name, OURS, SETTING, Secret, SecretValue, URI, Versions, boolean, isBytes, json, mistake, object, optional, ours, pairs,
@@ -306,6 +307,11 @@ function parsed(notation, text, options = {}) {
 /** Plain text as it is written below the level of URIs. */
 export function escape(name) {
   return call(() => escaped(string(name, "name", URI)));
+}
+
+/** Replaces the KV references in an object, such as `process.env`, with their values. */
+export function resolveReferences(settings, options) {
+  return resolve({ Client, SecretUri, escape }, settings, options);
 }
 
 export { Kv2, SecretPointer, SecretPrefix, SecretRef, SecretUri };

@@ -314,6 +314,22 @@ export class Client {
 }
 export interface Client extends Omit<ClientOperations, "free" | "sys" | typeof Symbol.dispose> {}
 
+export interface ResolveOptions {
+  /** The default is a temporary `Client.fromEnv()`, which is created only if there are references. */
+  client?: Client | null;
+  /** The keys to leave alone, such as `COMMIT_MESSAGE` or `cache.url`. */
+  literal?: readonly string[] | null;
+}
+
+/**
+ * Replaces each value such as `openbao+kv2://secret/app#key` with its secret, in place, and returns `settings`.
+ *
+ * It searches nested plain objects and arrays, and reads all references with one `readMany`. After `optional:`, a missing or
+ * null secret removes its key or item. In `process.env`, a value that isn't a string becomes JSON; elsewhere it keeps its type.
+ * A failure changes nothing, and its `BaokitError` names every failing key.
+ */
+export function resolveReferences<T extends object>(settings: T, options?: ResolveOptions): Promise<T>;
+
 export type Family = "caller" | "policy" | "server" | "transport" | "bug";
 
 /** A failed operation. It never holds a token or a value. */

@@ -52,12 +52,13 @@ const ENGINE_CALLS = {
   "kept.changes": { form: "kept.changes(", options: ["signal"] },
   "kept.refresh": { form: "kept.refresh(", options: ["signal"] },
 };
-const CALLS = { ...BASIC_CALLS, ...ENGINE_CALLS };
+/** @type {Calls} */
+const CALLS = { ...BASIC_CALLS, ...ENGINE_CALLS, resolveReferences: { form: "resolveReferences(settings, ", options: ["client", "literal"] } };
 /** The calls whose URI can select a version. */
 const VERSIONED = ["client.read", "client.delete", "client.copy", "client.move"];
 
-/** The calls that reject every unknown option, because ignoring one could weaken a ciphertext or a generated secret. */
-const STRICT = /^(client\.transit|client\.rotation|transit\..*)$/;
+/** The calls that reject every unknown option, because ignoring one could weaken a ciphertext or a generated secret, or read a literal. */
+const STRICT = /^(client\.transit|client\.rotation|resolveReferences|transit\..*)$/;
 
 /** The unknown options that were already reported. @type {Set<string>} */
 const reported = new Set();
@@ -96,7 +97,8 @@ function correction(call, name, accepted) {
   // In a batch, `context` may mean the option of the key.
   if (own === "contexts" && name === "context") return "pass one per item as contexts, or use client.transit(uri, { context })";
   if (own) return `did you mean ${own}?`;
-  const related = Object.entries(call in ENGINE_CALLS || call.startsWith("transit.") ? CALLS : BASIC_CALLS);
+  if (call === "resolveReferences") return undefined;
+  const related = Object.entries(call in ENGINE_CALLS || call.startsWith("transit.") ? { ...BASIC_CALLS, ...ENGINE_CALLS } : BASIC_CALLS);
   const option = closest(name, [...new Set(related.flatMap(([, { options }]) => options))]);
   if (!option) return undefined;
   if (option === "timeout" && call === "client.watch") return "to end a watch, pass { signal: AbortSignal.timeout(milliseconds) }";

@@ -1,6 +1,6 @@
 // The types of the package as a program uses them; tsc --strict must have nothing to say.
 
-import { BaokitError, Client, Kv2, Secret, SecretPointer, SecretPrefix, SecretRef, SecretUri, type Change, type Code, type Copied, type Metadata, type Settings } from "baokit";
+import { BaokitError, Client, Kv2, Secret, SecretPointer, SecretPrefix, SecretRef, SecretUri, resolveReferences, type Change, type Code, type Copied, type Metadata, type Settings } from "baokit";
 import { SecretsApi } from "baokit/service";
 import { Client as Operator, type Role } from "baokit/sys";
 import { DevServer } from "baokit/testing";
@@ -77,3 +77,7 @@ export const logins = [
   // @ts-expect-error: a login has a path.
   new Client({ login: () => ({ body: {} }) }),
 ];
+
+export const resolved: Promise<{ token: string }> = resolveReferences({ token: "" }, { client: operator, literal: ["name"] });
+// @ts-expect-error: `literal` is a list.
+void resolveReferences({}, { literal: "name" });

@@ -25,7 +25,7 @@ from ._uris import *
 
 _LISTS = ("Entries", "Names", "Search")
 # The exception classes come from core's table of codes, so they are not listed here.
-_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS]
+_NAMES = [*_answers.__all__, *_baokit.__all__, *_errors.__all__, *_results.__all__, *_uris.__all__, *_LISTS, "resolve_references"]
 __all__ = sorted(name for name in _NAMES if name[0] != "_")
 
 TYPE_CHECKING = False  # As typing has it, which takes long to import.
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from ._codes import *
     from ._keywords import *
     from ._lists import *
+    from ._references import resolve_references as resolve_references
     from ._settings import DpopSigner as DpopSigner
     from ._settings import MetadataChange as MetadataChange
     from ._settings import SecretsApiSettings as SecretsApiSettings
@@ -49,6 +50,8 @@ else:
             from . import _keywords as module
         elif name == "RotationSteps":
             from . import _steps as module
+        elif name == "resolve_references":
+            from . import _references as module
         elif name == "Code":
             from . import _codes as module
         else:

@@ -1,0 +1,112 @@
+"""`resolve_references`: the cases shared with JavaScript, on a real server, and what only Python has."""
+
+from __future__ import annotations
+
+import copy
+import json
+import logging
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from types import MappingProxyType
+from typing import Any
+from unittest import mock
+
+import pytest
+from conftest import _started
+
+from baokit import BaokitError, Client, resolve_references
+from baokit.testing import DevServer
+
+SHARED = json.loads((Path(__file__).parents[2] / "tests/vectors/references.json").read_text(encoding="utf-8"))
+TOKEN = "openbao+kv2://secret/app#token"
+
+
+@pytest.fixture(scope="module")
+def url() -> Iterator[str]:
+    """A server of its own, since other tests write to the shared one."""
+    with _started("2.7.2") as url, Client(url=url, token="root") as root:
+        for method, path, body in SHARED["setup"]:
+            root.request(method, path, body)
+        yield url
+
+
+@pytest.fixture
+def client(url: str) -> Iterator[Client]:
+    with Client(url=url, token="root", allowed_mounts=SHARED["mounts"]) as client:
+        yield client
+
+
+@pytest.mark.parametrize("case", SHARED["cases"], ids=lambda case: case["name"])
+def test_shared_case(case: dict[str, Any], url: str, caplog: pytest.LogCaptureFixture) -> None:
+    is_environment = case.get("environment")
+    settings = os.environ if is_environment else copy.deepcopy(case["settings"])
+    with (
+        Client(url=url, token="root", allowed_mounts=SHARED["mounts"], namespace=case.get("namespace")) as client,
+        mock.patch.dict(os.environ, case["settings"] if is_environment else {}),
+        caplog.at_level(logging.DEBUG, "baokit"),
+    ):
+        if "code" in case:
+            with pytest.raises(BaokitError) as caught:
+                resolve_references(settings, client=client)
+            message = str(caught.value)
+            assert caught.value.code == case["code"]
+            assert sorted(", ".join(re.findall(r"^can't resolve (.+?): ", message, re.MULTILINE)).split(", ")) == case["failing"]
+            assert all(text in message for text in case.get("says", [])) and "canary" not in message
+        else:
+            assert resolve_references(settings, client=client, literal=case.get("literal", [])) is settings
+        after = {key: settings[key] for key in case["settings"] if key in settings}
+    assert json.dumps(after) == json.dumps(case.get("resolved", case["settings"]))
+    assert [it.getMessage().split()[0] for it in caplog.records if it.levelno > logging.DEBUG] == case.get("warnings", [])
+    if "requests" in case:
+        assert len(re.findall(r'target="/v1/(?!auth/token|sys/health)', caplog.text)) == case["requests"]
+
+
+def test_all_references_share_one_read_many(client: Client) -> None:
+    with mock.patch.object(client, "read_many", wraps=client.read_many) as read_many:
+        resolve_references({"A": TOKEN, "B": ["openbao+kv1://old/app#token", "openbao+kv2://secret/twice"]}, client=client)
+    read_many.assert_called_once()
+
+
+def test_tuples_are_rebuilt_and_cycles_end(client: Client) -> None:
+    shared = (f"optional:{TOKEN}-typo", (TOKEN, [TOKEN]))
+    settings = {"A": [f"optional:{TOKEN}-typo", shared], "B": shared}
+    settings["SELF"] = settings
+    resolve_references(settings, client=client)
+    assert settings["A"] == [settings["B"]] == [(("canary", ["canary"]),)]
+
+
+def test_lazy_objects_are_not_evaluated() -> None:
+    class Lazy:
+        __class__ = property(lambda _: pytest.fail("evaluated"))
+
+    resolve_references({"ENGINE": Lazy()})
+
+
+def test_module_globals_are_resolved_without_django(baokit_server: DevServer) -> None:
+    with Client.from_env(baokit_server.env) as client:
+        client.write("openbao+kv2://secret/app", {"token": "value"})
+    program = f"import baokit, sys; KEY = {TOKEN!r}; baokit.resolve_references(globals()); print(KEY, 'django' in sys.modules)"
+    output = subprocess.check_output([sys.executable, "-c", program], env=os.environ | baokit_server.env, timeout=60)
+    assert output.split() == [b"value", b"False"]
+
+
+def test_client_settings_are_needed_only_for_references() -> None:
+    with mock.patch.dict(os.environ, {"OPENBAO_URL": "not a URL"}):
+        assert resolve_references({"A": "text"}) == {"A": "text"}
+        with pytest.raises(BaokitError, match=r"^can't resolve A, B: \w+_SETTING"):
+            resolve_references({"A": TOKEN, "B": f"optional:{TOKEN}"})
+
+
+@pytest.mark.parametrize(("settings", "options"), [(MappingProxyType({}), {}), ({}, {"client": "x"}), ({}, {"literal": "A"})])
+def test_wrong_arguments_are_rejected(settings: dict[str, str], options: dict[str, Any]) -> None:
+    with pytest.raises(TypeError, match="must be"):
+        resolve_references(settings, **options)
+
+
+def test_depth_is_limited() -> None:
+    with pytest.raises(ValueError, match="64 levels"):
+        resolve_references({"A": json.loads("[" * 70 + "]" * 70)})

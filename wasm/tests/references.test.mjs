@@ -1,0 +1,83 @@
+// Tests `resolveReferences`: the cases shared with Python, on a real server, and dotenv.
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { after, test } from "node:test";
+import { inspect, promisify } from "node:util";
+import { BaokitError, Client, resolveReferences } from "baokit";
+import { realServer } from "./servers.mjs";
+
+const { mounts, setup, cases } = JSON.parse(readFileSync("references.json", "utf8"));
+const TOKEN = "openbao+kv2://secret/app#token";
+const { url, stop } = await realServer();
+after(stop);
+const connect = (options) => new Client({ url, token: "root", allowedMounts: mounts, ...options });
+for (const [method, path, body] of setup) await connect().request(method, path, body ?? undefined);
+
+for (const shared of cases) {
+  test(shared.name, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {});
+    const fetch = t.mock.fn(globalThis.fetch);
+    const options = { client: connect({ fetch, namespace: shared.namespace }), literal: shared.literal };
+    const keys = Object.keys(shared.settings);
+    const settings = Object.assign(shared.environment ? process.env : {}, structuredClone(shared.settings));
+    t.after(() => keys.map((key) => delete settings[key]));
+    if (shared.code) {
+      await assert.rejects(resolveReferences(settings, options), (error) => {
+        assert.ok(error instanceof BaokitError, error);
+        assert.equal(error.code, shared.code);
+        assert.deepEqual([...error.message.matchAll(/^can't resolve (.+?): /gm)].flatMap(([, it]) => it.split(", ")).sort(), shared.failing);
+        for (const text of shared.says ?? []) assert.ok(error.message.includes(text), error.message);
+        return !inspect(error).includes("canary");
+      });
+    } else {
+      assert.equal(await resolveReferences(settings, options), settings);
+    }
+    assert.deepEqual(Object.fromEntries(Object.entries(settings).filter(([key]) => keys.includes(key))), shared.resolved ?? shared.settings);
+    assert.deepEqual(warn.mock.calls.map((it) => it.arguments[0].match(/(\S+) isn't a reference/)?.[1]), shared.warnings ?? []);
+    const requests = fetch.mock.calls.filter((it) => !/auth\/token|sys\/health/.test(it.arguments[0]));
+    if ("requests" in shared) assert.equal(requests.length, shared.requests);
+  });
+}
+
+test("all references share one readMany, and cycles end", async (t) => {
+  const client = connect();
+  const readMany = t.mock.method(client, "readMany");
+  const settings = { a: TOKEN, b: ["openbao+kv1://old/app#token"] };
+  settings.self = settings;
+  await resolveReferences(settings, { client });
+  assert.deepEqual([settings.a, settings.b, readMany.mock.callCount()], ["canary", ["canary-1"], 1]);
+});
+
+test("dotenv supplies the references and the client's settings", async () => {
+  const path = `${mkdtempSync("dotenv-")}/.env`;
+  const lines = [`OPENBAO_URL=${url}`, "OPENBAO_TOKEN=root", "TENANT_ALLOWED_MOUNTS=secret", `API_TOKEN="${TOKEN}"`, `DSN='optional:${TOKEN}-typo'`];
+  writeFileSync(path, lines.join("\n"));
+  const dotenv = createRequire(`${process.env.BAOKIT_TOOLS}/`).resolve("dotenv");
+  const program = `
+    require(${JSON.stringify(dotenv)}).config({ path: ${JSON.stringify(path)}, quiet: true });
+    require("baokit").resolveReferences(process.env).then(() => console.log(process.env.API_TOKEN, "DSN" in process.env));`;
+  const { stdout } = await promisify(execFile)(process.execPath, ["-e", program], { env: {}, timeout: 60_000 });
+  assert.equal(stdout, "canary false\n");
+});
+
+test("a client's settings are needed only for references", async (t) => {
+  process.env.OPENBAO_URL = "not a URL";
+  t.after(() => delete process.env.OPENBAO_URL);
+  assert.deepEqual(await resolveReferences({ a: "text" }), { a: "text" });
+  await assert.rejects(resolveReferences({ a: TOKEN, b: `optional:${TOKEN}` }), { message: /^can't resolve a, b: \w+_SETTING/ });
+});
+
+test("a read-only key changes nothing", async () => {
+  const settings = { a: Object.freeze({ b: TOKEN }), c: TOKEN };
+  await assert.rejects(resolveReferences(settings, { client: connect() }), { name: "TypeError", message: /a\.b: the key is read-only/ });
+  assert.equal(settings.c, TOKEN);
+});
+
+test("wrong arguments are rejected", async () => {
+  const deep = { a: JSON.parse("[".repeat(70) + "]".repeat(70)) };
+  const calls = [[], [new Map()], [Promise.resolve({})], [deep], [{}, connect()], [{}, { client: {} }], [{}, { literal: "a" }], [{}, { timeout: 1 }]];
+  for (const values of calls) await assert.rejects(resolveReferences(...values), TypeError);
+});
