@@ -61,5 +61,6 @@ PARTS = {
 }
 # Pages whose code blocks a suite runs in order, from first to last.
 PAGES = {"docs/production.md": "production", "docs/guide/connect.md": "guide"}
+PAGES |= {"docs/guide/django.md": "django"}
 # Commands that need no suite: the test runner itself, and shell setup.
 PLAIN = ("tests/run", "cd ", "export ", "git clone ", ". target/venv/bin/activate")

@@ -1,0 +1,22 @@
+"""The only file that mentions baokit. libpq's PGHOST and PGPORT locate the database."""
+
+import os
+
+from baokit import resolve_references
+
+ALLOWED_HOSTS = ["localhost", "127.0.0.1"]
+DEFAULT_AUTO_FIELD = "django.db.models.BigAutoField"
+INSTALLED_APPS = ["mysite"]
+ROOT_URLCONF = "mysite.urls"
+
+SECRET_KEY = "openbao+kv2://secret/django#secret_key"
+DATABASES = {
+    "default": {
+        "ENGINE": "baokit.django",
+        "NAME": os.environ["PGDATABASE"],
+        "CREDENTIAL": "openbao+database://database/app",
+        "OWNER_ROLE": "app",
+        "OPTIONS": {"pool": True},
+    }
+}
+resolve_references(globals())

@@ -1,0 +1,17 @@
+"""A PostgreSQL backend for Django that logs in with a credential that stays valid.
+
+    DATABASES = {
+        "default": {
+            "ENGINE": "baokit.django",
+            "NAME": "app",
+            "CREDENTIAL": "openbao+database://database/app",
+            "OWNER_ROLE": "app",
+        }
+    }
+
+`migrate` runs as `OWNER_ROLE`. `CLIENT` may be a function that returns the `Client` to use instead of `Client.from_env()`.
+"""
+
+from ._process import close
+
+__all__ = ["close"]

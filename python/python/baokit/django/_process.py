@@ -1,0 +1,113 @@
+"""The client, credentials and pools of one process. A forked child gets its own."""
+
+from __future__ import annotations
+
+import atexit
+import os
+import threading
+from typing import TYPE_CHECKING, Any
+
+from .. import Client, Kept
+from .._pool_connector import Connection, Connector, LogIn, Requester, State
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from psycopg_pool import ConnectionPool
+
+_processes: dict[int, Process] = {}
+# A forked child keeps its parent's objects, because a driver may end a session when its connection is collected.
+inherited: list[object] = []
+
+
+class AliasConnector(Connector):
+    """The connector of one entry of `DATABASES`. It drains that entry's pool when a user is retired."""
+
+    kept: Kept
+
+    def __init__(self, kept: Kept, error: type[Exception], pool: Callable[[], ConnectionPool | None]) -> None:
+        self._pool = pool
+        # The generations that have logged in since the last eviction.
+        self._generations: set[int] = set()
+        super().__init__(kept, error)
+
+    def connect(self, log_in: LogIn, deadline: float) -> tuple[Connection, State]:
+        connection, state = super().connect(log_in, deadline)
+        with self._lock:
+            self._generations.add(state.generation)
+        return connection, state
+
+    def _evict_retired(self) -> None:
+        with self._lock:
+            retired = set(filter(self._logins.is_retired, self._generations))
+            self._generations -= retired
+        if retired and (pool := self._pool()):
+            pool.drain()
+
+
+class Process:
+    def __init__(self) -> None:
+        self.pools: dict[str, ConnectionPool] = {}
+        self.lock = threading.Lock()
+        self._client: Client | None = None
+        self._requesters: dict[str, Requester] = {}
+        self._connectors: dict[tuple[str, str], AliasConnector] = {}
+
+    def connector(self, alias: str, settings: dict[str, Any], error: type[Exception], timeout: float) -> AliasConnector:
+        """Returns the connector of an entry of `DATABASES`. The first call obtains its credential."""
+        uri = settings["CREDENTIAL"]
+        if (alias, uri) not in self._connectors:
+            client = settings.get("CLIENT") or self._default_client
+            kept = self._requesters.setdefault(uri, Requester(error)).request(lambda: _keep(client(), uri, timeout))
+            # Concurrent callers get handles of one credential, so the surplus ones can be dropped.
+            with self.lock:
+                if (alias, uri) not in self._connectors:
+                    self._connectors[alias, uri] = AliasConnector(kept, error, lambda: self.pools.get(alias))
+        return self._connectors[alias, uri]
+
+    def _default_client(self) -> Client:
+        with self.lock:
+            self._client = self._client or Client.from_env()
+            return self._client
+
+    def close(self) -> None:
+        connectors = list(self._connectors.values())
+        for connector in connectors:
+            connector.is_stopped = True
+        for pool in list(self.pools.values()):
+            pool.close()
+        for connector in connectors:
+            connector.kept.close()
+        if self._client:
+            self._client.close()
+
+
+def _keep(client: object, uri: str, timeout: float) -> Kept:
+    if not isinstance(client, Client):
+        raise TypeError(f"CLIENT in DATABASES must return a baokit.Client, not {type(client).__name__}")
+    return client.keep(uri, timeout=timeout)
+
+
+def current() -> Process:
+    # Look it up by ID, because a server that forks in C doesn't run Python's hooks.
+    return _processes.get(os.getpid()) or _processes.setdefault(os.getpid(), Process())
+
+
+def close() -> None:
+    """Closes this process's pools and revokes its database users. A later connection obtains a new user.
+
+    It runs at exit. Call it yourself in a process that skips `atexit`, such as a child of Celery or `multiprocessing`.
+    """
+    if process := _processes.pop(os.getpid(), None):
+        process.close()
+
+
+def _after_fork() -> None:
+    # A descendant may get the ID of a parent that has exited.
+    inherited.extend(_processes.values())
+    _processes.clear()
+
+
+atexit.register(close)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)

@@ -1,0 +1,203 @@
+"""Django's PostgreSQL backend, with the pool rules of `_pool_connector`. Django finds it by this module's name."""
+
+from __future__ import annotations
+
+import os
+import time
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db.backends.base.base import NO_DB_ALIAS
+from django.db.backends.postgresql import base, client
+from django.db.utils import DatabaseErrorWrapper
+from django.utils.asyncio import async_unsafe
+
+from .._pool_connector import DEFAULT_TIMEOUT, INSUFFICIENT_PRIVILEGE, MIN_TIMEOUT, Connection, State, no_credential, sqlstate
+from . import _process
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from types import TracebackType
+
+    from psycopg_pool import ConnectionPool
+
+# libpq's status of a session that is outside any transaction.
+_IDLE = 0
+# Each failed checkout drains the pool, so the next one gets a new connection.
+_MAX_CHECKOUTS = 10
+
+
+class DatabaseClient(client.DatabaseClient):
+    """Passes the credential to `dbshell`."""
+
+    def settings_to_cmd_args_env(self, settings_dict: dict[str, Any], parameters: list[str]) -> object:
+        login = self.connection.connector().kept.current().value.expose()
+        settings_dict = {**settings_dict, "USER": login["username"], "PASSWORD": login["password"]}
+        return super().settings_to_cmd_args_env(settings_dict, parameters)
+
+
+class DatabaseWrapper(base.DatabaseWrapper):
+    client_class = DatabaseClient
+
+    def __init__(self, settings_dict: dict[str, Any], alias: str = "default") -> None:
+        if problem := _problem(settings_dict):
+            raise ImproperlyConfigured(f"DATABASES[{alias!r}] {problem}")
+        self.state: State | None = None
+        # Django creates and drops test databases under this alias.
+        self._is_owner = alias == NO_DB_ALIAS
+        super().__init__(settings_dict, alias)
+
+    @property
+    def connection(self) -> Connection:
+        """The driver's connection. A forked child neither uses nor closes its parent's."""
+        if self._connection is not None and self._pid != os.getpid():
+            _process.inherited.append(self._connection)
+            self.connection = None
+        return self._connection
+
+    @connection.setter
+    def connection(self, connection: Connection) -> None:
+        self._connection, self._pid = connection, os.getpid()
+
+    @property
+    def _connection_pools(self) -> dict[str, ConnectionPool]:
+        return _process.current().pools
+
+    @property
+    def pool(self) -> ConnectionPool | None:
+        # A session that has switched roles outlives its user's revocation, so it must never enter the pool.
+        pool = None if self._is_owner else super().pool
+        if pool and not isinstance(pool.connection_class, _PoolDriver):
+            if not hasattr(pool, "drain"):
+                raise ImproperlyConfigured("baokit.django needs psycopg-pool 3.3 or later for a pool: upgrade it")
+            process = _process.current()
+            with process.lock:
+                if not isinstance(pool.connection_class, _PoolDriver):
+                    pool.connection_class = _PoolDriver(pool.connection_class, partial(self.connector, process), self._timeout)
+        return pool
+
+    def close_pool(self) -> None:
+        if pool := self._connection_pools.pop(self.alias, None):
+            pool.close()
+
+    @property
+    def _timeout(self) -> float:
+        options = self.settings_dict["OPTIONS"]
+        pool = options.get("pool")
+        timeout = pool.get("timeout") if isinstance(pool, dict) else None
+        return max(float(timeout or options.get("connect_timeout") or DEFAULT_TIMEOUT), MIN_TIMEOUT)
+
+    def connector(self, process: _process.Process | None = None) -> _process.AliasConnector:
+        process = process or _process.current()
+        return process.connector(self.alias, self.settings_dict, self.Database.OperationalError, self._timeout)
+
+    @async_unsafe
+    def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
+        deadline = time.monotonic() + self._timeout
+        # Also with a pool, whose threads would only log why there is no credential.
+        connector = self.connector()
+        connect = super().get_new_connection
+        if pool := self.pool:
+            return self._check_out(pool, partial(connect, conn_params))
+        connection, self.state = connector.connect(lambda login: connect({**conn_params, **login}), deadline)
+        if self._is_owner and (role := self.settings_dict.get("OWNER_ROLE")):
+            _set_role(connection, role)
+        return connection
+
+    def _check_out(self, pool: ConnectionPool, take: Callable[[], Connection]) -> Connection:
+        # The pool's own `check` would sleep after each rejected connection.
+        for _ in range(_MAX_CHECKOUTS):
+            connection = take()
+            self.state, is_usable = connection.baokit_state, False
+            try:
+                is_usable = self._has_valid_user(connection)
+            finally:
+                if not is_usable:
+                    pool.drain()
+                    pool.putconn(connection)
+            if is_usable:
+                return connection
+        raise no_credential(self.Database.OperationalError, "the user of each new connection was replaced or revoked")
+
+    def _has_valid_user(self, connection: Connection) -> bool:
+        if self.state is None or self.state.connector.is_stopped:
+            return False
+        return self.state.connector.is_usable(connection, self.state, self._probe)
+
+    def _probe(self, login: dict[str, str]) -> Connection:
+        return self.Database.connect(**self.get_connection_params(), **login)
+
+    def close_if_unusable_or_obsolete(self) -> None:
+        """Also closes the connection of a retired user, or of a migration. Django calls it before and after each request."""
+        connection = self.connection
+        if not self.in_atomic_block and (connection is None or connection.info.transaction_status == _IDLE):
+            if self._is_owner or (connection is not None and not self._has_valid_user(connection)):
+                self.close()
+            self._is_owner = False
+        super().close_if_unusable_or_obsolete()
+
+    def prepare_database(self) -> None:
+        """Switches this thread to connections of `OWNER_ROLE`, until its next request. `migrate` calls it first."""
+        if "OWNER_ROLE" not in self.settings_dict and not self.settings_dict["OPTIONS"].get("assume_role"):
+            raise ImproperlyConfigured(
+                f"DATABASES[{self.alias!r}] has no OWNER_ROLE, and PostgreSQL can't drop a user that owns a table: set it to "
+                "the role that owns your tables, or to None if the user is permanent"
+            )
+        if self.settings_dict.get("OWNER_ROLE") and not self._is_owner:
+            self.validate_no_atomic_block()
+            self.close()
+            self._is_owner = True
+        super().prepare_database()
+
+    @cached_property
+    def wrap_database_errors(self) -> DatabaseErrorWrapper:
+        return _ErrorWrapper(self)
+
+
+class _ErrorWrapper(DatabaseErrorWrapper):
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None) -> None:
+        # Either the user was revoked or the statement isn't allowed. The check after the request tells which.
+        if error is not None and self.wrapper.state and sqlstate(error) == INSUFFICIENT_PRIVILEGE:
+            self.wrapper.state.checked = None
+        super().__exit__(kind, error, traceback)
+
+
+class _PoolDriver:
+    """Stands in for a pool's `connection_class`, of which the pool only calls `connect`."""
+
+    def __init__(self, driver: type[Connection], connector: Callable[[], _process.AliasConnector], timeout: float) -> None:
+        self._driver, self._connector, self._timeout = driver, connector, timeout
+
+    def connect(self, conninfo: str, **params: object) -> Connection:
+        deadline = time.monotonic() + self._timeout
+        connection, state = self._connector().connect(lambda login: self._driver.connect(conninfo, **params, **login), deadline)
+        connection.baokit_state = state
+        return connection
+
+
+def _set_role(connection: Connection, role: str) -> None:
+    try:
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT set_config('role', %s, false)", [role])
+        connection.commit()
+    except BaseException:
+        connection.close()
+        raise
+
+
+def _problem(settings: dict[str, Any]) -> str | None:
+    """Returns what is wrong with an entry of `DATABASES`."""
+    options, owner = settings["OPTIONS"], settings.get("OWNER_ROLE")
+    if not isinstance(settings.get("CREDENTIAL"), str):
+        return "has no CREDENTIAL: set it to a URI string such as openbao+database://database/app"
+    if settings.get("USER") or settings.get("PASSWORD") or options.keys() & {"user", "password"}:
+        return "has a user or password, which the credential would replace: remove them"
+    # PostgreSQL reads the role "none" as the session's own user.
+    if owner is not None and (not isinstance(owner, str) or owner in ("", "none")):
+        return "has an invalid OWNER_ROLE: set it to a role's name, or to None"
+    if owner and options.get("assume_role"):
+        return "has both OWNER_ROLE and assume_role: remove assume_role, whose sessions outlive a revocation"
+    if settings.get("CLIENT") is not None and not callable(settings["CLIENT"]):
+        return "has an invalid CLIENT: set it to a function that returns a baokit.Client"
+    return None

@@ -1,0 +1,94 @@
+"""Runs the commands of docs/guide/django.md: the example under `gunicorn --preload`, while its users are replaced."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from http.client import HTTPConnection
+from pathlib import Path
+
+from database_roles import POLICY, create_role
+from openbao_server import OpenBao
+from postgres_server import Postgres
+
+ROOT = Path(__file__).resolve().parents[2]
+(COMMANDS,) = re.findall(r"^```sh\n(.*?)^```", (ROOT / "docs/guide/django.md").read_text(), re.MULTILINE | re.DOTALL)
+# A replacement starts when a third of the TTL is left, so a busy machine has 4 s for it.
+TTL = 12
+# With two workers, one of them has then had three replacements.
+USERS = 7
+LIMIT = 180
+SETTINGS = {"pooled": "mysite.settings", "persistent": "persistent_settings"}
+
+
+@contextmanager
+def gunicorn(env: dict[str, str], log: Path) -> Iterator[int]:
+    """Runs the guide's commands, and yields the port. Stops gunicorn with SIGTERM."""
+    script = COMMANDS.replace("\npython ", f'\n"{sys.executable}" ').replace("\ngunicorn ", "\nexec gunicorn ")
+    # gunicorn inherits the socket, so no other process can take its port, and early requests wait in its backlog.
+    with socket.create_server(("127.0.0.1", 0)) as listener, log.open("a") as output:
+        port, descriptor = listener.getsockname()[1], listener.fileno()
+        env = env | {"GUNICORN_CMD_ARGS": f"--bind=fd://{descriptor} --threads=2 --no-control-socket"}
+        process = subprocess.Popen(["sh", "-ec", script], cwd=ROOT, env=env, stdout=output, stderr=output, pass_fds=[descriptor])
+    with process:
+        try:
+            yield port
+        finally:
+            process.send_signal(signal.SIGTERM)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(LIMIT)
+            process.kill()
+            print(log.read_text())
+    assert process.returncode == 0
+
+
+def visit(port: int) -> dict[str, object]:
+    with closing(HTTPConnection("127.0.0.1", port, timeout=LIMIT)) as connection:
+        connection.request("GET", "/")
+        response = connection.getresponse()
+        assert response.status == 200
+        return json.load(response)
+
+
+def serve_twice(postgres: Postgres, env: dict[str, str], log: Path) -> None:
+    visits, users, deadline = 0, set(), time.monotonic() + LIMIT
+    with gunicorn(env, log) as port, ThreadPoolExecutor(4) as threads:
+        while len(users) < USERS:
+            assert time.monotonic() < deadline, users
+            users |= {response["user"] for response in threads.map(visit, [port] * 4)}
+            visits += 4
+            time.sleep(0.1)
+    with gunicorn(env, log) as port:
+        assert visit(port)["visits"] == visits + 1
+    assert all(user.startswith("v-") for user in users)
+    assert set(postgres.sql("SELECT tableowner FROM pg_tables WHERE schemaname = 'public'", env["PGDATABASE"])) == {"app"}
+    assert "No migrations to apply" in log.read_text()
+    assert not re.search("Traceback|ERROR|WARNING", log.read_text())
+    print(f"{env['PGDATABASE']}: {visits} requests by {len(users)} users")
+
+
+def test_example_survives_replacements_and_leaves_no_user(openbao: OpenBao, postgres: Postgres, tmp_path: Path) -> None:
+    login = create_role(openbao, "app", TTL, TTL, 3600)
+    del login["TENANT_ALLOWED_MOUNTS"]
+    policy = POLICY.replace("ROLE", "app") + 'path "secret/data/django" { capabilities = ["read"] }'
+    openbao.request("POST", "sys/policies/acl/app", policy=policy)
+    openbao.request("POST", "secret/data/django", data={"secret_key": "a test key"})
+    env = {name: os.environ[name] for name in ("PATH", "PYTHONPATH")} | {"PYTHONDONTWRITEBYTECODE": "1"}
+    with ThreadPoolExecutor() as threads:
+        runs = []
+        for name, settings in SETTINGS.items():
+            postgres.sql(f"CREATE DATABASE {name} OWNER app")
+            own = env | postgres.environment() | login | {"PGDATABASE": name, "DJANGO_SETTINGS_MODULE": settings}
+            runs.append(threads.submit(serve_twice, postgres, own, tmp_path / name))
+        for run in runs:
+            run.result()
+    assert postgres.sql("SELECT rolname FROM pg_roles WHERE rolname LIKE 'v-%-app-%'") == []
