@@ -8,7 +8,6 @@ import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.CertificateRequest
 import org.baokit.ffi.Client as NativeClient
-import org.baokit.ffi.keepNativeThreadsAttached
 
 /** An error code, with what it means for the caller. */
 public typealias CodeInfo = org.baokit.ffi.CodeInfo
@@ -27,7 +26,7 @@ internal const val COMPILED: String = "For programs that are compiled already"
  *
  * A value to write is a string, boolean, number, list, map with strings as keys, or null.
  */
-public class Client private constructor(private val native: NativeClient, private val revokes: Boolean) : AutoCloseable {
+public class Client private constructor(private val native: NativeClient, private val revokes: Boolean, transport: Transport?) : AutoCloseable {
     /**
      * Makes a client with these settings; the others have their defaults. It sends nothing: the first call logs in.
      *
@@ -117,6 +116,7 @@ public class Client private constructor(private val native: NativeClient, privat
             )
         },
         revokeOnClose,
+        transport,
     )
 
     /** Binary compatibility with applications compiled before `consistency` was added. */
@@ -285,6 +285,10 @@ public class Client private constructor(private val native: NativeClient, privat
 
     /** The client's settings, without the credential. */
     public val settings: Map<String, Any?> = describe(native.settings())
+
+    init {
+        if (transport == null && org.baokit.ffi.hasRustTransport()) warnOfIgnoredJvmSettings(settings)
+    }
 
     /**
      * Reads a secret, or one key of it if the URI has a fragment such as `#token`.
@@ -586,8 +590,7 @@ public class Client private constructor(private val native: NativeClient, privat
 
     public companion object {
         init {
-            keepNativeThreadsAttached()
-            logNativeWarnings()
+            loadNativeLibrary()
         }
 
         /** Returns a builder that takes any setting by name, and the token, login and JWT functions. */
@@ -595,7 +598,7 @@ public class Client private constructor(private val native: NativeClient, privat
         public fun builder(): ClientBuilder = ClientBuilder()
 
         @JvmSynthetic
-        internal fun wrap(native: NativeClient, revokes: Boolean): Client = Client(native, revokes)
+        internal fun wrap(native: NativeClient, revokes: Boolean, transport: Transport?): Client = Client(native, revokes, transport)
 
         /**
          * Makes a client with the settings of an environment: `OPENBAO_URL`, `OPENBAO_TOKEN` and others. With [revokeOnClose],
@@ -618,7 +621,7 @@ public class Client private constructor(private val native: NativeClient, privat
         ): Client {
             val source = tokenFrom?.let(::tokenSource)
             val native = translated { NativeClient.fromEnv(settings(env), settingText(provider), source, nativeTransport(transport)) }
-            return Client(native, revokeOnClose)
+            return Client(native, revokeOnClose, transport)
         }
 
         /**
@@ -649,7 +652,7 @@ public class Client private constructor(private val native: NativeClient, privat
                     settings(options) + more("timeout" to timeout?.toString()), nativeTransport(transport),
                 )
             }
-            return Client(native, revokes = false)
+            return Client(native, revokes = false, transport)
         }
 
         /** What programs call that were compiled before there were more arguments. */

@@ -85,7 +85,7 @@ public class ClientBuilder internal constructor() {
             jwtFunction?.let(::tokenSource),
             nativeTransport(transport),
         )
-        Client.wrap(native, revokes)
+        Client.wrap(native, revokes, transport)
     }
 
     /** Like [build], for Java. */
