@@ -5,11 +5,16 @@ the tests in a project outside the tree that finds nothing but that jar. All tha
 target/uniffi, Maven's own repository too.
 """
 
+from __future__ import annotations
+
 import json
+import os
 import re
 import shutil
 import tempfile
 import time
+import zipfile
+from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -18,7 +23,7 @@ import swift
 import tools
 from children import ROOT, CannotRun, run, server
 from real_server import launcher
-from report import says
+from report import Part, says
 
 FACE = ROOT / "bindings" / "uniffi"
 BUILD = ROOT / "target" / "uniffi"
@@ -32,6 +37,10 @@ START_LIMIT = 30
 # Each run compiles once: neither a process for later ones nor the best of the JVM's optimiser would pay.
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 REPOSITORY = f"-Dmaven.repo.local={BUILD / 'm2'}"
+JAVA_APP_OUTPUT = "1 value 200 false SECRET_NOT_FOUND"
+JDKS = {"8": "8.0.472", "25": "25.0.2"}
+# The jars that every application needs.
+REQUIRED_JARS = ("baokit-", "jna-", "kotlin-stdlib-", "kotlinx-coroutines-")
 
 
 def uniffi(part):
@@ -42,11 +51,39 @@ def uniffi(part):
     if install(part, programs):
         _test(part, programs)
         _example(part, programs)
+        _modular_app(part, programs)
+
+
+def jvms(part: Part) -> None:
+    """the jar on Java 8 and 25, and without a writable folder; the Javadoc jar; needs micromamba"""
+    tools.system_package("mvn", "maven")
+    _require_java()
+    programs = built.programs("baokit-bindgen", "baokit-devserver")
+    if "uniffi" in part.finished or install(part, programs):
+        with _java_app(part) as (project, jars):
+            if jars:
+                _optional_modules(part, programs, project, jars)
+                _java_8(part, programs, project, _required(jars))
+                _native_access(part, programs, project, _required(jars))
+                _read_only(part, programs, project, _required(jars))
+        javadoc(part)
+
+
+def javadoc(part: Part) -> Path | None:
+    """Builds the Javadoc jar after `build kotlin`, and returns its path."""
+    environment = {"MAVEN_OPTS": REPOSITORY}
+    if not part.check("bindings/uniffi/build javadoc", [FACE / "build", "javadoc"], env=environment):
+        return None
+    jar = BUILD / "maven" / f"baokit-{_version()}-javadoc.jar"
+    pages = {f"org/baokit/{name}.html" for name in ("BlockingClient", "BlockingSys", "UncheckedClient", "KeptDataSource")}
+    with zipfile.ZipFile(jar) as archive:
+        part.verdict("the Javadoc jar has the Java classes", ", ".join(sorted(pages - set(archive.namelist()))))
+    return jar
 
 
 def install(part, programs):
     """Packs the jar, and installs it where the projects that use it look."""
-    version = re.search(r'^version = "(.+)"$', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
+    version = _version()
     poms = [FACE / "kotlin" / "pom.xml", FACE / "kotlin-tests" / "pom.xml"]
     wrong = [str(pom) for pom in poms if f"<version>{version}</version>" not in pom.read_text()]
     part.verdict("the Maven projects have the workspace's version", wrong and f"{version} is not in {', '.join(wrong)}")
@@ -105,6 +142,105 @@ def _example(part, programs):
     command = [*_maven(), "--quiet", "--file", ROOT / "examples" / "kotlin", "compile", "exec:java"]
     devserver = programs / "baokit-devserver"
     part.check("examples/kotlin", [devserver, *command], timeout=MAVEN_LIMIT, expect=says("rotated: version 1 -> 2"))
+
+
+@contextmanager
+def _java_app(part: Part) -> Iterator[tuple[Path, list[Path]]]:
+    """Compiles java-app outside the tree. Yields its folder and its jars, which are none if that failed."""
+    with tempfile.TemporaryDirectory() as folder:
+        project = Path(shutil.copytree(FACE / "java-app", Path(folder) / "app", ignore=shutil.ignore_patterns("target")))
+        listed = project / "jars"
+        goals = ["compile", "dependency:build-classpath", f"-Dmdep.outputFile={listed}", f"-Dbaokit.version={_version()}"]
+        compiled = part.check("java-app compiles", [*_maven(), "--quiet", "--file", project, *goals], timeout=MAVEN_LIMIT)
+        yield project, [Path(jar) for jar in listed.read_text().split(os.pathsep)] if compiled else []
+
+
+def _modular_app(part: Part, programs: Path) -> None:
+    """Runs java-app on the module path, without the optional dependencies."""
+    with _java_app(part) as (project, jars):
+        if not jars:
+            return
+        java = [programs / "baokit-devserver", "java", *JVM, "--module-path"]
+        required = _path(project, _required(jars))
+        # Without the descriptor, the jar would be an automatic module of the same name.
+        part.check("the module baokit", [*java[1:], required, "--describe-module", "baokit"], expect=says("exports org.baokit"))
+        part.check("java-app as a module", [*java, required, "--module", "app/app.Main"], expect=says(JAVA_APP_OUTPUT))
+
+
+def _optional_modules(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:
+    command = [programs / "baokit-devserver", "java", *JVM, "--module-path", _path(project, jars)]
+    command += ["--add-modules", "okhttp3,com.zaxxer.hikari", "--module", "app/app.Extras"]
+    # The pool gets as far as looking for a JDBC driver.
+    part.check("OkHttp and HikariCP as modules", command, expect=says("No suitable driver"))
+
+
+def _java_8(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:
+    jdk, classes = _jdk("8"), project / "java-8"
+    classes.mkdir()
+    path = os.pathsep.join(map(str, [classes, *jars]))
+    source = project / "src" / "main" / "java" / "app" / "Main.java"
+    if part.check("javac 8", [jdk / "javac", "-cp", path, "-d", classes, source]):
+        command = [programs / "baokit-devserver", jdk / "java", "-cp", path, "app.Main"]
+        part.check("java-app on Java 8", command, expect=says(JAVA_APP_OUTPUT))
+
+
+def _native_access(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:
+    """The README's options suffice on a JVM that denies native access, as a future JDK will."""
+    java, path = [programs / "baokit-devserver", _jdk("25") / "java", "--illegal-native-access=deny"], _path(project, jars)
+    on_class_path = ["--enable-native-access=ALL-UNNAMED", "-cp", path, "app.Main"]
+    part.check("Java 25, class path", [*java, *on_class_path], expect=says(JAVA_APP_OUTPUT))
+    on_module_path = ["--enable-native-access=com.sun.jna", "--module-path", path, "--module", "app/app.Main"]
+    part.check("Java 25, module path", [*java, *on_module_path], expect=says(JAVA_APP_OUTPUT))
+    _fails_with_advice(part, "Java 25 without native access", [*java, "-cp", path, "app.Main"])
+
+
+def _read_only(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:
+    """The README's options suffice without a temporary folder or a cache."""
+    # Not even root can create a folder below a file.
+    unwritable, libraries = project / "pom.xml" / "tmp", project / "libraries"
+    java = ["env", f"XDG_CACHE_HOME={unwritable}", programs / "baokit-devserver", "java", f"-Djava.io.tmpdir={unwritable}"]
+    java += [f"-Duser.home={unwritable}", "-cp", _path(project, jars)]
+    _fails_with_advice(part, "no writable folder", [*java, "app.Main"])
+    libraries.mkdir()
+    part.check("jna.tmpdir", [*java, f"-Djna.tmpdir={libraries}", "app.Main"], expect=says(JAVA_APP_OUTPUT))
+    system = next((BUILD / "native").iterdir()).name
+    for jar in jars:
+        with zipfile.ZipFile(jar) as archive:
+            for name in archive.namelist():
+                if Path(name).parent.name == system:
+                    (libraries / Path(name).name).write_bytes(archive.read(name))
+    unpacked = [f"-Djna.boot.library.path={libraries}", f"-Djna.library.path={libraries}"]
+    part.check("unpacked libraries", [*java, *unpacked, "app.Main"], expect=says(JAVA_APP_OUTPUT))
+
+
+def _fails_with_advice(part: Part, title: str, command: list[str | Path]) -> None:
+    _, text = run(command, timeout=MAVEN_LIMIT, quiet=True)
+    part.verdict(f"{title}: the error has advice", "baokit can't load its native library" not in text and f"it is {text[-2000:]!r}")
+
+
+def _jdk(version: str) -> Path:
+    """Installs a JDK from conda-forge, and returns the folder of its commands."""
+
+    def create(folder: Path) -> None:
+        installer = shutil.which("micromamba") or shutil.which("conda")
+        if not installer:
+            raise CannotRun(f"micromamba is missing: install it, because JDK {version} comes from conda-forge")
+        options = ["--quiet", "--yes", "--override-channels", "--channel=conda-forge", "--prefix", folder / "env"]
+        tools._install([installer, "create", *options, f"openjdk={JDKS[version]}"])
+
+    return tools._cached(f"openjdk-{JDKS[version]}", [], create) / "env" / "bin"
+
+
+def _required(jars: list[Path]) -> list[Path]:
+    return [jar for jar in jars if jar.name.startswith(REQUIRED_JARS)]
+
+
+def _path(project: Path, jars: list[Path]) -> str:
+    return os.pathsep.join(map(str, [project / "target" / "classes", *jars]))
+
+
+def _version() -> str:
+    return re.search(r'^version = "(.+)"$', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)[1]
 
 
 def _tally(part, face, report):

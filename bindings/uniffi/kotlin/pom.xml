@@ -82,7 +82,7 @@
       </dependencies>
     </profile>
     <profile>
-      <!-- The classes that Android can't use. The AAR is built without this profile. -->
+      <!-- The classes that Android can't use, and the module descriptor. The AAR is built without this profile. -->
       <id>jvm</id>
       <activation><file><exists>${basedir}/src/jvm/kotlin/org/baokit</exists></file></activation>
       <build>
@@ -97,6 +97,30 @@
                 <configuration><sources><source>src/jvm/kotlin</source></sources></configuration>
               </execution>
             </executions>
+          </plugin>
+          <plugin>
+            <groupId>org.apache.maven.plugins</groupId>
+            <artifactId>maven-compiler-plugin</artifactId>
+            <executions>
+              <execution>
+                <!-- Writes to META-INF/versions/9, which Java 8 ignores. It needs the Kotlin classes, hence the phase. -->
+                <id>module-info</id>
+                <phase>process-classes</phase>
+                <goals><goal>compile</goal></goals>
+                <configuration>
+                  <release>9</release>
+                  <compileSourceRoots><root>${project.basedir}/src/jvm/java9</root></compileSourceRoots>
+                  <multiReleaseOutput>true</multiReleaseOutput>
+                </configuration>
+              </execution>
+            </executions>
+          </plugin>
+          <plugin>
+            <groupId>org.apache.maven.plugins</groupId>
+            <artifactId>maven-jar-plugin</artifactId>
+            <configuration>
+              <archive><manifestEntries><Multi-Release>true</Multi-Release></manifestEntries></archive>
+            </configuration>
           </plugin>
         </plugins>
       </build>
@@ -179,6 +203,22 @@
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-install-plugin</artifactId>
         <version>3.1.4</version>
+      </plugin>
+      <plugin>
+        <!-- Runs only in `bindings/uniffi/build javadoc`, because it is slow. -->
+        <groupId>org.jetbrains.dokka</groupId>
+        <artifactId>dokka-maven-plugin</artifactId>
+        <version>2.2.0</version>
+        <configuration>
+          <offlineMode>true</offlineMode>
+          <outputDir>${project.build.directory}/javadoc</outputDir>
+          <perPackageOptions>
+            <packageOptions>
+              <matchingRegex>org\.baokit\.ffi</matchingRegex>
+              <suppress>true</suppress>
+            </packageOptions>
+          </perPackageOptions>
+        </configuration>
       </plugin>
     </plugins>
   </build>

@@ -26,6 +26,9 @@ public class BlockingClient private constructor(private val client: Client, priv
     public fun withTimeout(timeout: Long, unit: TimeUnit): BlockingClient =
         BlockingClient(client, timeout.toDuration(unit.toDurationUnit()))
 
+    /** Returns a view whose calls throw only unchecked exceptions, for lambdas and streams. Closing either closes both. */
+    public fun unchecked(): UncheckedClient = UncheckedClient(this)
+
     /** Reads a secret, or one key of it if the URI has a fragment. Fails with `STALE_READ` if it is older than [minVersion]. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
@@ -206,6 +209,36 @@ public class BlockingClient private constructor(private val client: Client, priv
     public fun request(method: String, path: String, body: Any? = null): SecretValue =
         runBlocking { client.request(method, path, body, timeout) }
 
+    /** Sends any request, with the failover, retries, deadline and redaction of the other calls. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun send(request: ApiRequest): ApiResponse = runBlocking { request.sendWith(client, timeout) }
+
+    /** Returns the KVv2 engine at [mount]. It takes paths instead of URIs, and the allowed mounts don't limit it. */
+    public fun kv2(mount: String): BlockingKv2 = BlockingKv2(client.kv2(mount), timeout)
+
+    /** Returns the administrative operations: node status, unsealing, Raft, mounts, policies and AppRole. */
+    public fun sys(): BlockingSys = BlockingSys(client.sys(), timeout)
+
+    /** Looks up the client's own token. This takes one use from a token with limited uses. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun lookupSelf(): Results.TokenInfo = runBlocking { Results.TokenInfo(client.lookupSelf(timeout)) }
+
+    /** Renews the client's own token for the TTL that OpenBao chooses. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun renewSelf(): Results.Renewal = runBlocking { Results.Renewal(client.renewSelf(null, timeout)) }
+
+    /** Renews the client's own token for [incrementSeconds] from now. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun renewSelf(incrementSeconds: Long): Results.Renewal =
+        runBlocking { Results.Renewal(client.renewSelf(unsigned(incrementSeconds, "INVALID_VALUE"), timeout)) }
+
+    /** Revokes the client's own token, and closes the client. */
+    @Throws(BaokitException::class, InterruptedException::class)
+    public fun revokeSelf(): Unit = runBlocking { client.revokeSelf(timeout) }
+
+    /** Returns the client's settings, without the credential. */
+    public fun getSettings(): Map<String, Any?> = client.settings
+
     /** Wipes the token and credential. Later calls fail with `CLIENT_CLOSED`. */
     override fun close(): Unit = client.close()
 
@@ -239,6 +272,3 @@ public class BlockingClient private constructor(private val client: Client, priv
 }
 
 private fun version(number: Long): ULong = unsigned(number, "INVALID_VERSION")
-
-private fun unsigned(number: Long, code: String): ULong =
-    if (number >= 0) number.toULong() else throw BadValueException(code, "the number must not be negative")

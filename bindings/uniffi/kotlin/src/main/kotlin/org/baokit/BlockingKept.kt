@@ -23,6 +23,9 @@ public class BlockingKept internal constructor(internal val kept: Kept) : AutoCl
     @Throws(BaokitException::class, InterruptedException::class)
     public fun refresh(): Results.KeptValue = runBlocking { Results.KeptValue(kept.refresh()) }
 
+    /** Returns a view whose calls throw only unchecked exceptions. Closing either closes both. */
+    public fun unchecked(): UncheckedKept = UncheckedKept(this)
+
     /** Closes the handle. Closing the last one for its URI revokes the leases, and blocks for up to 3 seconds. */
     override fun close(): Unit = kept.close()
 

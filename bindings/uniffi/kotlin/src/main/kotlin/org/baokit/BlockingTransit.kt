@@ -7,6 +7,9 @@ import kotlin.time.Duration
 
 /** A [Transit] whose calls block. Each batch method returns one result per item, in order. */
 public class BlockingTransit internal constructor(private val key: Transit, private val timeout: Duration?) {
+    /** Returns a view whose calls throw only unchecked exceptions. */
+    public fun unchecked(): UncheckedTransit = UncheckedTransit(this)
+
     /** Encrypts with the latest version of the key. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun encrypt(plaintext: ByteArray): String = runBlocking { key.encrypt(plaintext, timeout) }

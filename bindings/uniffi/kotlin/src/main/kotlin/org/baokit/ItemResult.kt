@@ -17,6 +17,9 @@ public class ItemResult<T> internal constructor(private val result: Result<T>) {
     @Throws(BaokitException::class)
     public fun get(): T = result.getOrThrow()
 
+    /** Returns the value, or throws [error] as an [UncheckedBaokitException]. */
+    public fun getUnchecked(): T = rethrowUnchecked { get() }
+
     override fun toString(): String = result.toString()
 }
 

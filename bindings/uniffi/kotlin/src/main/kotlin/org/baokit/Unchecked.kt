@@ -1,0 +1,22 @@
+// The exceptions of the unchecked views, such as `UncheckedClient`, which are generated from the blocking classes.
+
+package org.baokit
+
+/** A [BaokitException] as an unchecked exception. [cause] has the details. */
+public class UncheckedBaokitException(override val cause: BaokitException) : RuntimeException(cause.message, cause) {
+    /** The stable code, such as `SECRET_NOT_FOUND`. */
+    public val code: String get() = cause.code
+}
+
+/** An [InterruptedException] as an unchecked exception. The thread's interrupt status is set again before it is thrown. */
+public class UncheckedInterruptedException internal constructor(override val cause: InterruptedException) :
+    RuntimeException("the thread was interrupted, so the call was aborted; a write that was already sent may still apply", cause)
+
+internal inline fun <T> rethrowUnchecked(call: () -> T): T = try {
+    call()
+} catch (error: BaokitException) {
+    throw UncheckedBaokitException(error)
+} catch (error: InterruptedException) {
+    Thread.currentThread().interrupt()
+    throw UncheckedInterruptedException(error)
+}
