@@ -14,6 +14,7 @@ from database_roles import create_role
 from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured
 from django.db import OperationalError, ProgrammingError
+from django.db.models.signals import post_migrate, pre_migrate
 from django.db.utils import ConnectionHandler
 from openbao_server import OpenBao
 from postgres_server import Postgres, find_program
@@ -74,6 +75,7 @@ def request(wrapper: DatabaseWrapper, *sql: str) -> object:
         ({"OPTIONS": {"user": "canary"}}, "remove them"),
         ({"OWNER_ROLE": "none"}, "invalid OWNER_ROLE"),
         ({"OWNER_ROLE": "app", "OPTIONS": {"assume_role": "app"}}, "remove assume_role"),
+        ({"OPTIONS": {"assume_role": "app", "pool": True}}, "use OWNER_ROLE instead"),
         ({"CLIENT": "canary"}, "invalid CLIENT"),
     ],
 )
@@ -132,6 +134,16 @@ def test_owner_role_lasts_until_the_next_request(connect: Connect, mode: dict[st
     wrapper.close()
     assert query(wrapper) == "app"
     assert {request(wrapper) for _ in range(3)} == {user}
+
+
+def test_owner_role_lasts_until_the_migration_ends(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+    wrapper = connect(OWNER_ROLE="app")
+    monkeypatch.setattr("baokit.django.base.connections", {"default": wrapper})
+    wrapper.prepare_database()
+    pre_migrate.send(sender=None, using="default")
+    assert request(wrapper) == "app"
+    post_migrate.send(sender=None, using="default")
+    assert request(wrapper) != "app"
 
 
 def test_migration_never_falls_back_to_the_dynamic_user(connect: Connect) -> None:

@@ -4,7 +4,8 @@ import { warn } from "./host.js";
 import { mistake } from "./shapes.js";
 
 const OPTIONAL = "optional:";
-const PROVIDER = /^(?!openbao\+transit:\/\/)(openbao|hashicorp)\+/i;
+// Neither a transit URI nor an allowed mount, such as `openbao+database:database`.
+const PROVIDER = /^(?!openbao\+transit:\/\/)(openbao|hashicorp)\+(?!\w+:[^/#][^#]*$)/i;
 const MISSPELT = /^(openbao|bao|vault|hashicorp)([+-](kv[12]?|database|pki|lease))?:\/\//i;
 const QUOTES = /^["'`“‘]+/;
 const MAX_DEPTH = 64;

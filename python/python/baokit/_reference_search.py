@@ -8,7 +8,8 @@ from collections.abc import MutableMapping
 from dataclasses import dataclass
 from typing import Any
 
-_START = r"(?:optional:)?\s*(?i:(?!openbao\+transit://)(?:openbao|hashicorp)\+)"
+# Neither a transit URI nor an allowed mount, such as `openbao+database:database`.
+_START = r"(?:optional:)?\s*(?i:(?!openbao\+transit://)(?:openbao|hashicorp)\+(?!\w+:[^/#][^#]*$))"
 _REFERENCE = re.compile(_START)
 _PLACEHOLDER = re.compile(r"\{\{(?:\s*optional:)?\s*(?i:(?!openbao\+transit://)(?:openbao|hashicorp)\+)")
 _QUOTES = "[\"'`\u201c\u2018]"

@@ -8,8 +8,10 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
 from django.db.backends.base.base import NO_DB_ALIAS
 from django.db.backends.postgresql import base, client
+from django.db.models.signals import post_migrate, pre_migrate
 from django.db.utils import DatabaseErrorWrapper
 from django.utils.asyncio import async_unsafe
 
@@ -46,6 +48,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
         self.state: State | None = None
         # Django creates and drops test databases under this alias.
         self._is_owner = alias == NO_DB_ALIAS
+        self.is_migrating = False
         super().__init__(settings_dict, alias)
 
     @property
@@ -134,7 +137,8 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if not self.in_atomic_block and (connection is None or connection.info.transaction_status == _IDLE):
             if self._is_owner or (connection is not None and not self._has_valid_user(connection)):
                 self.close()
-            self._is_owner = False
+            # A data migration may call this too.
+            self._is_owner = self._is_owner and self.is_migrating
         super().close_if_unusable_or_obsolete()
 
     def prepare_database(self) -> None:
@@ -176,6 +180,15 @@ class _PoolDriver:
         return connection
 
 
+def _track_migration(signal: object, using: str, **_: object) -> None:
+    if isinstance(wrapper := connections[using], DatabaseWrapper):
+        wrapper.is_migrating = signal is pre_migrate
+
+
+pre_migrate.connect(_track_migration)
+post_migrate.connect(_track_migration)
+
+
 def _set_role(connection: Connection, role: str) -> None:
     try:
         with connection.cursor() as cursor:
@@ -198,6 +211,8 @@ def _problem(settings: dict[str, Any]) -> str | None:
         return "has an invalid OWNER_ROLE: set it to a role's name, or to None"
     if owner and options.get("assume_role"):
         return "has both OWNER_ROLE and assume_role: remove assume_role, whose sessions outlive a revocation"
+    if options.get("assume_role") and (options.get("pool") or settings.get("CONN_MAX_AGE", 0) != 0):
+        return "has assume_role, whose lasting sessions outlive a revocation: use OWNER_ROLE instead"
     if settings.get("CLIENT") is not None and not callable(settings["CLIENT"]):
         return "has an invalid CLIENT: set it to a function that returns a baokit.Client"
     return None
