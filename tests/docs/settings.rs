@@ -3,6 +3,7 @@
 
 mod declarations;
 mod service;
+mod spring;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
