@@ -46,6 +46,10 @@ PARTS = {
     # The jar.
     "bindings/uniffi/build": "uniffi",
     "mvn -q -f examples/kotlin compile exec:java": "uniffi",
+    # The Spring Boot starter.
+    "mvn -q -f bindings/spring-boot clean install": "spring",
+    "mvn -q -f examples/spring-boot clean package": "spring",
+    "java -jar examples/spring-boot/target/notes.jar": "spring",
     # The example apps.
     "npm install --prefix examples/app-backend": "apps",
     "npm start --prefix examples/app-backend": "apps",

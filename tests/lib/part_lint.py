@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 LINT = ROOT / "tests" / "lint"
 MAVEN = ["mvn", "--batch-mode", "--quiet", "--no-transfer-progress", "-Dstyle.color=never", "--file", LINT]
+JAVA_FORMAT = "1.28.0"
+JAVA_FOLDERS = ("bindings/spring-boot/", "examples/spring-boot/", "tests/spring/")
 
 
 def new_files(*endings: str) -> list[str]:
@@ -38,7 +40,7 @@ def python(part: Part) -> None:
 
 
 def others(part: Part) -> None:
-    """biome, tsc, ktlint, gofmt and go vet for JavaScript, TypeScript, Kotlin and Go"""
+    """biome, tsc, ktlint, google-java-format, gofmt and go vet for JavaScript, TypeScript, Kotlin, Java and Go"""
     files = new_files(".js", ".mjs", ".ts")
     programs = tools.node_tools()
     part.check("biome", [programs / ".bin" / "biome", "lint", "--config-path", LINT, *files])
@@ -56,6 +58,19 @@ def others(part: Part) -> None:
     kotlin = " ".join(str(ROOT / name) for name in new_files(".kt"))
     arguments = f"--relative --editorconfig={LINT / 'editorconfig'} {kotlin}"
     part.check("ktlint", [*MAVEN, "exec:exec", f"-Dktlint.args={arguments}"])
+    _java(part)
     tools.go_module(tools.PORCUPINE)
     part.check("gofmt", ["gofmt", "-l", *new_files(".go")], expect=str.strip)
     part.check("go vet", ["go", "vet", "./..."], cwd=tools.PORCUPINE)
+
+
+def _java(part: Part) -> None:
+    """Checks the format of the Spring projects. The starter's build treats javac's warnings as errors."""
+    folder = ROOT / "target" / "lint"
+    artifact = f"-Dartifact=com.google.googlejavaformat:google-java-format:{JAVA_FORMAT}:jar:all-deps"
+    copy = [*MAVEN, "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy", artifact, f"-DoutputDirectory={folder}"]
+    jar = folder / f"google-java-format-{JAVA_FORMAT}-all-deps.jar"
+    if jar.exists() or part.check("install google-java-format", copy):
+        files = [name for name in new_files(".java") if name.startswith(JAVA_FOLDERS)]
+        java = ["java", "-XX:TieredStopAtLevel=1", "-jar", jar]
+        part.check("google-java-format", [*java, "--dry-run", "--set-exit-if-changed", *files])

@@ -1,0 +1,5 @@
+package com.example.notes;
+
+import org.springframework.data.repository.CrudRepository;
+
+interface NoteRepository extends CrudRepository<Note, Long> {}
