@@ -173,6 +173,13 @@ def jar(part: Part) -> None:
         part.check("examples/kotlin", example, env=maven, expect=says(ROTATED))
         for ending in (".jar", "-sources.jar", ".pom"):
             shutil.copy(made.with_name(made.stem + ending), output())
+        if javadoc := part_uniffi.javadoc(part):
+            shutil.copy(javadoc, output())
+        starter = made.parents[2] / "baokit-spring-boot-starter" / version()
+        install = ["mvn", "--quiet", "--file", "bindings/spring-boot", "clean", "install"]
+        if part.check("the Spring Boot starter", install, env=maven):
+            for ending in (".jar", "-sources.jar", ".pom"):
+                shutil.copy(starter / f"baokit-spring-boot-starter-{version()}{ending}", output())
 
 
 def xcframework(part: Part) -> None:

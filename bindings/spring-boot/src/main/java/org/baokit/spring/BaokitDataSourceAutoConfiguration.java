@@ -34,7 +34,11 @@ import org.springframework.util.StringUtils;
 @ConditionalOnBooleanProperty(name = ClientSettings.ENABLED, matchIfMissing = true)
 @ConditionalOnProperty(ClientSettings.CREDENTIAL)
 @EnableConfigurationProperties
-@Import(BaokitDataSourceAutoConfiguration.Pool.class)
+@Import({
+  BaokitDataSourceAutoConfiguration.Pool.class,
+  FlywayConfiguration.Boot3.class,
+  FlywayConfiguration.Boot4.class
+})
 public final class BaokitDataSourceAutoConfiguration {
   static final String CREDENTIAL = "baokitCredential";
   static final String POOL = "dataSource";
@@ -55,7 +59,6 @@ public final class BaokitDataSourceAutoConfiguration {
 
   /** An application that defines its own pools can still inject the credential. */
   @ConditionalOnMissingBean(DataSource.class)
-  @Import({FlywayConfiguration.Boot3.class, FlywayConfiguration.Boot4.class})
   static final class Pool {
     private static final List<String> CONFLICTS =
         List.of("username", "password", "hikari.username", "hikari.password", "jndi-name");

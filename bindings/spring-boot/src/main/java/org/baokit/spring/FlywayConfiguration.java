@@ -50,6 +50,15 @@ final class FlywayConfiguration {
       }
       return;
     }
+    KeptDataSource pool = pool(flyway, beans, environment);
+    if (pool == null) {
+      if (role.isEmpty()) {
+        return;
+      }
+      throw new StartupException(
+          ClientSettings.OWNER_ROLE + " has no effect, because Flyway doesn't use a KeptDataSource",
+          "remove it, or give Flyway that pool");
+    }
     if (role.isEmpty()) {
       throw new StartupException(
           "Flyway would create tables as a temporary user, which PostgreSQL then can't drop",
@@ -57,23 +66,26 @@ final class FlywayConfiguration {
               + ClientSettings.OWNER_ROLE
               + " to the role that owns the tables, or to none if the user may own them");
     }
-    KeptDataSource pool = pool(beans);
     String url = environment.getProperty("spring.flyway.url", pool.getJdbcUrl());
     BlockingKept credential =
         beans.getBean(BaokitDataSourceAutoConfiguration.CREDENTIAL, BlockingKept.class);
     flyway.dataSource(new OwnerDataSource(url, pool, credential, role));
   }
 
-  private static KeptDataSource pool(BeanFactory beans) {
+  /** Returns the pool that Flyway would use, or null if the application has chosen another. */
+  private static KeptDataSource pool(
+      FluentConfiguration flyway, BeanFactory beans, Environment environment) {
+    // With a URL, Boot has derived a plain DataSource from the bean.
+    DataSource chosen =
+        environment.containsProperty("spring.flyway.url")
+            ? beans.getBeanProvider(DataSource.class).getIfUnique()
+            : flyway.getDataSource();
     try {
       // Tracing libraries wrap the bean.
-      return beans
-          .getBean(BaokitDataSourceAutoConfiguration.POOL, DataSource.class)
-          .unwrap(KeptDataSource.class);
+      boolean isKept = chosen != null && chosen.isWrapperFor(KeptDataSource.class);
+      return isKept ? chosen.unwrap(KeptDataSource.class) : null;
     } catch (SQLException error) {
-      throw new StartupException(
-          "the dataSource bean no longer wraps baokit's pool",
-          "give Flyway its own login with spring.flyway.user");
+      return null;
     }
   }
 }

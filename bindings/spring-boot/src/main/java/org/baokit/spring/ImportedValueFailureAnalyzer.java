@@ -3,6 +3,8 @@ package org.baokit.spring;
 import java.util.Objects;
 import java.util.stream.Stream;
 import org.springframework.boot.context.properties.bind.BindException;
+import org.springframework.boot.context.properties.bind.UnboundConfigurationPropertiesException;
+import org.springframework.boot.context.properties.bind.validation.BindValidationException;
 import org.springframework.boot.context.properties.source.ConfigurationProperty;
 import org.springframework.boot.diagnostics.AbstractFailureAnalyzer;
 import org.springframework.boot.diagnostics.FailureAnalysis;
@@ -24,7 +26,8 @@ final class ImportedValueFailureAnalyzer extends AbstractFailureAnalyzer<BindExc
 
   @Override
   protected FailureAnalysis analyze(Throwable root, BindException failure) {
-    if (!isImported(failure.getProperty()) && !quotesImportedValue(failure)) {
+    if (properties(failure).noneMatch(ImportedValueFailureAnalyzer::isImported)
+        && !quotesImportedValue(failure)) {
       return null;
     }
     // Without the cause, which Boot logs at the debug level.
@@ -36,6 +39,17 @@ final class ImportedValueFailureAnalyzer extends AbstractFailureAnalyzer<BindExc
             + ". The reason is hidden, because it may quote an imported value",
         "check the type and the constraints of that property, and correct the secret",
         null);
+  }
+
+  /** Returns the properties whose values Boot's analyses may print. */
+  private static Stream<ConfigurationProperty> properties(BindException failure) {
+    Stream<ConfigurationProperty> others = Stream.empty();
+    if (failure.getCause() instanceof UnboundConfigurationPropertiesException unbound) {
+      others = unbound.getUnboundProperties().stream();
+    } else if (failure.getCause() instanceof BindValidationException invalid) {
+      others = invalid.getValidationErrors().getBoundProperties().stream();
+    }
+    return Stream.concat(Stream.ofNullable(failure.getProperty()), others);
   }
 
   private static boolean isImported(ConfigurationProperty property) {

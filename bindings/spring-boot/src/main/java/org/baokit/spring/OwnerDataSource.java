@@ -5,6 +5,7 @@ import com.zaxxer.hikari.util.DriverDataSource;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.Statement;
 import org.baokit.BaokitException;
 import org.baokit.BlockingKept;
 import org.baokit.SecretValue;
@@ -18,6 +19,7 @@ import org.springframework.jdbc.datasource.DelegatingDataSource;
 final class OwnerDataSource extends DelegatingDataSource {
   private final BlockingKept credential;
   private final String role;
+  private final HikariConfig pool;
 
   OwnerDataSource(String url, HikariConfig pool, BlockingKept credential, String role) {
     super(
@@ -25,6 +27,7 @@ final class OwnerDataSource extends DelegatingDataSource {
             url, pool.getDriverClassName(), pool.getDataSourceProperties(), null, null));
     this.credential = credential;
     this.role = role;
+    this.pool = pool;
   }
 
   @Override
@@ -39,6 +42,18 @@ final class OwnerDataSource extends DelegatingDataSource {
   @Override
   public Connection getConnection(String username, String password) throws SQLException {
     Connection connection = super.getConnection(username, password);
+    try (Statement statement = connection.createStatement()) {
+      // Flyway must see the same schema as the application.
+      if (pool.getSchema() != null) {
+        connection.setSchema(pool.getSchema());
+      }
+      if (pool.getConnectionInitSql() != null) {
+        statement.execute(pool.getConnectionInitSql());
+      }
+    } catch (SQLException error) {
+      connection.close();
+      throw error;
+    }
     if (role.equals("none")) {
       return connection;
     }

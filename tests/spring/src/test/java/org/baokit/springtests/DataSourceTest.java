@@ -123,6 +123,25 @@ class DataSourceTest extends ApplicationFixture {
   }
 
   @Test
+  void flywayMigratesThePoolsSchema() throws Exception {
+    Servers.SQL.execute("CREATE SCHEMA orders AUTHORIZATION app");
+    try {
+      start(
+          ROOT
+              + Servers.pool("schema")
+              + FLYWAY
+              + "baokit.datasource.owner-role=app\nspring.datasource.hikari.schema=orders",
+          Full.class);
+      assertThat(
+              Servers.SQL.queryForList(
+                  "SELECT tableowner FROM pg_tables WHERE schemaname = 'orders'", String.class))
+          .containsExactly("app", "app");
+    } finally {
+      Servers.SQL.execute("DROP SCHEMA orders CASCADE");
+    }
+  }
+
+  @Test
   void ownerRoleNoneKeepsUsersRole() throws Exception {
     Servers.SQL.execute("CREATE SCHEMA own AUTHORIZATION app");
     try {

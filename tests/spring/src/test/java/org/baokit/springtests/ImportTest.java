@@ -26,6 +26,12 @@ class ImportTest extends ApplicationFixture {
   @EnableConfigurationProperties(Mail.class)
   static class WithMail {}
 
+  @ConfigurationProperties(prefix = "strict", ignoreUnknownFields = false)
+  record Strict(String host) {}
+
+  @EnableConfigurationProperties(Strict.class)
+  static class WithStrict {}
+
   static class Injected {
     @Value("${mail.password}")
     String password;
@@ -215,5 +221,14 @@ class ImportTest extends ApplicationFixture {
                 Minimal.class,
                 WithMail.class))
         .contains("visible");
+  }
+
+  @Test
+  void unknownImportedPropertyIsNotPrinted() throws Exception {
+    Servers.write("strict", Map.of("strict.old-password", MARKER));
+    String properties = IMPORT + "baokit:secret/strict\nstrict.host=mail";
+    assertThat(failure(properties, Minimal.class, WithStrict.class))
+        .contains("could not bind strict")
+        .doesNotContain(MARKER);
   }
 }
