@@ -1,0 +1,1 @@
+password: {{ openbao+kv2://secret/db#password | json }}
