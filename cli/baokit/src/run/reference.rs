@@ -1,6 +1,6 @@
 //! A reference to a secret, and the filters that encode its value.
 
-use baokit::uri::Engine;
+use baokit::uri::{Engine, MAX_LENGTH};
 use base64ct::{Base64, Base64Unpadded, Encoding};
 use percent_encoding::percent_encode;
 use serde_json::Value;
@@ -54,8 +54,13 @@ impl Reference {
 /// Returns `true` if `text` starts like a reference.
 pub fn is_reference(text: &str) -> bool {
     let (uri, transit) = (split_optional(text).0.trim_start(), Engine::Transit.scheme());
+    // `TENANT_ALLOWED_MOUNTS` may start with an entry such as `openbao+database:database`.
+    let is_mount =
+        |(_, mount): (&str, &str)| !mount.starts_with('/') && !mount.bytes().take(MAX_LENGTH).any(|it| it == b'#');
     // A transit URI names a key that never leaves the server.
-    uri::has_provider(uri) && !uri.get(..transit.len()).is_some_and(|start| start.eq_ignore_ascii_case(transit))
+    uri::has_provider(uri)
+        && !uri.split_once(':').is_some_and(is_mount)
+        && !uri.get(..transit.len()).is_some_and(|start| start.eq_ignore_ascii_case(transit))
 }
 
 /// Returns the correction if `text` looks like a misspelt reference. It quotes only the scheme.

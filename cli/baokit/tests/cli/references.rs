@@ -72,3 +72,13 @@ fn role_on_vault_names_its_scheme() {
     let mut command = fixture.command(&["run", "true"]);
     command.env("USER_NAME", "hashicorp+lease://rabbitmq/app#username").finish().failure(2, "write openbao+lease://");
 }
+
+#[test]
+fn allowed_mounts_are_not_a_reference() {
+    let (fixture, mounts) = (Fixture::new(), "openbao+database:database,secret");
+    fixture.put("app", json!({"key": "value"}));
+    let mut command = fixture.command(&["run", "printenv", "KEY", "TENANT_ALLOWED_MOUNTS"]);
+    command.env("KEY", "openbao+kv2://secret/app#key").env("TENANT_ALLOWED_MOUNTS", mounts);
+    assert_eq!(command.finish().success(), format!("value\n{mounts}\n"));
+    command.env("KEY", "openbao+kv2:secret/app#key").finish().failure(2, "KEY");
+}
