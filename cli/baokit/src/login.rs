@@ -24,7 +24,7 @@ use server::Server;
 const AFTER_HELP: &str = "\
 A password, a token and a TOTP code come from a hidden prompt, or from standard input, one per line.
 
-The token is stored where bao stores it: with its token helper, in $BAO_TOKEN_PATH, or in ~/.vault-token.
+The token is shared with `bao`: through its token helper, in $BAO_TOKEN_PATH, or in ~/.vault-token.
 
 Examples:
   baokit login --role developer
