@@ -64,7 +64,9 @@ def _started(version):
 
 
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as free:
+    """Returns a port that stays reserved for a minute; see tests/openbao/src/port.rs."""
+    with socket.create_server(("127.0.0.1", 0)) as free, socket.create_connection(free.getsockname()):
+        free.accept()[0].close()
         return free.getsockname()[1]
 
 

@@ -6,7 +6,6 @@ import os
 import re
 import shlex
 import shutil
-import socket
 import sys
 import tempfile
 import time
@@ -19,6 +18,7 @@ import part_uniffi
 import swift
 import tools
 from children import ROOT, CannotRun, run, server
+from ports import free_port
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -114,8 +114,7 @@ def _java(project: Path, output: str) -> list[str]:
 def _backend() -> Iterator[dict[str, str]]:
     """Runs examples/app-backend on free ports, and yields the apps' environment."""
     programs = built.programs("baokit-devserver", "secrets-api")
-    with socket.create_server(("127.0.0.1", 0)) as first, socket.create_server(("127.0.0.1", 0)) as second:
-        urls = [f"http://127.0.0.1:{listener.getsockname()[1]}" for listener in (first, second)]
+    urls = [f"http://127.0.0.1:{free_port()}" for _ in range(2)]
     env = dict(zip(["OIDC_ISSUER", "SECRETS_API_URL"], urls, strict=True))
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)

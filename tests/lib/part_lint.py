@@ -22,11 +22,12 @@ JAVA_FOLDERS = ("bindings/spring-boot/", "examples/spring-boot/", "tests/spring/
 
 
 def new_files(*endings: str) -> list[str]:
-    """Returns the non-exempt files with these extensions, whether committed or not."""
+    """Returns the non-exempt files with these extensions, whether committed or not. Skips symbolic links."""
     exempt = set((LINT / "exempt.txt").read_text().split())
     command = ["git", "ls-files", "--cached", "--others", "--exclude-standard", "--", *(f"*{it}" for it in endings)]
     _, text = run(command, timeout=60, quiet=True)
-    return [name for name in text.splitlines() if name not in exempt and (ROOT / name).exists()]
+    names = [name for name in text.splitlines() if name not in exempt]
+    return [name for name in names if (ROOT / name).exists() and not (ROOT / name).is_symlink()]
 
 
 def python(part: Part) -> None:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
-import socket
 import sys
 from typing import TYPE_CHECKING
 
 import built
 import tools
 from children import ROOT, CannotRun, server
+from ports import free_port
 
 if TYPE_CHECKING:
     from report import Part
@@ -24,9 +24,7 @@ def openapi(part: Part) -> None:
         raise CannotRun("schemathesis needs Python 3.11 or later")
     packages = tools.python_packages(FOLDER / "requirements.txt")
     program = built.programs("secrets-api") / "secrets-api"
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        address = f"127.0.0.1:{free.getsockname()[1]}"
+    address = f"127.0.0.1:{free_port()}"
     # Only the deterministic boundary cases of each field. Random fuzzing has no natural end.
     schemathesis = [sys.executable, "-m", "schemathesis.cli", "--config-file", FOLDER / "schemathesis.toml", "run"]
     words = [f"http://{address}/openapi.json", "--wait-for-schema", "30", "--phases", "coverage"]

@@ -6,7 +6,6 @@ import json
 import os
 import re
 import shutil
-import socket
 import sys
 import tempfile
 import time
@@ -22,6 +21,7 @@ import part_wasm
 import swift
 import tools
 from children import ROOT, CannotRun, run, server
+from ports import free_port
 from real_server import real_server
 
 if TYPE_CHECKING:
@@ -130,8 +130,7 @@ def _servers(folder: Path) -> Iterator[dict[str, str]]:
         _, log = running.enter_context(server(["node", FOLDER / "issuer.mjs"], env=key))
         issuer, token = _wait_for(log, r"(http://\S+) (\S+)\n").groups()
 
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            address = f"127.0.0.1:{free.getsockname()[1]}"
+        address = f"127.0.0.1:{free_port()}"
         settings = {
             "BIND": address, "SECRETS_PUBLIC_URL": f"http://{address}", "AUDIT_FILE": os.devnull,
             "SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": issuer,

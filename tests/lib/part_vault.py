@@ -62,7 +62,7 @@ def _pytest(
     packages: Sequence[Path] = (),
     env: dict[str, str] | None = None,
 ) -> None:
-    path = ":".join(map(str, [TESTS, tools.python_packages(PYTEST), *packages]))
+    path = ":".join(map(str, [TESTS, ROOT / "tests" / "lib", tools.python_packages(PYTEST), *packages]))
     programs = {"BAOKIT": str(built.programs("baokit") / "baokit"), "REAL_VAULT": str(_vault()), **launcher()}
     command = [*prefix, sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", *arguments]
     part.pytest(title, command, env={"PYTHONPATH": path, **programs, **(env or {})})

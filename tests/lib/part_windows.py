@@ -10,7 +10,6 @@ import os
 import platform
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 import tempfile
@@ -24,6 +23,7 @@ import built
 import part_uniffi
 import tools
 from children import ROOT, CannotRun, server
+from ports import free_port
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -154,8 +154,7 @@ def _wine(part: Part) -> Iterator[None]:
 @contextmanager
 def _openbao() -> Iterator[tuple[str, Path]]:
     """Yields the URL and the CA file of a real OpenBao with TLS. The root token is `root`."""
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        address = f"127.0.0.1:{free.getsockname()[1]}"
+    address = f"127.0.0.1:{free_port()}"
     bao = ROOT / "tests" / "openbao" / ".servers" / OPENBAO / "bao"
     command = [bao, "server", "-dev-tls", "-dev-root-token-id=root", "-dev-no-store-token", f"-dev-listen-address={address}"]
     with tempfile.TemporaryDirectory() as folder, server([*command, f"-dev-tls-cert-dir={folder}"]) as (child, log):

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import socket
 import subprocess
 import tempfile
 import time
@@ -18,6 +17,7 @@ from typing import TYPE_CHECKING
 from urllib.request import ProxyHandler, Request, build_opener
 
 from database_roles import POLICY, create_role
+from ports import free_port
 from spring_servers import jdbc_url, start_servers
 
 if TYPE_CHECKING:
@@ -82,8 +82,7 @@ def wait_until(condition: Callable[[], bool], event: str) -> None:
 @contextmanager
 def start(jar: str, env: dict[str, str]) -> Iterator[Application]:
     """Starts the jar, and stops it with SIGTERM. Prints its log if anything fails."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_port()
     env = env | {"PATH": os.environ["PATH"], "SERVER_ADDRESS": "127.0.0.1", "SERVER_PORT": str(port)}
     command = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-jar", jar]
     with tempfile.NamedTemporaryFile() as file, open(file.name) as reader:

@@ -15,6 +15,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from ports import free_port
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
     from pathlib import Path
@@ -70,8 +72,7 @@ def server(product: str) -> Iterator[Server]:
 @contextmanager
 def listening(command: Callable[[int], Sequence[str | Path]], **variables: str) -> Iterator[int]:
     """Runs the command for a free port, and yields the port once it accepts connections."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_port()
 
     def accepts() -> bool:
         assert child.poll() is None, "the server has exited"

@@ -3,7 +3,7 @@
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 
 /** How long a server may take until it answers. */
@@ -83,11 +83,14 @@ export async function silentServer() {
   return { url, closed, open: () => waiting.size, requests: () => requests, stop };
 }
 
+/** Returns a port that stays reserved for a minute; see tests/openbao/src/port.rs. */
 export async function freePort() {
   const server = createServer();
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address();
+  server.on("connection", (socket) => socket.destroy());
+  await once(connect(port, "127.0.0.1").resume(), "close");
   server.close();
   return port;
 }

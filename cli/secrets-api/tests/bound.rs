@@ -5,7 +5,7 @@
 
 mod support;
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -147,7 +147,7 @@ struct Envoy(Child, u16);
 
 impl Envoy {
     fn start(folder: &TempDir, server: &Certificate, ca: &str, service: &Service, forward: &str) -> Self {
-        let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let port = baokit_openbao::free_address().unwrap().port();
         let mut config = include_str!("../../../tests/proxies/envoy.yaml").to_owned();
         for (name, value) in [
             ("$LISTEN", port.to_string()),

@@ -13,10 +13,12 @@
 //!
 //! Set `BAO_BIN` to use a different binary for every version.
 
+mod port;
 mod proxy;
 mod server;
 pub mod wire;
 
+pub use port::free_address;
 pub use proxy::Proxy;
 pub use server::{Server, Settings, Unsealing};
 

@@ -1,9 +1,9 @@
 //! Starts and stops server processes.
 
-use crate::{Version, wire};
+use crate::{Version, free_address, wire};
 use std::fs;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -308,10 +308,6 @@ pub(crate) fn retry<T>(start: impl Fn() -> io::Result<T>) -> io::Result<T> {
         }
     }
     Err(last)
-}
-
-fn free_address() -> io::Result<SocketAddr> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()
 }
 
 /// Allocates a free port and a temporary directory.

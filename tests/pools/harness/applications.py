@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import http.client
 import os
-import socket
 import ssl
 import subprocess
 import tempfile
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING
 
 from database_roles import configure, create_role
 from openbao_server import OpenBao, start_server
+from ports import free_port
 from postgres_server import Postgres, find_program, start_postgres
 
 if TYPE_CHECKING:
@@ -113,8 +113,7 @@ def run_nginx(baokit: str, nginx: str, openbao: OpenBao, folder: Path) -> None:
     ca = openbao.request("POST", "pki/root/generate/internal", common_name="CA", key_type="ec", ttl="1h")["certificate"]
     openbao.request("POST", "pki/roles/web", allow_any_name=True, key_type="ec")
     openbao.request("POST", "secret/data/web", data={"password": PASSWORD})
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+    port = free_port()
     (folder / "nginx.tpl").write_text(NGINX.replace("PORT", str(port)))
     files = [f"--file=./{key}={CERTIFICATE}#{key}" for key in ("certificate", "private_key")]
     command = [baokit, "run", "--template=nginx.tpl=nginx.conf", *files, "--watch", "--interval=1s"]

@@ -1,6 +1,6 @@
 //! Real identity providers, configured with the clients and scopes in `tests/identity`.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -126,7 +126,7 @@ fn variable(name: &str) -> String {
 }
 
 fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    baokit_openbao::free_address().unwrap().port()
 }
 
 impl Drop for IdentityProvider {

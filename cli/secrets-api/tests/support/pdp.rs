@@ -1,6 +1,6 @@
 //! Policy decision points: a scriptable mock, and real Cerbos and OPA processes.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Condvar, Mutex};
 
@@ -134,7 +134,7 @@ impl ExternalPdp {
 }
 
 fn free_port() -> u16 {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    baokit_openbao::free_address().unwrap().port()
 }
 
 impl Drop for ExternalPdp {

@@ -1,6 +1,5 @@
 //! Leases with unusual roles, in a namespace, and behind `bao proxy`.
 
-use std::net::TcpListener;
 use std::time::Duration;
 
 use baokit::{ChangeReason, Client, Code, Credential};
@@ -32,7 +31,7 @@ async fn unreachable_database_is_a_server_error() {
     let servers = Servers::start().await;
     let client = servers.client(&[MAY_LEASE], json!({})).await;
     let lease = client.lease(URI).await.unwrap().lease_id;
-    let closed_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let closed_port = baokit_openbao::free_address().unwrap();
     let config = json!({"connection_url": format!("postgresql://{closed_port}/postgres"), "verify_connection": false});
     servers.post("database/config/db", config).await;
     for error in [client.lease(URI).await.unwrap_err(), client.renew_lease(URI, &lease, None).await.unwrap_err()] {

@@ -2,7 +2,6 @@
 //! `bao proxy`, a path prefix behind HAProxy, and a self-signed certificate used as the CA.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -87,7 +86,7 @@ impl ProxyProcess {
 }
 
 fn free_port() -> u16 {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
+    baokit_openbao::free_address().unwrap().port()
 }
 
 /// Returns a certificate like the one `openssl req -x509` generates, and its key.

@@ -3,6 +3,7 @@
 import java.io.File
 import java.net.InetAddress
 import java.net.ServerSocket
+import java.net.Socket
 import java.net.SocketException
 import java.util.concurrent.CountDownLatch
 import java.util.concurrent.TimeUnit
@@ -15,7 +16,11 @@ val LOOPBACK: InetAddress = InetAddress.getByName("127.0.0.1")
 /** What tests/run says where things are; a test that misses one fails and says so. */
 fun given(name: String): String = System.getenv(name) ?: error("$name is not set: start this with tests/run uniffi")
 
-fun freePort(): Int = ServerSocket(0, 1, LOOPBACK).use { it.localPort }
+/** Returns a port that stays reserved for a minute; see tests/openbao/src/port.rs. */
+fun freePort(): Int = ServerSocket(0, 1, LOOPBACK).use { server ->
+    Socket(LOOPBACK, server.localPort).use { server.accept().close() }
+    server.localPort
+}
 
 /** A child process that ends with the test. */
 class Child(private val process: Process) : AutoCloseable {
