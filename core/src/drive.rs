@@ -10,6 +10,7 @@ use crate::call::ServerResponse;
 use crate::error::Result;
 use crate::host::{Host, Notice, Signal, within};
 use crate::http::{Failure, FailureKind, Response};
+use crate::observe::{ActiveAttempt, ActiveOperation, Caller, Recorder};
 use crate::request_loop::{CallRun, Input, Step};
 use crate::rules::Rule;
 use crate::session::Session;
@@ -22,6 +23,7 @@ use dpop::ClockSkew;
 pub(crate) struct SharedSession {
     session: Mutex<Session>,
     pub closed: Signal,
+    pub recorder: Recorder,
     hides_names: AtomicBool,
     first_seed: OnceLock<u64>,
     /// How many seeds were derived from `first_seed`.
@@ -34,6 +36,7 @@ impl SharedSession {
         Self {
             session: Mutex::new(session),
             closed: Signal::default(),
+            recorder: Recorder::default(),
             hides_names: AtomicBool::new(false),
             first_seed: OnceLock::new(),
             seeds: AtomicUsize::new(0),
@@ -91,6 +94,8 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
     // This request's slot in the per-secret queue.
     let mut slot = None;
     let mut earlier_flights = None;
+    // The span of a login or token renewal in progress.
+    let mut login = None;
     loop {
         let now = host.now();
         let (mut joined, mut sender) = (None, None);
@@ -114,6 +119,7 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
             step
         });
         let mut flight = Flight { shared, sender };
+        follow_login(host, shared, run, &mut login);
         if joined.is_some() || !matches!(step, Step::Send(..)) {
             slot = None;
         }
@@ -161,8 +167,13 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
                 run.request.take_back();
                 Input::Elapsed
             }
-            Step::Send(request, limit) => {
-                match dpop::send(host, &shared.clock_skew, request, limit, run.request.deadline).await {
+            Step::Send(mut request, limit) => {
+                let (recorder, resends) = (&shared.recorder, run.resend_count());
+                let mut attempt =
+                    ActiveAttempt::start(host, recorder, login.as_deref(), &mut request, resends, now.monotonic);
+                let result = dpop::send(host, &shared.clock_skew, request, limit, run.request.deadline).await;
+                attempt.end(result.as_ref());
+                match result {
                     Some(Ok(response)) => {
                         flight.end(Some(&response));
                         Input::Response(response)
@@ -173,6 +184,24 @@ pub(crate) async fn drive<H: Host>(host: &H, shared: &SharedSession, run: &mut C
             }
         };
     }
+}
+
+/// Ends the span of a login or token renewal that the last step finished, and starts one for any that it began.
+fn follow_login<'a, H: Host>(
+    host: &'a H,
+    shared: &'a SharedSession,
+    run: &mut CallRun,
+    span: &mut Option<Box<ActiveOperation<'a, H>>>,
+) {
+    if let Some(result) = run.login_result.take()
+        && let Some(mut finished) = span.take()
+    {
+        finished.end(result.err());
+    }
+    *span = run.login_name().map(|name| {
+        span.take()
+            .unwrap_or_else(|| Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Caller::Operation)))
+    });
 }
 
 fn timed_out(limit: Duration) -> Input {

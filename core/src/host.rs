@@ -13,6 +13,7 @@ use secrecy::SecretString;
 use crate::error::{Code, Error, Result};
 use crate::http::{Failure, FailureKind, Request, Response};
 use crate::identity::{AwsCredentials, IdentityRequest};
+use crate::observe::{Attempt, Outcome};
 pub(crate) use signal::{POLL, Signal};
 
 /// The I/O that the core needs: clocks, randomness and an HTTP transport.
@@ -119,6 +120,11 @@ pub trait Host {
     /// Receives an event that operators should know about but that isn't returned to any caller. Hosts should log it.
     fn notice(&self, notice: &Notice<'_>) {
         let _ = notice;
+    }
+
+    /// Receives each finished attempt, as an [`Observer`](crate::observe::Observer) does, for the host's request log.
+    fn log_attempt(&self, attempt: &Attempt, outcome: &Outcome<'_>) {
+        let _ = (attempt, outcome);
     }
 
     /// Returns `text` in lower case. baokit doesn't call it.

@@ -327,6 +327,9 @@ impl Request {
         if self.method == Method::Patch {
             return Err(Response::new(405, Zeroizing::default()));
         }
+        // A Secrets API allows `traceparent`.
+        let is_for_openbao = self.headers.iter().any(|header| header.name == "x-vault-request");
+        self.headers.retain(|header| !(is_for_openbao && header.name == "traceparent"));
         self.headers.retain(|header| {
             if let Some(path) = self.target.strip_prefix("/v1/").filter(|_| header.name == "x-vault-namespace") {
                 self.target = ["/v1/", header.expose(), "/", path].concat().into();

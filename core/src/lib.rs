@@ -21,6 +21,7 @@
 //! | `operation` | the public operations: read, write, patch, rotate, delete, metadata, lists, administration |
 //! | [`sys`] | parameter and result types of the administrative calls |
 //! | `session` | state shared by operations: token, node health, last seen versions, cache |
+//! | [`observe`] | spans for an observer, and the counters behind `stats` |
 //! | `shared_request` | coalesces concurrent requests (single flight) |
 //! | `rules` | named safety rules, which the simulator can disable one at a time |
 //! | `hash` | a deterministic, portable hash function |
@@ -31,6 +32,7 @@ pub mod config;
 pub mod error;
 pub mod http;
 pub mod identity;
+pub mod observe;
 pub mod uri;
 
 mod call;
@@ -64,6 +66,7 @@ pub use call::metadata::{Metadata, MetadataChange};
 pub use config::Settings;
 pub use error::{Code, Error, Family, Result};
 pub use host::{Host, Notice, Now, within};
+pub use observe::{OperationStats, Stats};
 pub use operation::sys::{Reply, Sys};
 pub use operation::{
     Apply, ApplyError, Certificate, CertificateRequest, Change, Client, Copied, CopyOptions, Created, DataKey,

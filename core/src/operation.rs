@@ -25,6 +25,7 @@ mod list;
 mod manage;
 mod metadata;
 mod mount;
+mod observed;
 mod patch;
 mod read;
 mod read_many;
@@ -197,8 +198,11 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token lacks the default policy.
     pub async fn lookup_self(&self) -> Result<TokenInfo> {
-        let call = self.about_token(call::auth::lookup_self());
-        self.begin().run(call).await
+        self.observed("lookup_self", "", async {
+            let call = self.about_token(call::auth::lookup_self());
+            self.begin().run(call).await
+        })
+        .await
     }
 
     /// Renews the client's token for `increment` seconds, or for its own period if `None`. The client also renews the
@@ -219,15 +223,18 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// [`RequestRejected`](crate::Code::RequestRejected) if the token can't be renewed.
     pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
-        let sent = self.host.now().monotonic;
-        let call = self.about_token(call::auth::renew_self(increment)?);
-        let operation = self.begin();
-        let (answer, run) = operation.answer(&call.spec).await?;
-        let (renewal, run) = operation.name_node_on_error(call.parse(answer), run)?;
-        if let Some(generation) = run.generation {
-            self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
-        }
-        Ok(renewal)
+        self.observed("renew_self", "", async {
+            let sent = self.host.now().monotonic;
+            let call = self.about_token(call::auth::renew_self(increment)?);
+            let operation = self.begin();
+            let (answer, run) = operation.answer(&call.spec).await?;
+            let (renewal, run) = operation.name_node_on_error(call.parse(answer), run)?;
+            if let Some(generation) = run.generation {
+                self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
+            }
+            Ok(renewal)
+        })
+        .await
     }
 
     /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
@@ -248,10 +255,10 @@ impl<H: Host> Client<H> {
     /// Network errors, and [`RequestRejected`](crate::Code::RequestRejected) for a batch token. The client is closed
     /// anyway, and the token stays valid until it expires.
     pub async fn revoke_self(&self) -> Result<()> {
-        self.revoke_and_close(call::auth::revoke_self()).await
+        self.revoke_and_close("revoke_self", call::auth::revoke_self()).await
     }
 
-    async fn revoke_and_close(&self, call: Call<()>) -> Result<()> {
+    async fn revoke_and_close(&self, name: &'static str, call: Call<()>) -> Result<()> {
         let revocation = async {
             // Prevent further logins: their tokens would never be revoked.
             let Some(token) = self.shared.with(|session| session.tokens.retire()) else { return Ok(()) };
@@ -262,7 +269,7 @@ impl<H: Host> Client<H> {
                 result => result,
             }
         };
-        let result = revocation.await;
+        let result = self.observed(name, "", revocation).await;
         if result.is_ok() {
             // Revoking the token has revoked its leases, so there is nothing to warn about.
             self.close_kept();
@@ -290,7 +297,7 @@ impl<H: Host> Client<H> {
     /// Network errors. The client is closed anyway.
     pub async fn log_out(&self) -> Result<()> {
         if self.shared.with(|session| session.tokens.logs_in()) {
-            return self.revoke_and_close(call::auth::log_out()).await;
+            return self.revoke_and_close("log_out", call::auth::log_out()).await;
         }
         self.close();
         Ok(())

@@ -97,6 +97,8 @@ pub(crate) struct CallRun {
     /// Set while this call tests an inline credential for all others.
     trial: Option<Requester>,
     inline_attempts: LoginAttempts,
+    /// How the last login or token renewal ended, until its span does.
+    pub login_result: Option<Result<(), Code>>,
     phase: Phase,
 }
 
@@ -141,6 +143,7 @@ impl CallRun {
             has_managed_token: false,
             trial: None,
             inline_attempts: LoginAttempts::default(),
+            login_result: None,
             phase: Phase::Fresh,
         }
     }
@@ -165,6 +168,18 @@ impl CallRun {
         self.request.flight_key(self.generation).filter(|_| matches!(self.phase, Phase::Calling))
     }
 
+    /// Returns the operation name of the login or token renewal in progress.
+    pub fn login_name(&self) -> Option<&'static str> {
+        let Phase::GettingToken(login) = &self.phase else { return None };
+        Some(if login.purpose == Purpose::Renewal { "token.renew" } else { "login" })
+    }
+
+    /// Returns the number of attempts that the request of the last [`Step::Send`] had before that one.
+    pub fn resend_count(&self) -> u32 {
+        let attempts = if let Phase::GettingToken(login) = &self.phase { login.attempts() } else { self.request.tries };
+        attempts.saturating_sub(1)
+    }
+
     /// Advances the state machine and returns the next step. Must not be called after [`Step::Done`].
     pub fn step(&mut self, session: &mut Session, now: Now, input: Input) -> Step {
         let now = now.monotonic;
@@ -181,6 +196,7 @@ impl CallRun {
                 if !session.tokens.extend(&log_in.requester, now) {
                     // This login stalled and another call took over, so use that call's token.
                     log_in.keep_secret_id(session, now, input);
+                    self.login_result = Some(Err(Code::DeadlineExceeded));
                     session.finished.push(log_in.requester);
                     return self.get_token_then_send(session, now);
                 }
@@ -206,6 +222,7 @@ impl CallRun {
 
     /// Completes the call after the client was closed. Uses a response that has arrived, but sends nothing more.
     fn close(&mut self, session: &mut Session, now: Duration, input: Input) -> Step {
+        self.login_result = Some(Err(Code::ClientClosed));
         let is_answered =
             matches!(self.phase, Phase::Calling) && matches!(input, Input::Response(_) | Input::Failed(_));
         match is_answered.then(|| self.request.step(session, now, input)) {
@@ -320,6 +337,7 @@ impl CallRun {
             }
             ControlFlow::Break(result) => result,
         };
+        self.login_result.get_or_insert(result.as_ref().map(drop).map_err(Error::code));
         // Re-check the token after a login, or if its lease has only now become known and may be about to expire.
         let mut must_recheck = log_in.purpose == Purpose::Login;
         let mut failure = None;

@@ -39,6 +39,7 @@ pub const MODULES: [Module; 2] = [
         types: &[
             "Change", "Copied", "Kv2Config", "Renewal", "Rotated", "Search", "TokenInfo", "Watched", "Written",
             "Version", "Versions", "Metadata", "Entry", "Leased", "Certificate", "KeptValue",
+            "OperationStats", "Stats",
         ],
     },
     Module {

@@ -7,11 +7,12 @@ mod failure;
 mod identity;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use baokit_core::config::{DpopKey, Origin};
 use baokit_core::http::{Failure, FailureKind, MAX_ANSWER_BYTES, Request, Response, Transfer};
 use baokit_core::identity::IdentityRequest;
+use baokit_core::observe::{Attempt, Outcome};
 use baokit_core::{Code, Error, Host, Notice, Now, Result, Settings};
 use baokit_os::read_credential;
 use bytes::Bytes;
@@ -128,10 +129,17 @@ impl Host for NativeHost {
     }
 
     async fn send(&self, request: Request) -> Result<Response, Failure> {
-        let mut log = RequestLog { request: &request, start: Instant::now(), outcome: None };
-        let result = self.send_once(&request).await;
-        log.outcome = Some(result.as_ref().map(Response::status).map_err(Failure::kind));
-        result
+        self.send_once(&request).await
+    }
+
+    fn log_attempt(&self, attempt: &Attempt, outcome: &Outcome<'_>) {
+        let (method, node, target) = (attempt.method.as_str(), attempt.node.as_str(), attempt.expose_target());
+        let elapsed = outcome.duration;
+        match (outcome.status(), outcome.failure) {
+            (Some(status), _) => tracing::debug!(method, node, target, status, ?elapsed, "response received"),
+            (None, Some(kind)) => tracing::debug!(method, node, target, ?kind, ?elapsed, "no response"),
+            (None, None) => tracing::debug!(method, node, target, ?elapsed, "request cancelled"),
+        }
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {
@@ -189,25 +197,6 @@ fn require_runtime() -> Result<(), Failure> {
     match Handle::try_current() {
         Ok(_) => Ok(()),
         Err(_) => Err(Failure::new(FailureKind::NoRuntime, "the call was made outside a tokio runtime")),
-    }
-}
-
-/// Logs a request on drop, so that cancelled requests are logged too.
-struct RequestLog<'a> {
-    request: &'a Request,
-    start: Instant,
-    outcome: Option<Result<u16, FailureKind>>,
-}
-
-impl Drop for RequestLog<'_> {
-    fn drop(&mut self) {
-        let (method, node) = (self.request.method().as_str(), self.request.node().as_str());
-        let (target, elapsed) = (self.request.target(), self.start.elapsed());
-        match self.outcome {
-            Some(Ok(status)) => tracing::debug!(method, node, target, status, ?elapsed, "response received"),
-            Some(Err(kind)) => tracing::debug!(method, node, target, ?kind, ?elapsed, "no response"),
-            None => tracing::debug!(method, node, target, ?elapsed, "request cancelled"),
-        }
     }
 }
 

@@ -183,6 +183,7 @@ compile_error!("baokit needs a TLS crypto provider: enable the feature `aws-lc-r
 pub mod axum;
 #[cfg(feature = "doctor")]
 pub mod doctor;
+pub mod observe;
 #[cfg(feature = "service")]
 pub mod service;
 
@@ -208,8 +209,8 @@ pub use baokit_core::uri::{
 pub use baokit_core::{
     Apply, ApplyError, CacheMetrics, Certificate, CertificateRequest, Change, ChangeReason, Copied, CopyOptions,
     Created, DataKey, Entry, Generator, HIT_AGE_BOUNDS, KeptValue, Kv2Config, Leased, MAX_BATCH, MAX_DEPTH, MAX_READS,
-    Metadata, MetadataChange, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated, Rotation, Scan,
-    Search, Secret, SecretValue, TokenInfo, Version, Versions, Watched, Written, to_json,
+    Metadata, MetadataChange, OperationStats, Partition, Plaintext, ReadOptions, Redacted, Renewal, Reply, Rotated,
+    Rotation, Scan, Search, Secret, SecretValue, Stats, TokenInfo, Version, Versions, Watched, Written, to_json,
 };
 pub use baokit_core::{config, http, identity, sys, uri};
 pub use client::{Builder, Client, Request, Sys, Transit};

@@ -84,6 +84,25 @@ impl EngineAction {
         }
     }
 
+    /// The operation's name in spans and counters.
+    pub(crate) const fn operation_name(self) -> &'static str {
+        match self {
+            Self::Lease => "lease",
+            Self::RenewLease => "renew_lease",
+            Self::RevokeLease => "revoke_lease",
+            Self::Encrypt => "transit.encrypt",
+            Self::Decrypt => "transit.decrypt",
+            Self::Rewrap => "transit.rewrap",
+            Self::Sign => "transit.sign",
+            Self::Verify => "transit.verify",
+            Self::Hmac => "transit.hmac",
+            Self::VerifyHmac => "transit.verify_hmac",
+            Self::DataKey => "transit.data_key",
+            Self::WrappedDataKey => "transit.wrapped_data_key",
+            Self::Issue => "issue",
+        }
+    }
+
     fn replay(self) -> Replay {
         match self {
             // A retry would create a second credential.

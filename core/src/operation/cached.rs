@@ -8,6 +8,7 @@ use super::{Client, ReadOptions};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, fill_random};
+use crate::observe::count_cache_hit;
 use crate::request_loop::grace;
 use crate::rules::Rule;
 use crate::secret::Secret;
@@ -107,7 +108,10 @@ impl<H: Host> Client<H> {
                     self.enable_cache()?;
                     None
                 }
-                Some(Lookup::Hit(secret)) => Some(Ok(secret)),
+                Some(Lookup::Hit(secret)) => {
+                    count_cache_hit();
+                    Some(Ok(secret))
+                }
                 Some(Lookup::Wait(waiter, limit, shares_error)) => {
                     let left = deadline.saturating_sub(now);
                     if left.is_zero() {
@@ -195,7 +199,7 @@ impl<H: Host> Client<H> {
                 let until =
                     if error.is_retryable() { deadline.saturating_add(grace(self.timeout)) } else { Duration::MAX };
                 let served = self.shared.with(|session| session.cache.fail(&guard.read, query, &error, until, now));
-                served.ok_or(error)
+                served.inspect(|_| count_cache_hit()).ok_or(error)
             }
         }
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::{CertificateRequest, Client, MAX_SLEEP};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, POLL, within};
+use crate::observe::Caller;
 use crate::session::kept::upkeep::{Step, Upkeep};
 use crate::session::kept::{Entry, KeptValue, Source};
 use crate::uri::Engine;
@@ -35,14 +36,17 @@ impl<H: Host + Clone> Client<H> {
     /// Those of [`Client::lease`] or [`Client::read`].
     pub async fn keep(&self, uri: impl AsRef<str>) -> Result<Kept<H>> {
         let uri = uri.as_ref();
-        let source = match Engine::split(uri) {
-            None => Source::Secret(self.admit(uri)?.uri().clone()),
-            Some((Engine::Pki, _)) => {
-                return Err(Error::new(Code::InvalidValue).because("a certificate needs a common name"));
-            }
-            Some(_) => Source::Database(self.admit_leased(uri)?),
-        };
-        self.keep_from(source).await
+        self.observed("keep", uri, async {
+            let source = match Engine::split(uri) {
+                None => Source::Secret(self.admit(uri)?.uri().clone()),
+                Some((Engine::Pki, _)) => {
+                    return Err(Error::new(Code::InvalidValue).because("a certificate needs a common name"));
+                }
+                Some(_) => Source::Database(self.admit_leased(uri)?),
+            };
+            self.keep_from(source).await
+        })
+        .await
     }
 
     /// Like [`Client::keep`], but for a certificate from a PKI role such as `openbao+pki://pki/web`. It is replaced,
@@ -51,7 +55,11 @@ impl<H: Host + Clone> Client<H> {
     /// # Errors
     /// Those of [`Client::issue`].
     pub async fn keep_certificate(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Kept<H>> {
-        self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri.as_ref())?, request.body()?)).await
+        let uri = uri.as_ref();
+        self.observed("keep", uri, async {
+            self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri)?, request.body()?)).await
+        })
+        .await
     }
 
     async fn keep_from(&self, source: Source) -> Result<Kept<H>> {
@@ -107,7 +115,8 @@ impl<H: Host + Clone> Kept<H> {
     /// Otherwise those of [`Client::keep`].
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
         let since = self.task.now();
-        self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.replacement(since, now)).await
+        let replacement = self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.replacement(since, now));
+        self.task.client.observed("keep.refresh", &self.task.entry.source.uri(), replacement).await
     }
 
     /// Waits for a valid value. If [`Kept::upkeep`] isn't running, as on Workers, it first does the work that is due.
@@ -241,6 +250,7 @@ impl<H: Host + Clone> Task<H> {
         mut result: impl FnMut(&mut Upkeep, Duration) -> Option<Result<T>>,
     ) -> Result<T> {
         let host = &self.client.host;
+        let caller = if role == Role::Runner { Caller::Background } else { Caller::Operation };
         let limit = if role == Role::CatchUp { CATCH_UP_LIMIT } else { Duration::MAX };
         loop {
             let changed = host.wakes_across_tasks().then(|| self.entry.listen());
@@ -257,7 +267,7 @@ impl<H: Host + Clone> Task<H> {
                 (Ok(Step::Run { job, number, deadline }), _) => {
                     let _cancelled = OnDrop(|| self.entry.with(|state| state.upkeep.abandon(number)));
                     // Boxed, so that the many tasks that only wait stay small.
-                    Box::pin(self.run(job, number, deadline)).await;
+                    Box::pin(self.run(job, number, deadline, caller)).await;
                 }
                 (Ok(Step::WaitUntil(time)), Some(changed)) => {
                     within(host, time.min(deadline).saturating_sub(now).min(MAX_SLEEP), changed).await;

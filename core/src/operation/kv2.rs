@@ -27,36 +27,48 @@ impl<H: Host> Client<H> {
         version: Option<u64>,
         options: ReadOptions,
     ) -> Result<Secret> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        let at = Address::new(&mount, &path);
-        self.read_kv2(at, version, kv2::read_call(at, version), options).await
+        self.observed("kv2.read", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let at = Address::new(&mount, &path);
+            self.read_kv2(at, version, kv2::read_call(at, version), options).await
+        })
+        .await
     }
 
     /// Writes a whole secret. Endpoint: `POST mount/data/path`.
     ///
     /// `cas` is the current version, or 0 for a secret that was never written.
     pub async fn kv2_write(&self, mount: &str, path: &str, data: &SecretValue, cas: Option<u64>) -> Result<Written> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
-        let base = cas.map(|version| Observation { version, ..Observation::default() });
-        self.begin().write(Address::new(&mount, &path), data, base).await
+        self.observed("kv2.write", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
+            let base = cas.map(|version| Observation { version, ..Observation::default() });
+            self.begin().write(Address::new(&mount, &path), data, base).await
+        })
+        .await
     }
 
     /// Merges an object into the newest version of a secret (RFC 7396). Endpoints: `GET` and `PATCH mount/data/path`.
     pub async fn kv2_patch(&self, mount: &str, path: &str, changes: &SecretValue, cas: Option<u64>) -> Result<Change> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        let name = format!("{}/{}", mount.wire(), path.wire());
-        require_object(changes, &name)?;
-        self.begin().patch(Address::new(&mount, &path), changes, cas, &name).await
+        self.observed("kv2.patch", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let name = format!("{}/{}", mount.wire(), path.wire());
+            require_object(changes, &name)?;
+            self.begin().patch(Address::new(&mount, &path), changes, cas, &name).await
+        })
+        .await
     }
 
     /// Soft-deletes versions of a secret. Endpoint: `POST mount/delete/path`.
     ///
     /// An empty list fails with [`Code::InvalidVersion`].
     pub async fn kv2_delete_versions(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_nonempty_versions(versions)?;
-        self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
+        self.observed("kv2.delete", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            check_nonempty_versions(versions)?;
+            self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
+        })
+        .await
     }
 
     /// Deletes versions of a secret (deprecated in Rust, where an empty list deletes the newest version). Endpoint:
@@ -71,36 +83,51 @@ impl<H: Host> Client<H> {
 
     /// Soft-deletes the newest version of a secret. Endpoint: `DELETE mount/data/path`.
     pub async fn kv2_delete_newest(&self, mount: &str, path: &str) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, &[], None).await
+        self.observed("kv2.delete", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, &[], None).await
+        })
+        .await
     }
 
     /// Restores deleted versions of a secret. Endpoint: `POST mount/undelete/path`.
     pub async fn kv2_undelete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_nonempty_versions(versions)?;
-        self.begin().undelete(Address::new(&mount, &path), versions).await
+        self.observed("kv2.undelete", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            check_nonempty_versions(versions)?;
+            self.begin().undelete(Address::new(&mount, &path), versions).await
+        })
+        .await
     }
 
     /// Permanently destroys the data of versions. Endpoint: `POST mount/destroy/path`.
     pub async fn kv2_destroy(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        check_nonempty_versions(versions)?;
-        self.begin().change_versions(Address::new(&mount, &path), VersionChange::Destroy, versions, None).await
+        self.observed("kv2.destroy", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            check_nonempty_versions(versions)?;
+            self.begin().change_versions(Address::new(&mount, &path), VersionChange::Destroy, versions, None).await
+        })
+        .await
     }
 
     /// Lists the versions of a secret. Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_versions(&self, mount: &str, path: &str) -> Result<Versions> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        Ok(self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?.into_versions())
+        self.observed("kv2.versions", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            Ok(self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?.into_versions())
+        })
+        .await
     }
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`.
     ///
     /// Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_metadata(&self, mount: &str, path: &str) -> Result<Metadata> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        Ok(*self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?)
+        self.observed("kv2.metadata", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            Ok(*self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?)
+        })
+        .await
     }
 
     /// Writes the metadata of a secret, and replaces its `custom_metadata` if the change has any.
@@ -115,8 +142,11 @@ impl<H: Host> Client<H> {
         change: &MetadataChange,
         cas: Option<u64>,
     ) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Replace, cas).await
+        self.observed("kv2.write_metadata", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Replace, cas).await
+        })
+        .await
     }
 
     /// Merges a change into the metadata of a secret. Endpoints: `GET` and `PATCH mount/metadata/path`.
@@ -127,14 +157,20 @@ impl<H: Host> Client<H> {
         change: &MetadataChange,
         cas: Option<u64>,
     ) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Merge, cas).await
+        self.observed("kv2.patch_metadata", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Merge, cas).await
+        })
+        .await
     }
 
     /// Permanently deletes a secret with all its versions and metadata. Endpoint: `DELETE mount/metadata/path`.
     pub async fn kv2_delete_key(&self, mount: &str, path: &str) -> Result<()> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        self.begin().delete_whole(Address::new(&mount, &path)).await
+        self.observed("kv2.delete_key", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            self.begin().delete_whole(Address::new(&mount, &path)).await
+        })
+        .await
     }
 
     /// Lists the names in a folder (`app/`; empty for the root), page by page. Endpoint: `LIST mount/metadata/folder`.
@@ -151,8 +187,11 @@ impl<H: Host> Client<H> {
     ///
     /// Endpoints: `SCAN mount/metadata/folder`, or `LIST mount/metadata/folder` for each folder.
     pub async fn kv2_scan(&self, mount: &str, folder: &str) -> Result<Scan> {
-        let folder = Folder::parse(mount, folder)?;
-        self.begin().scan(&folder).await
+        self.observed("kv2.scan", "", async {
+            let folder = Folder::parse(mount, folder)?;
+            self.begin().scan(&folder).await
+        })
+        .await
     }
 
     /// Reads the names of a secret's keys without their values. Endpoint: `GET mount/subkeys/path`.
@@ -166,9 +205,12 @@ impl<H: Host> Client<H> {
         depth: u64,
         options: ReadOptions,
     ) -> Result<Secret> {
-        let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
-        let at = Address::new(&mount, &path);
-        self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
+        self.observed("kv2.subkeys", "", async {
+            let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
+            let at = Address::new(&mount, &path);
+            self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
+        })
+        .await
     }
 
     /// Reads the data or the key names of a version. Fails if the version is missing, deleted or destroyed.
@@ -187,14 +229,20 @@ impl<H: Host> Client<H> {
 
     /// Reads the settings of a KVv2 mount. Endpoint: `GET mount/config`.
     pub async fn kv2_config(&self, mount: &str) -> Result<Kv2Config> {
-        let mount = Mount::parse(mount)?;
-        self.begin().run(config::read(&mount)).await
+        self.observed("kv2.config", "", async {
+            let mount = Mount::parse(mount)?;
+            self.begin().run(config::read(&mount)).await
+        })
+        .await
     }
 
     /// Writes all settings of a KVv2 mount. Endpoint: `POST mount/config`.
     pub async fn kv2_write_config(&self, mount: &str, config: &Kv2Config) -> Result<()> {
-        let mount = Mount::parse(mount)?;
-        self.begin().write_config(&mount, config).await
+        self.observed("kv2.write_config", "", async {
+            let mount = Mount::parse(mount)?;
+            self.begin().write_config(&mount, config).await
+        })
+        .await
     }
 }
 

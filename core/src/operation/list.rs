@@ -149,10 +149,13 @@ impl<T> Pages<T> {
     /// `mount/detailed-metadata/…/` for a detailed list).
     pub async fn next<H: Host>(&mut self, client: &Client<H>) -> Result<Option<Vec<T>>> {
         if self.buffered.len() == 0 && self.next.is_some() {
-            match client.backend() {
-                Backend::Direct(_) => self.fetch(&client.begin()).await?,
-                Backend::SecretsApi(api) => self.fetch_from_api(&api).await?,
-            }
+            let fetch = async {
+                match client.backend() {
+                    Backend::Direct(_) => self.fetch(&client.begin()).await,
+                    Backend::SecretsApi(api) => self.fetch_from_api(&api).await,
+                }
+            };
+            client.observed("list", "", fetch).await?;
         }
         let page = self.buffered.by_ref().take(self.limit).map(|mut item| {
             escape_name(&mut item.name);

@@ -42,10 +42,14 @@ impl<H: Host> Client<H> {
     /// [`SecretNotFound`](crate::Code::SecretNotFound), [`SecretDeleted`](crate::Code::SecretDeleted),
     /// [`SecretDestroyed`](crate::Code::SecretDestroyed), and those of [`Client::write`].
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
-        let admitted = self.admit_without_version(uri.as_ref())?;
-        let (uri, changes) = (admitted.uri(), changes.into());
-        self.check_value(uri, &changes)?;
-        on_backend!(self, patch(uri, changes))
+        let uri = uri.as_ref();
+        self.observed("patch", uri, async {
+            let admitted = self.admit_without_version(uri)?;
+            let (uri, changes) = (admitted.uri(), changes.into());
+            self.check_value(uri, &changes)?;
+            on_backend!(self, patch(uri, changes))
+        })
+        .await
     }
 
     /// Restores deleted versions of a secret. As in OpenBao, versions that are live, destroyed or missing are ignored.
@@ -74,9 +78,13 @@ impl<H: Host> Client<H> {
     /// [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if the URI pins a version (use `versions`);
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
-        let admitted = self.admit_bare(uri.as_ref())?;
-        check_nonempty_versions(versions)?;
-        on_backend!(self, undelete(admitted.uri(), versions))
+        let uri = uri.as_ref();
+        self.observed("undelete", uri, async {
+            let admitted = self.admit_bare(uri)?;
+            check_nonempty_versions(versions)?;
+            on_backend!(self, undelete(admitted.uri(), versions))
+        })
+        .await
     }
 
     /// Permanently destroys the data of versions. As in OpenBao, missing versions are ignored.
@@ -99,9 +107,13 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::undelete`].
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
-        let admitted = self.admit_bare(uri.as_ref())?;
-        check_nonempty_versions(versions)?;
-        on_backend!(self, destroy(admitted.uri(), versions))
+        let uri = uri.as_ref();
+        self.observed("destroy", uri, async {
+            let admitted = self.admit_bare(uri)?;
+            check_nonempty_versions(versions)?;
+            on_backend!(self, destroy(admitted.uri(), versions))
+        })
+        .await
     }
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`. Works even if no version is left.
@@ -134,8 +146,12 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::metadata`]; [`StaleRead`](crate::Code::StaleRead);
     /// [`NotSupported`](crate::Code::NotSupported) through a Secrets API, which supports only the default options.
     pub async fn metadata_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Metadata> {
-        let admitted = self.admit_bare(uri.as_ref())?;
-        on_backend!(self, metadata(admitted.uri(), options))
+        let uri = uri.as_ref();
+        self.observed("metadata", uri, async {
+            let admitted = self.admit_bare(uri)?;
+            on_backend!(self, metadata(admitted.uri(), options))
+        })
+        .await
     }
 
     /// Sets the owner of a secret: `owner` in its `custom_metadata`. Other keys stay unchanged.
@@ -161,8 +177,12 @@ impl<H: Host> Client<H> {
     /// [allow](crate::MetadataChange::allow_unguarded) an unguarded change);
     /// [`Indeterminate`](crate::Code::Indeterminate), and those of [`Client::metadata`].
     pub async fn set_owner(&self, uri: impl AsRef<str>, owner: &str) -> Result<()> {
-        let admitted = self.admit_bare(uri.as_ref())?;
-        on_backend!(self, set_owner(admitted.uri(), owner))
+        let uri = uri.as_ref();
+        self.observed("set_owner", uri, async {
+            let admitted = self.admit_bare(uri)?;
+            on_backend!(self, set_owner(admitted.uri(), owner))
+        })
+        .await
     }
 
     /// Lists the names in a folder (`openbao+kv2://secret/app/`), page by page.

@@ -37,27 +37,30 @@ impl<H: Host> Client<H> {
     /// [`InvalidValue`](Code::InvalidValue) for more than [`MAX_READS`] URIs. Each result has the errors of
     /// [`Client::read`].
     pub async fn read_many(&self, uris: &[impl AsRef<str>]) -> Result<Vec<Result<Secret>>> {
-        if uris.len() > MAX_READS {
-            let reason = format!("there are {}; read at most {MAX_READS} at a time", uris.len());
-            return Err(Error::new(Code::InvalidValue).about("uris").because(reason));
-        }
-        let plans: Vec<_> = uris.iter().map(|uri| self.plan_read(uri.as_ref())).collect();
-        let mut secrets: BTreeMap<_, _> = plans.iter().flatten().map(|(_, request)| (request, None)).collect();
-        let reads: Vec<_> = secrets.keys().map(|request| self.read_uri(request, ReadOptions::new())).collect();
-        let results = join_all(reads).await;
-        secrets.values_mut().zip(results).for_each(|(slot, result)| *slot = Some(result));
-        let result = |plan: &Result<(SecretUri, SecretUri)>| {
-            let (uri, request) = plan.as_ref().map_err(Error::clone)?;
-            let read = secrets.get(request).and_then(Option::as_ref).ok_or_else(|| Error::new(Code::Internal))?;
-            let secret = read.as_ref().map_err(Error::clone)?;
-            let fragment = uri.fragment().filter(|_| uri != request);
-            secret.select(fragment.as_deref()).ok_or_else(|| no_such_key(uri, secret.version()))
-        };
-        let mut results: Vec<_> = plans.iter().map(result).collect();
-        if plans.iter().any(Result::is_err) {
-            Box::pin(self.read_many_kv1(uris, &mut results)).await;
-        }
-        Ok(results)
+        self.observed("read_many", "", async {
+            if uris.len() > MAX_READS {
+                let reason = format!("there are {}; read at most {MAX_READS} at a time", uris.len());
+                return Err(Error::new(Code::InvalidValue).about("uris").because(reason));
+            }
+            let plans: Vec<_> = uris.iter().map(|uri| self.plan_read(uri.as_ref())).collect();
+            let mut secrets: BTreeMap<_, _> = plans.iter().flatten().map(|(_, request)| (request, None)).collect();
+            let reads: Vec<_> = secrets.keys().map(|request| self.read_parsed(request, ReadOptions::new())).collect();
+            let results = join_all(reads).await;
+            secrets.values_mut().zip(results).for_each(|(slot, result)| *slot = Some(result));
+            let result = |plan: &Result<(SecretUri, SecretUri)>| {
+                let (uri, request) = plan.as_ref().map_err(Error::clone)?;
+                let read = secrets.get(request).and_then(Option::as_ref).ok_or_else(|| Error::new(Code::Internal))?;
+                let secret = read.as_ref().map_err(Error::clone)?;
+                let fragment = uri.fragment().filter(|_| uri != request);
+                secret.select(fragment.as_deref()).ok_or_else(|| no_such_key(uri, secret.version()))
+            };
+            let mut results: Vec<_> = plans.iter().map(result).collect();
+            if plans.iter().any(Result::is_err) {
+                Box::pin(self.read_many_kv1(uris, &mut results)).await;
+            }
+            Ok(results)
+        })
+        .await
     }
 
     /// Replaces the results of the KVv1 URIs, which aren't valid as [`SecretUri`]s.

@@ -70,8 +70,12 @@ impl<H: Host> Client<H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied) if neither scans nor lists are allowed;
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded); those of [`Client::list`].
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
-        let prefix = self.admit_prefix(prefix.as_ref())?;
-        on_backend!(self, search(prefix.prefix(), text))
+        let prefix = prefix.as_ref();
+        self.observed("search", prefix, async {
+            let prefix = self.admit_prefix(prefix)?;
+            on_backend!(self, search(prefix.prefix(), text))
+        })
+        .await
     }
 }
 

@@ -66,11 +66,15 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::read`], and [`StaleRead`](crate::Code::StaleRead) if `options` can't be satisfied before the
     /// deadline.
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
-        let admitted = match self.admit(uri.as_ref()) {
-            Ok(admitted) => admitted,
-            Err(error) => return Box::pin(self.read_kv1(self.as_kv1(uri.as_ref()).ok_or(error)?, options)).await,
-        };
-        on_backend!(self, read(admitted.borrowed(), options))
+        let uri = uri.as_ref();
+        self.observed("read", uri, async {
+            let admitted = match self.admit(uri) {
+                Ok(admitted) => admitted,
+                Err(error) => return Box::pin(self.read_kv1(self.as_kv1(uri).ok_or(error)?, options)).await,
+            };
+            on_backend!(self, read(admitted.borrowed(), options))
+        })
+        .await
     }
 
     /// Reads a secret like [`Client::read_with`], from a parsed URI. This avoids parsing the URI on every read.
@@ -92,6 +96,11 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::read_with`].
     pub async fn read_uri(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
+        self.observed("read", uri.as_ref(), self.read_parsed(uri, options)).await
+    }
+
+    /// [`Self::read_uri`] as a part of another operation.
+    pub(super) async fn read_parsed(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
         self.check_provider(uri.provider())?;
         let admitted = self.settings.tenant().admit_borrowed(uri)?;
         on_backend!(self, read(admitted, options))
@@ -200,8 +209,12 @@ impl<H: Host> Client<H> {
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed);
     /// [`Indeterminate`](crate::Code::Indeterminate) if the request to delete the newest version got no response.
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
-        let admitted = self.admit_without_fragment(uri.as_ref())?;
-        on_backend!(self, delete(admitted.uri()))
+        let uri = uri.as_ref();
+        self.observed("delete", uri, async {
+            let admitted = self.admit_without_fragment(uri)?;
+            on_backend!(self, delete(admitted.uri()))
+        })
+        .await
     }
 
     /// Lists the versions of a secret, oldest first, without their data.
@@ -226,8 +239,12 @@ impl<H: Host> Client<H> {
     /// [`SecretNotFound`](crate::Code::SecretNotFound);
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed).
     pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
-        let admitted = self.admit_without_fragment(uri.as_ref())?;
-        on_backend!(self, metadata(admitted.uri(), ReadOptions::new())).map(Metadata::into_versions)
+        let uri = uri.as_ref();
+        self.observed("versions", uri, async {
+            let admitted = self.admit_without_fragment(uri)?;
+            on_backend!(self, metadata(admitted.uri(), ReadOptions::new())).map(Metadata::into_versions)
+        })
+        .await
     }
 
     /// Parses the URI and checks its provider and tenant.
@@ -289,10 +306,14 @@ impl<H: Host> Client<H> {
     }
 
     async fn change(&self, uri: &str, value: SecretValue, purpose: Purpose) -> Result<Change> {
-        let admitted = self.admit_without_version(uri)?;
-        let uri = admitted.uri();
-        self.check_value(uri, &value)?;
-        on_backend!(self, change(purpose, uri, value))
+        let name = if purpose == Purpose::Write { "write" } else { "rotate" };
+        self.observed(name, uri, async {
+            let admitted = self.admit_without_version(uri)?;
+            let uri = admitted.uri();
+            self.check_value(uri, &value)?;
+            on_backend!(self, change(purpose, uri, value))
+        })
+        .await
     }
 }
 

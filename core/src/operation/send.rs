@@ -67,11 +67,14 @@ impl<H: Host> Client<H> {
     /// [`Code::NotFound`](crate::Code::NotFound), [`Code::PermissionDenied`](crate::Code::PermissionDenied) or
     /// [`Code::RequestRejected`](crate::Code::RequestRejected), depending on OpenBao's response.
     pub async fn request(&self, method: &str, path: &str, body: Option<&SecretValue>) -> Result<SecretValue> {
-        let mut request = ApiRequest::new(method, path);
-        if let Some(body) = body {
-            request = request.json(body);
-        }
-        self.dispatch(request.call(ServerResponse::value)?).await
+        self.observed("request", "", async {
+            let mut request = ApiRequest::new(method, path);
+            if let Some(body) = body {
+                request = request.json(body);
+            }
+            self.dispatch(request.call(ServerResponse::value)?).await
+        })
+        .await
     }
 
     /// Sends a request to OpenBao's API and returns status, headers and body, with the same failover, retries,
@@ -84,26 +87,29 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::request`], and [`Code::InvalidValue`](crate::Code::InvalidValue) for a header that can't be
     /// sent.
     pub async fn send(&self, request: &ApiRequest) -> Result<Response> {
-        let is_checked = !request.is_as_received();
-        let read = if is_checked {
-            ServerResponse::checked
-        } else {
-            |_: &RequestSpec, answer: ServerResponse| Ok(answer.response)
-        };
-        let call = request.call(read)?;
-        let path = call.spec.path().to_owned();
-        let is_snapshot =
-            call.spec.method == Method::Get && call.spec.wrap_ttl.is_none() && path == "sys/storage/raft/snapshot";
-        match self.dispatch(call).await {
-            Ok(response) if is_snapshot && response.status() == 200 => {
-                verify_download(response.body()).map(|()| response)
+        self.observed("send", "", async {
+            let is_checked = !request.is_as_received();
+            let read = if is_checked {
+                ServerResponse::checked
+            } else {
+                |_: &RequestSpec, answer: ServerResponse| Ok(answer.response)
+            };
+            let call = request.call(read)?;
+            let path = call.spec.path().to_owned();
+            let is_snapshot =
+                call.spec.method == Method::Get && call.spec.wrap_ttl.is_none() && path == "sys/storage/raft/snapshot";
+            match self.dispatch(call).await {
+                Ok(response) if is_snapshot && response.status() == 200 => {
+                    verify_download(response.body()).map(|()| response)
+                }
+                // Return the last response of a request whose retries ran out, unless the error came from the login.
+                Err(error) if !is_checked && error.subject() == Some(path.as_str()) => {
+                    error.into_response().map(RawResponse::into_http)
+                }
+                answer => answer,
             }
-            // Return the last response of a request whose retries ran out, unless the error came from the login.
-            Err(error) if !is_checked && error.subject() == Some(path.as_str()) => {
-                error.into_response().map(RawResponse::into_http)
-            }
-            answer => answer,
-        }
+        })
+        .await
     }
 
     async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {

@@ -131,6 +131,11 @@ impl<'a, H: Host> Sys<'a, H> {
         Operation { node: self.node, ..operation }.run(call).await
     }
 
+    /// Runs the operation `name`, which consists of one call.
+    async fn call<T>(self, name: &'static str, call: Call<T>) -> Result<T> {
+        self.client.observed(name, "", self.run(call)).await
+    }
+
     /// Selects the client's only node if none is selected. Fails if none is selected and the client has several.
     fn at_one_node(self) -> Result<Self> {
         match (self.node, self.client.settings.nodes()) {

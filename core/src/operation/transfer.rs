@@ -134,20 +134,23 @@ impl<H: Host> Client<H> {
     /// the source URI pins a version.
     pub async fn copy_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
         let from = from.as_ref();
-        if let Some((provider, rest)) = self.as_kv1(from) {
-            let (from, to) = (self.settings.tenant().admit_kv1(provider, rest)?, self.admit_bare(to.as_ref())?);
-            if from.1.is_some() {
-                return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
+        self.observed("copy", from, async {
+            if let Some((provider, rest)) = self.as_kv1(from) {
+                let (from, to) = (self.settings.tenant().admit_kv1(provider, rest)?, self.admit_bare(to.as_ref())?);
+                if from.1.is_some() {
+                    return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
+                }
+                let operation = self.begin();
+                let source = operation.read_kv1(&from.0).await?;
+                return operation.write_copies(vec![source], None, to.uri(), options.all_versions(false)).await;
             }
-            let operation = self.begin();
-            let source = operation.read_kv1(&from.0).await?;
-            return operation.write_copies(vec![source], None, to.uri(), options.all_versions(false)).await;
-        }
-        let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
-        let to = self.admit_bare(to.as_ref())?;
-        let (from, to) = (from.uri(), to.uri());
-        check_distinct(from, to)?;
-        on_backend!(self, copy(from, to, options))
+            let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
+            let to = self.admit_bare(to.as_ref())?;
+            let (from, to) = (from.uri(), to.uri());
+            check_distinct(from, to)?;
+            on_backend!(self, copy(from, to, options))
+        })
+        .await
     }
 
     /// Deletes the copied versions from the source, unless it was recreated. This is the second half of
@@ -171,8 +174,12 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::delete`]; [`Code::CasConflict`] if the source was recreated; [`Code::VersionNotAllowed`].
     pub async fn delete_copied(&self, from: impl AsRef<str>, copied: &Copied) -> Result<()> {
-        let from = self.admit_bare(from.as_ref())?;
-        self.begin().delete_copied(from.uri(), copied).await
+        let from = from.as_ref();
+        self.observed("delete_copied", from, async {
+            let from = self.admit_bare(from)?;
+            self.begin().delete_copied(from.uri(), copied).await
+        })
+        .await
     }
 
     /// Moves the data of a secret's newest version to another path: runs [`Client::copy`], then deletes the copied
@@ -212,10 +219,14 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::move_to`].
     pub async fn move_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
-        let (from, to) = (self.admit_bare(from.as_ref())?, self.admit_bare(to.as_ref())?);
-        let (from, to) = (from.uri(), to.uri());
-        check_distinct(from, to)?;
-        on_backend!(self, move_to(from, to, options))
+        let from = from.as_ref();
+        self.observed("move", from, async {
+            let (from, to) = (self.admit_bare(from)?, self.admit_bare(to.as_ref())?);
+            let (from, to) = (from.uri(), to.uri());
+            check_distinct(from, to)?;
+            on_backend!(self, move_to(from, to, options))
+        })
+        .await
     }
 }
 

@@ -13,6 +13,7 @@ use crate::call::kv2::{Address, Version};
 use crate::drive::SharedSession;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::observe::Caller;
 use crate::rules::Rule;
 use crate::session::watches::{Newest, WatchAction, Watcher};
 use crate::shared_request::Requester;
@@ -194,7 +195,10 @@ impl<H: Host> Client<H> {
     async fn poll(&self, requester: Requester, watch: &Watch) {
         // Other watchers depend on this poll, so use the configured deadline instead of this caller's.
         let deadline = self.host.now().monotonic.saturating_add(self.settings.deadline());
-        let result = self.begin_by(deadline).metadata(Address::of(watch.uri.uri()), ReadOptions::new()).await;
+        let (operation, uri) = (self.begin_by(deadline), watch.uri.uri());
+        let poll = operation.metadata(Address::of(uri), ReadOptions::new());
+        // A watch may run for days, so its polls don't belong in the caller's trace.
+        let result = self.observed_for(Caller::Background, "watch", uri.as_ref(), poll).await;
         let outcome = match result {
             Ok((metadata, _)) => Some(Ok(metadata.and_then(|metadata| metadata.versions().newest().cloned()))),
             Err(error) if error.is_retryable() || error.code() == Code::StaleRead => None,

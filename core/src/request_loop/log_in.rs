@@ -135,6 +135,14 @@ impl Login {
         self.begin(session, now, parent, next)
     }
 
+    /// Returns the number of attempts of the current request.
+    pub fn attempts(&self) -> u32 {
+        match &self.stage {
+            Stage::Requesting(_, request) => request.tries,
+            Stage::Loading => 0,
+        }
+    }
+
     /// Returns `true` if the login failed because of the deadline rather than a server response.
     pub fn has_expired(&self, now: Duration) -> bool {
         match &self.stage {

@@ -120,6 +120,21 @@ impl KeptEntries {
         *handles == 0 && self.open.remove(&key).is_some()
     }
 
+    /// Returns the fewest seconds that a created credential remains usable, for each engine.
+    pub fn ttls(&self, now: Duration) -> BTreeMap<String, u64> {
+        let mut ttls = BTreeMap::new();
+        for (entry, _) in self.open.values().filter(|(entry, _)| entry.source.creates()) {
+            if let Source::Database(uri) | Source::Certificate(uri, _) = &entry.source
+                && let Some(ttl) = entry.with(|state| state.upkeep.ttl(now))
+            {
+                let engine = uri.engine().scheme().trim_start_matches("openbao+");
+                let least = ttls.entry(engine.to_owned()).or_insert(u64::MAX);
+                *least = ttl.as_secs().min(*least);
+            }
+        }
+        ttls
+    }
+
     /// Wipes all values and stops their upkeep. Returns the URIs whose leases remain. Don't hold the session's lock.
     pub fn close(self) -> Vec<String> {
         let entries = self.open.into_values().map(|(entry, _)| entry);

@@ -224,6 +224,12 @@ impl Tokens {
         self.token.as_ref().and_then(|token| Some((token.generation, token.lease?.use_until)))
     }
 
+    /// Returns how long the token remains usable, which is zero if it was rejected and has no replacement yet.
+    pub fn ttl(&self, now: Duration) -> Option<Duration> {
+        let is_lost = self.token.is_none() && self.generations > 0;
+        self.usable_until().map(|(_, until)| until.saturating_sub(now)).or(is_lost.then_some(Duration::ZERO))
+    }
+
     /// Returns `true` unless the token `generation` was evicted or replaced.
     pub fn is_current(&self, generation: Option<Generation>) -> bool {
         self.token.as_ref().map(|token| token.generation) == generation

@@ -43,7 +43,8 @@ impl<H: Host> Client<H> {
     /// limited-use token; [`Indeterminate`](Code::Indeterminate) if the response was lost, in which case a user may
     /// exist until its lease expires.
     pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
-        self.begin().lease(&self.admit_leased(uri.as_ref())?).await
+        let uri = uri.as_ref();
+        self.observed("lease", uri, async { self.begin().lease(&self.admit_leased(uri)?).await }).await
     }
 
     /// Renews a lease of the role `uri` for `increment` from now, by default the role's TTL.
@@ -63,7 +64,11 @@ impl<H: Host> Client<H> {
         lease_id: &str,
         increment: Option<Duration>,
     ) -> Result<Lease> {
-        self.begin().renew_lease(&self.admit_leased(uri.as_ref())?, lease_id, increment).await
+        let uri = uri.as_ref();
+        self.observed("renew_lease", uri, async {
+            self.begin().renew_lease(&self.admit_leased(uri)?, lease_id, increment).await
+        })
+        .await
     }
 
     /// Revokes a lease of the role `uri`, which drops its database user.
@@ -74,7 +79,11 @@ impl<H: Host> Client<H> {
     /// [`NotFound`](Code::NotFound) if the lease belongs to another role; [`PermissionDenied`](Code::PermissionDenied),
     /// since the `default` policy allows neither endpoint.
     pub async fn revoke_lease(&self, uri: impl AsRef<str>, lease_id: &str) -> Result<()> {
-        self.begin().revoke_lease(&self.admit_leased(uri.as_ref())?, lease_id).await
+        let uri = uri.as_ref();
+        self.observed("revoke_lease", uri, async {
+            self.begin().revoke_lease(&self.admit_leased(uri)?, lease_id).await
+        })
+        .await
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::call::auth::{lookup_self, renew_self};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
+use crate::observe::Caller;
 use crate::operation::{Client, Operation};
 use crate::session::leases::ParentToken;
 use crate::session::token::{Generation, Refresh};
@@ -30,7 +31,8 @@ impl<H: Host> Client<H> {
     pub async fn keep_token_alive(&self) {
         let (mut due, mut is_failing) = (Duration::ZERO, false);
         while self.sleep_until(due).await {
-            let result = self.begin_without_slot().fresh_token().await;
+            let operation = self.begin_without_slot();
+            let result = self.observed_for(Caller::Background, "keep_token_alive", "", operation.fresh_token()).await;
             let now = self.host.now().monotonic;
             let pause = match result {
                 Ok(token) => {

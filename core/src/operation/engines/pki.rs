@@ -103,10 +103,14 @@ impl<H: Host> Client<H> {
     /// [`NotFound`](Code::NotFound) for an unknown role; [`RequestRejected`](Code::RequestRejected) if the role doesn't
     /// allow a name; [`Indeterminate`](Code::Indeterminate) if the response was lost.
     pub async fn issue(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Certificate> {
-        self.begin()
-            .issue(&self.admit_engine(Engine::Pki, uri.as_ref())?, &request.body()?)
-            .await
-            .map(|(certificate, _)| certificate)
+        let uri = uri.as_ref();
+        self.observed("issue", uri, async {
+            self.begin()
+                .issue(&self.admit_engine(Engine::Pki, uri)?, &request.body()?)
+                .await
+                .map(|(certificate, _)| certificate)
+        })
+        .await
     }
 }
 

@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::Task;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
+use crate::observe::Caller;
 use crate::operation::{Certificate, Leased, ReadOptions};
 use crate::secret::SecretValue;
 use crate::session::kept::Source;
@@ -24,8 +25,30 @@ const ROTATION_DELAY: Duration = Duration::from_secs(5);
 
 impl<H: Host + Clone> Task<H> {
     /// Runs a job and records its outcome.
-    pub(super) async fn run(&self, job: Job, number: u64, deadline: Duration) {
-        let result = match (job, &self.entry.source) {
+    pub(super) async fn run(&self, job: Job, number: u64, deadline: Duration, caller: Caller) {
+        let (client, uri) = (&self.client, self.entry.source.uri());
+        let name = match job {
+            Job::Fetch => "keep.fetch",
+            Job::Renew(_) => "keep.renew",
+            Job::Revoke(_) => "keep.revoke",
+        };
+        let result = client.observed_for(caller, name, &uri, self.execute(job, deadline)).await;
+        let (now, mut jitter) = (self.client.host.now(), [0]);
+        self.client.host.random(&mut jitter);
+        let first_error = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
+        if let Some(mut error) = first_error {
+            if error.code() == Code::RequestRejected {
+                // The usual advice refers to the server's message, which a warning must not contain.
+                error =
+                    error.with_advice("check the role; if you call lease or issue, the error has OpenBao's message");
+            }
+            let error = error.to_string();
+            self.client.host.notice(&Notice::UpkeepFailed { name: self.client.shared.name(&uri), error: &error });
+        }
+    }
+
+    async fn execute(&self, job: Job, deadline: Duration) -> Result<Outcome> {
+        match (job, &self.entry.source) {
             (Job::Fetch, _) => self.fetch(deadline).await,
             (Job::Renew(id), Source::Database(uri)) => {
                 let lease = self.client.begin_by(deadline).renew_lease(uri, &id, None).await;
@@ -36,18 +59,6 @@ impl<H: Host + Clone> Task<H> {
             }
             (Job::Revoke(ids), Source::Database(uri)) => Ok(self.revoke(uri, ids, deadline).await),
             _ => Err(Error::new(Code::Internal).because("only a database credential has a lease")),
-        };
-        let (now, mut jitter) = (self.client.host.now(), [0]);
-        self.client.host.random(&mut jitter);
-        let first_error = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
-        if let Some(mut error) = first_error {
-            if error.code() == Code::RequestRejected {
-                // The usual advice refers to the server's message, which a warning must not contain.
-                error =
-                    error.with_advice("check the role; if you call lease or issue, the error has OpenBao's message");
-            }
-            let (uri, error) = (self.entry.source.uri(), error.to_string());
-            self.client.host.notice(&Notice::UpkeepFailed { name: self.client.shared.name(&uri), error: &error });
         }
     }
 
@@ -56,7 +67,7 @@ impl<H: Host + Clone> Task<H> {
         match &self.entry.source {
             Source::Secret(uri) => {
                 let client = client.timeout(deadline.saturating_sub(self.now()));
-                let value = client.read_uri(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
+                let value = client.read_parsed(uri, ReadOptions::new().max_age(Duration::ZERO)).await?.into_value();
                 Ok(Outcome::Read { value, ttl: Duration::MAX, interval: SECRET_INTERVAL })
             }
             Source::Database(uri) => {

@@ -318,13 +318,16 @@ impl<H: Host> Client<H> {
     }
 
     async fn run_rotation<A: Apply>(&self, uri: &str, rotation: &Rotation, apply: Option<&A>) -> Result<Rotated> {
-        let admitted = self.admit_without_version(uri)?;
-        let uri = admitted.uri();
-        rotation.check(self, uri)?;
-        let operation = self.begin();
-        let rotated = Protocol::new(&operation, uri, rotation, apply)?.run().await?;
-        self.warn_of_creation(uri, rotated.created);
-        Ok(rotated)
+        self.observed("rotate", uri, async {
+            let admitted = self.admit_without_version(uri)?;
+            let uri = admitted.uri();
+            rotation.check(self, uri)?;
+            let operation = self.begin();
+            let rotated = Protocol::new(&operation, uri, rotation, apply)?.run().await?;
+            self.warn_of_creation(uri, rotated.created);
+            Ok(rotated)
+        })
+        .await
     }
 }
 

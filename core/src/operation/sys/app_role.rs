@@ -61,7 +61,9 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn roles(&self) -> Result<Vec<String>> {
-        self.sys.run(Call::list(&format!("auth/{}/role", self.mount.wire()), ServerResponse::names)?).await
+        self.sys
+            .call("sys.app_role.roles", Call::list(&format!("auth/{}/role", self.mount.wire()), ServerResponse::names)?)
+            .await
     }
 
     /// Reads a role.
@@ -85,7 +87,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`NotFound`](crate::Code::NotFound).
     pub async fn role(&self, name: &str) -> Result<Role> {
-        self.sys.run(Call::get(&self.path(name)?, ServerResponse::data)?).await
+        self.sys.call("sys.app_role.role", Call::get(&self.path(name)?, ServerResponse::data)?).await
     }
 
     /// Creates or updates a role. Its role ID and existing secret IDs stay valid.
@@ -118,7 +120,7 @@ impl<H: Host> AppRole<'_, H> {
             .check_duration("token_ttl", role.token_ttl)?
             .check_duration("token_max_ttl", role.token_max_ttl)?
             .check_duration("secret_id_ttl", role.secret_id_ttl)?;
-        self.sys.run(call).await
+        self.sys.call("sys.app_role.put_role", call).await
     }
 
     /// Deletes a role and its secret IDs. Succeeds if there is no such role.
@@ -141,7 +143,7 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn delete_role(&self, name: &str) -> Result<()> {
-        self.sys.run(Call::delete(&self.path(name)?)?).await
+        self.sys.call("sys.app_role.delete_role", Call::delete(&self.path(name)?)?).await
     }
 
     /// Reads a role's ID.
@@ -165,7 +167,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`NotFound`](crate::Code::NotFound) if there is no such role.
     pub async fn role_id(&self, name: &str) -> Result<SecretValue> {
         let path = self.path(name)? + "/role-id";
-        self.sys.run(Call::get(&path, |spec, response| response.field(spec, "role_id"))?).await
+        self.sys.call("sys.app_role.role_id", Call::get(&path, |spec, response| response.field(spec, "role_id"))?).await
     }
 
     /// Creates a secret ID.
@@ -190,7 +192,7 @@ impl<H: Host> AppRole<'_, H> {
     /// [`NotFound`](crate::Code::NotFound) if there is no such role;
     /// [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, which may leave an orphaned secret ID.
     pub async fn secret_id(&self, name: &str) -> Result<SecretId> {
-        self.sys.run(self.new_secret_id(name, ServerResponse::data)?).await
+        self.sys.call("sys.app_role.secret_id", self.new_secret_id(name, ServerResponse::data)?).await
     }
 
     /// Builds the call that creates a secret ID. It is never retried, because an orphaned secret ID may never expire.
@@ -226,7 +228,7 @@ impl<H: Host> AppRole<'_, H> {
             let reason = "a wrapped secret ID needs a TTL of at least one second";
             return Err(Error::new(Code::RequestRejected).about("ttl").because(reason));
         }
-        self.sys.run(self.new_secret_id(name, Wrapped::read)?.wrapped(ttl)).await
+        self.sys.call("sys.app_role.wrapped_secret_id", self.new_secret_id(name, Wrapped::read)?.wrapped(ttl)).await
     }
 
     /// Lists the accessors of a role's secret IDs.
@@ -249,7 +251,12 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn secret_id_accessors(&self, name: &str) -> Result<Vec<String>> {
-        self.sys.run(Call::list(&(self.path(name)? + "/secret-id"), ServerResponse::names)?).await
+        self.sys
+            .call(
+                "sys.app_role.secret_id_accessors",
+                Call::list(&(self.path(name)? + "/secret-id"), ServerResponse::names)?,
+            )
+            .await
     }
 
     /// Looks up a secret ID by its accessor.
@@ -279,7 +286,7 @@ impl<H: Host> AppRole<'_, H> {
             true => Err(Error::new(Code::NotFound).about(spec.path().to_owned())),
             false => ServerResponse::data(spec, response),
         })?;
-        self.sys.run(call).await
+        self.sys.call("sys.app_role.secret_id_info", call).await
     }
 
     /// Destroys a secret ID, by its accessor.
@@ -305,7 +312,12 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
         let (path, body) =
             (self.path(name)? + "/secret-id-accessor/destroy", json!({ "secret_id_accessor": accessor }));
-        self.sys.run(Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?).await
+        self.sys
+            .call(
+                "sys.app_role.destroy_secret_id",
+                Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?,
+            )
+            .await
     }
 }
 

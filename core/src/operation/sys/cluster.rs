@@ -30,7 +30,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// Network errors such as [`ServerUnreachable`](crate::Code::ServerUnreachable), after one attempt of at most 5 s.
     pub async fn health(self) -> Result<Health> {
-        self.run(health(ServerResponse::document)).await
+        self.call("sys.health", health(ServerResponse::document)).await
     }
 
     /// Reads a node's seal status and unseal progress. The request is sent like that of [`Sys::health`].
@@ -51,7 +51,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::health`].
     pub async fn seal_status(self) -> Result<SealStatus> {
-        self.run(Call::get("sys/seal-status", ServerResponse::document)?.for_node_status()).await
+        self.call("sys.seal_status", seal_status()?).await
     }
 
     /// Reads which node is the leader, as one node sees it. The request is sent like that of [`Sys::health`].
@@ -71,7 +71,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::health`]; [`ServerSealed`](crate::Code::ServerSealed).
     pub async fn leader(self) -> Result<Leader> {
-        self.leader_and_close(false).await
+        self.client.observed("sys.leader", "", self.leader_and_close(false)).await
     }
 
     /// Like `leader`, but closes the connection afterwards if `closes` is set.
@@ -98,7 +98,11 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn ha_status(self) -> Result<Vec<HaNode>> {
-        self.run(Call::get("sys/ha-status", |spec, response| response.field(spec, "nodes"))?.without_namespace()).await
+        self.call(
+            "sys.ha_status",
+            Call::get("sys/ha-status", |spec, response| response.field(spec, "nodes"))?.without_namespace(),
+        )
+        .await
     }
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
@@ -130,7 +134,7 @@ impl<H: Host> Sys<'_, H> {
                 installed.collect()
             })
         });
-        self.run(call?.without_namespace()).await
+        self.call("sys.version_history", call?.without_namespace()).await
     }
 
     /// Initialises a new cluster at one node. Generates a root token and an unseal key split into `shares` shares, of
@@ -161,16 +165,20 @@ impl<H: Host> Sys<'_, H> {
     /// invalid; [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, in which case the keys are lost
     /// too and the node must start over with empty storage; [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn init(self, shares: u8, threshold: u8) -> Result<Initialization> {
-        let node = self.at_one_node()?;
-        // If the status is unavailable, assume Shamir. The server's error names the kind of shares that it expects.
-        let is_recovery = node.seal_status().await.is_ok_and(|status| status.recovery_seal);
-        let key = if is_recovery { "recovery" } else { "secret" };
-        let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
-        // Never retried: the second response would contain no keys.
-        let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
-            .without_namespace()
-            .unauthenticated();
-        node.run(call.expensive()).await
+        self.client
+            .observed("sys.init", "", async {
+                let node = self.at_one_node()?;
+                // If the status is unavailable, assume Shamir. The server's error names the kind of shares that it expects.
+                let is_recovery = node.run(seal_status()?).await.is_ok_and(|status| status.recovery_seal);
+                let key = if is_recovery { "recovery" } else { "secret" };
+                let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
+                // Never retried: the second response would contain no keys.
+                let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
+                    .without_namespace()
+                    .unauthenticated();
+                node.run(call.expensive()).await
+            })
+            .await
     }
 
     /// Submits one share of the unseal key to a node. The node unseals when the threshold is reached. Duplicate shares
@@ -193,7 +201,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn unseal(self, share: impl Into<SecretValue>) -> Result<SealStatus> {
         let share = share.into();
-        self.post_unseal(json!({ "key": share, "reset": false })).await
+        self.post_unseal("sys.unseal", json!({ "key": share, "reset": false })).await
     }
 
     /// Discards the unseal keys that a sealed node has received so far.
@@ -213,13 +221,13 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn reset_unseal(self) -> Result<SealStatus> {
-        self.post_unseal(json!({ "reset": true })).await
+        self.post_unseal("sys.reset_unseal", json!({ "reset": true })).await
     }
 
     /// Sends an unseal request. It is safe to retry, because the server ignores a duplicate share.
-    async fn post_unseal(self, body: Value) -> Result<SealStatus> {
+    async fn post_unseal(self, name: &'static str, body: Value) -> Result<SealStatus> {
         let call = Call::post("sys/unseal", Replay::Harmless, body, ServerResponse::document)?;
-        self.at_one_node()?.run(call.without_namespace().unauthenticated()).await
+        self.at_one_node()?.call(name, call.without_namespace().unauthenticated()).await
     }
 
     /// Seals one node. It serves no secrets until it is unsealed.
@@ -242,7 +250,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn seal(self) -> Result<()> {
         // Never retried: a delayed request could seal a node that has since been unsealed.
         let call = Call::post("sys/seal", Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
-        self.at_one_node()?.run(call.without_namespace()).await
+        self.at_one_node()?.call("sys.seal", call.without_namespace()).await
     }
 
     /// Makes the leader step down, so that another one is elected. A standby forwards the request to the leader. A
@@ -263,9 +271,16 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
         // Never retried: a delayed request could depose the next leader.
-        self.run(Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace())
-            .await
+        self.call(
+            "sys.step_down",
+            Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace(),
+        )
+        .await
     }
+}
+
+pub(super) fn seal_status() -> Result<Call<SealStatus>> {
+    Ok(Call::get("sys/seal-status", ServerResponse::document)?.for_node_status())
 }
 
 /// The state of a node, as it reports it. See [`Sys::health`](crate::Sys::health).

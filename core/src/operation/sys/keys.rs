@@ -30,7 +30,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn encryption_key(self) -> Result<EncryptionKey> {
-        self.run(Call::get("sys/key-status", ServerResponse::data)?.without_namespace()).await
+        self.call("sys.encryption_key", Call::get("sys/key-status", ServerResponse::data)?.without_namespace()).await
     }
 
     /// Rotates the storage encryption key. The server encrypts new data with the new key, and keeps the old keys for
@@ -52,7 +52,8 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
         // Safe to retry: a second rotation is harmless.
-        self.run(
+        self.call(
+            "sys.rotate_encryption_key",
             Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::nothing)?.without_namespace(),
         )
         .await
@@ -89,9 +90,14 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if a rekey is in progress or the numbers are invalid;
     /// [`InvalidNode`](crate::Code::InvalidNode) behind a load balancer, because only the leader can rekey.
     pub async fn start_rekey(self, shares: u8, threshold: u8) -> Result<Rekey> {
-        let target = self.rekey_target().await?;
-        let body = json!({ "secret_shares": shares, "secret_threshold": threshold, "require_verification": true });
-        Ok(Rekey::new(shares, threshold).after(target.post("init", body).await?))
+        self.client
+            .observed("sys.start_rekey", "", async {
+                let target = self.rekey_target().await?;
+                let body =
+                    json!({ "secret_shares": shares, "secret_threshold": threshold, "require_verification": true });
+                Ok(Rekey::new(shares, threshold).after(target.post("init", body).await?))
+            })
+            .await
     }
 
     /// Submits one share to a rekey: first those of the current key, then the new ones. `nonce` identifies the rekey,
@@ -117,17 +123,22 @@ impl<'a, H: Host> Sys<'a, H> {
     /// combine; [`Indeterminate`](crate::Code::Indeterminate) if the response was lost (if it contained the new shares,
     /// cancel the rekey and start again); [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn rekey(self, share: impl Into<SecretValue>, nonce: &str) -> Result<Rekey> {
-        let target = self.rekey_target().await?;
-        let (state, verifies) = target.state().await?;
-        if !state.started || state.nonce != nonce {
-            let reason = if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
-            return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
-        }
-        let mut body = json!({ "nonce": nonce });
-        if let Some(body) = body.as_object_mut() {
-            body.insert("key".to_owned(), share.into().take());
-        }
-        Ok(state.after(target.post(if verifies { "verify" } else { "update" }, body).await?))
+        self.client
+            .observed("sys.rekey", "", async {
+                let target = self.rekey_target().await?;
+                let (state, verifies) = target.state().await?;
+                if !state.started || state.nonce != nonce {
+                    let reason =
+                        if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
+                    return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
+                }
+                let mut body = json!({ "nonce": nonce });
+                if let Some(body) = body.as_object_mut() {
+                    body.insert("key".to_owned(), share.into().take());
+                }
+                Ok(state.after(target.post(if verifies { "verify" } else { "update" }, body).await?))
+            })
+            .await
     }
 
     /// Reads the progress of a rekey.
@@ -147,7 +158,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn rekey_status(self) -> Result<Rekey> {
-        Ok(self.rekey_target().await?.state().await?.0)
+        self.client.observed("sys.rekey_status", "", async { Ok(self.rekey_target().await?.state().await?.0) }).await
     }
 
     /// Cancels the rekey in progress, if any. The current key stays valid.
@@ -167,14 +178,18 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// As [`Sys::rekey_status`].
     pub async fn cancel_rekey(self) -> Result<()> {
-        let RekeyTarget { leader, path } = self.rekey_target().await?;
-        leader.run(Call::delete(&format!("{path}/init"))?.without_namespace()).await
+        self.client
+            .observed("sys.cancel_rekey", "", async {
+                let RekeyTarget { leader, path } = self.rekey_target().await?;
+                leader.run(Call::delete(&format!("{path}/init"))?.without_namespace()).await
+            })
+            .await
     }
 
     /// Returns the node and path for rekey requests. The node is the leader, because a standby tracks its own progress.
     async fn rekey_target(self) -> Result<RekeyTarget<'a, H>> {
         let leader = self.at_leader().await?;
-        let is_recovery = leader.seal_status().await?.recovery_seal;
+        let is_recovery = leader.run(super::cluster::seal_status()?).await?.recovery_seal;
         Ok(RekeyTarget { leader, path: if is_recovery { "sys/rotate/recovery" } else { "sys/rotate/root" } })
     }
 }

@@ -29,7 +29,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn mounts(self) -> Result<BTreeMap<String, Mount>> {
-        self.run(Call::get("sys/mounts", ServerResponse::data)?).await
+        self.call("sys.mounts", Call::get("sys/mounts", ServerResponse::data)?).await
     }
 
     /// Mounts a secrets engine. Standbys see it about a second later.
@@ -53,12 +53,15 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if the path is in use or the type is unknown;
     /// [`IllegalSegment`](crate::Code::IllegalSegment); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn enable_mount(self, path: &str, config: &MountConfig) -> Result<()> {
-        self.run(Call::post(
-            &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
-            Replay::Unsafe,
-            json!(config),
-            ServerResponse::nothing,
-        )?)
+        self.call(
+            "sys.enable_mount",
+            Call::post(
+                &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
+                Replay::Unsafe,
+                json!(config),
+                ServerResponse::nothing,
+            )?,
+        )
         .await
     }
 
@@ -80,7 +83,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`IllegalSegment`](crate::Code::IllegalSegment);
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn disable_mount(self, path: &str) -> Result<()> {
-        self.run(Call::delete(&format!("sys/mounts/{}", ApiPath::parse(path)?.wire()))?).await
+        self.call("sys.disable_mount", Call::delete(&format!("sys/mounts/{}", ApiPath::parse(path)?.wire()))?).await
     }
 
     /// Lists the auth methods by mount path. Each path ends in a slash.
@@ -100,7 +103,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn auths(self) -> Result<BTreeMap<String, Mount>> {
-        self.run(Call::get("sys/auth", ServerResponse::data)?).await
+        self.call("sys.auths", Call::get("sys/auth", ServerResponse::data)?).await
     }
 
     /// Mounts an auth method below `auth/`.
@@ -123,12 +126,15 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::enable_mount`].
     pub async fn enable_auth(self, path: &str, config: &MountConfig) -> Result<()> {
-        self.run(Call::post(
-            &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
-            Replay::Unsafe,
-            json!(config),
-            ServerResponse::nothing,
-        )?)
+        self.call(
+            "sys.enable_auth",
+            Call::post(
+                &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
+                Replay::Unsafe,
+                json!(config),
+                ServerResponse::nothing,
+            )?,
+        )
         .await
     }
 
@@ -150,7 +156,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::disable_mount`].
     pub async fn disable_auth(self, path: &str) -> Result<()> {
-        self.run(Call::delete(&format!("sys/auth/{}", ApiPath::parse(path)?.wire()))?).await
+        self.call("sys.disable_auth", Call::delete(&format!("sys/auth/{}", ApiPath::parse(path)?.wire()))?).await
     }
 
     /// Lists the audit devices by path. Each path ends in a slash. Devices are enabled in OpenBao's configuration file.
@@ -170,7 +176,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn audit_devices(self) -> Result<BTreeMap<String, AuditDevice>> {
-        self.run(Call::get("sys/audit", ServerResponse::data)?.without_namespace()).await
+        self.call("sys.audit_devices", Call::get("sys/audit", ServerResponse::data)?.without_namespace()).await
     }
 }
 

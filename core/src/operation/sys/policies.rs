@@ -27,7 +27,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn policies(self) -> Result<Vec<String>> {
-        self.run(Call::list("sys/policies/acl", ServerResponse::names)?).await
+        self.call("sys.policies", Call::list("sys/policies/acl", ServerResponse::names)?).await
     }
 
     /// Reads a policy's source, in HCL or JSON as it was written.
@@ -49,7 +49,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`NotFound`](crate::Code::NotFound).
     pub async fn policy(self, name: &str) -> Result<String> {
         let path = format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire());
-        self.run(Call::get(&path, |spec, response| response.field(spec, "policy"))?).await
+        self.call("sys.policy", Call::get(&path, |spec, response| response.field(spec, "policy"))?).await
     }
 
     /// Creates or replaces a policy. Standbys apply it up to 100 ms later.
@@ -73,7 +73,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn put_policy(self, name: &str, policy: &str) -> Result<()> {
         // Never retried: a delayed request could undo a later change.
         let (path, body) = (format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()), json!({ "policy": policy }));
-        self.run(Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?).await
+        self.call("sys.put_policy", Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?).await
     }
 
     /// Deletes a policy. Succeeds if there is no such policy.
@@ -97,6 +97,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) for a built-in policy that can't be deleted;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn delete_policy(self, name: &str) -> Result<()> {
-        self.run(Call::delete(&format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()))?).await
+        self.call("sys.delete_policy", Call::delete(&format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()))?)
+            .await
     }
 }

@@ -63,7 +63,7 @@ impl<H: Host> Raft<'_, H> {
         // Idempotent: a node that has already joined returns the same response.
         let join = json!(leader.into());
         let call = Call::post("sys/storage/raft/join", Replay::Harmless, join, ServerResponse::nothing)?;
-        self.0.at_one_node()?.run(call.without_namespace().unauthenticated()).await
+        self.0.at_one_node()?.call("sys.raft.join", call.without_namespace().unauthenticated()).await
     }
 
     /// Lists the members of the cluster.
@@ -85,7 +85,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`].
     pub async fn configuration(&self) -> Result<RaftConfiguration> {
         let call = Call::get("sys/storage/raft/configuration", |spec, response| response.field(spec, "config"))?;
-        self.0.run(call.without_namespace()).await
+        self.0.call("sys.raft.configuration", call.without_namespace()).await
     }
 
     /// Removes a member by its ID. Succeeds if there is no such member. Stop the node first, or it will keep serving
@@ -106,7 +106,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`]; [`Code::Indeterminate`].
     pub async fn remove_peer(&self, id: &str) -> Result<()> {
         // Never retried: a delayed request could remove a node that has rejoined.
-        self.change("remove-peer", json!({ "server_id": id })).await
+        self.change("sys.raft.remove_peer", "remove-peer", json!({ "server_id": id })).await
     }
 
     /// Promotes a member to a voter. Autopilot applies this a few seconds later, once the member has been healthy for
@@ -126,7 +126,7 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::RequestRejected`] if the node isn't a member or is already a voter; [`Code::Indeterminate`].
     pub async fn promote(&self, id: &str) -> Result<()> {
-        self.change("promote", json!({ "server_id": id })).await
+        self.change("sys.raft.promote", "promote", json!({ "server_id": id })).await
     }
 
     /// Demotes a member to a non-voter. Autopilot applies this a few seconds later.
@@ -146,7 +146,7 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::RequestRejected`] if the member isn't a voter, although the server sometimes accepts that;
     /// [`Code::Indeterminate`].
     pub async fn demote(&self, id: &str) -> Result<()> {
-        self.change("demote", json!({ "server_id": id })).await
+        self.change("sys.raft.demote", "demote", json!({ "server_id": id })).await
     }
 
     /// Reads the state of the cluster, as autopilot sees it.
@@ -166,7 +166,12 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_state(&self) -> Result<AutopilotState> {
-        self.0.run(Call::get("sys/storage/raft/autopilot/state", ServerResponse::data)?.without_namespace()).await
+        self.0
+            .call(
+                "sys.raft.autopilot_state",
+                Call::get("sys/storage/raft/autopilot/state", ServerResponse::data)?.without_namespace(),
+            )
+            .await
     }
 
     /// Reads the autopilot configuration.
@@ -187,7 +192,10 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_configuration(&self) -> Result<AutopilotConfiguration> {
         self.0
-            .run(Call::get("sys/storage/raft/autopilot/configuration", ServerResponse::data)?.without_namespace())
+            .call(
+                "sys.raft.autopilot_configuration",
+                Call::get("sys/storage/raft/autopilot/configuration", ServerResponse::data)?.without_namespace(),
+            )
             .await
     }
 
@@ -210,13 +218,13 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::RequestRejected`] if a field is malformed; [`Code::Indeterminate`].
     pub async fn set_autopilot_configuration(&self, configuration: &AutopilotConfiguration) -> Result<()> {
-        self.change("autopilot/configuration", json!(configuration)).await
+        self.change("sys.raft.set_autopilot_configuration", "autopilot/configuration", json!(configuration)).await
     }
 
     /// Sends a change to the cluster. It is never retried, because a delayed change could undo a newer one.
-    async fn change(&self, endpoint: &str, body: Value) -> Result<()> {
+    async fn change(&self, name: &'static str, endpoint: &str, body: Value) -> Result<()> {
         let path = format!("sys/storage/raft/{endpoint}");
-        self.0.run(Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?.without_namespace()).await
+        self.0.call(name, Call::post(&path, Replay::Unsafe, body, ServerResponse::nothing)?.without_namespace()).await
     }
 
     /// Writes a snapshot of the cluster's whole storage, and returns the writer. The snapshot contains every secret,
@@ -244,19 +252,24 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::ConnectionLost`] if the transfer was interrupted; [`Code::MalformedAnswer`] if the archive is incomplete
     /// or damaged; [`Code::LocalIo`] if the writer failed; [`Code::PermissionDenied`]. Discard the output on any error.
     pub async fn snapshot<W: Write + Send + 'static>(&self, writer: W) -> Result<W> {
-        let (sink, writer) = Sink::new(VerifyingWriter::new(writer));
-        let node = match (self.0.node, self.0.client.settings.nodes()) {
-            (None, [_, _, ..]) => self.0.find_leader().await.ok(),
-            (named, _) => named,
-        };
-        let call = Call::get("sys/storage/raft/snapshot", |spec, response| {
-            if response.is_success() { Ok(()) } else { Err(response.into_error(spec)) }
-        })?;
-        Sys { node, ..self.0 }.run(with_transfer(call, Transfer::Download(sink))).await?;
-        let writer = Arc::into_inner(writer).ok_or_else(|| {
-            Error::new(Code::Internal).because("the host didn't release the writer after the snapshot download")
-        })?;
-        writer.into_inner().unwrap_or_else(PoisonError::into_inner).finish()
+        self.0
+            .client
+            .observed("sys.raft.snapshot", "", async {
+                let (sink, writer) = Sink::new(VerifyingWriter::new(writer));
+                let node = match (self.0.node, self.0.client.settings.nodes()) {
+                    (None, [_, _, ..]) => self.0.find_leader().await.ok(),
+                    (named, _) => named,
+                };
+                let call = Call::get("sys/storage/raft/snapshot", |spec, response| {
+                    if response.is_success() { Ok(()) } else { Err(response.into_error(spec)) }
+                })?;
+                Sys { node, ..self.0 }.run(with_transfer(call, Transfer::Download(sink))).await?;
+                let writer = Arc::into_inner(writer).ok_or_else(|| {
+                    Error::new(Code::Internal).because("the host didn't release the writer after the snapshot download")
+                })?;
+                writer.into_inner().unwrap_or_else(PoisonError::into_inner).finish()
+            })
+            .await
     }
 
     /// Restores the cluster's whole storage from one of its snapshots. Later writes are lost, and their version numbers
@@ -308,11 +321,16 @@ impl<H: Host> Raft<'_, H> {
     }
 
     async fn upload_snapshot(&self, snapshot: impl Read + Seek + Send + 'static, endpoint: &str) -> Result<()> {
-        let leader = self.0.at_leader().await?;
-        // Never retried: a delayed request would discard the writes made since the first attempt.
-        let path = format!("sys/storage/raft/{endpoint}");
-        let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
-        leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
+        self.0
+            .client
+            .observed("sys.raft.restore", "", async {
+                let leader = self.0.at_leader().await?;
+                // Never retried: a delayed request would discard the writes made since the first attempt.
+                let path = format!("sys/storage/raft/{endpoint}");
+                let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
+                leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
+            })
+            .await
     }
 }
 
@@ -339,7 +357,7 @@ impl<H: Host> Sys<'_, H> {
         let mut found = None;
         let mut why = Error::new(Code::NoLeader).because("no node is the leader or knows the leader");
         for node in nodes {
-            match (Self { client, node: Some(node) }).leader().await {
+            match (Self { client, node: Some(node) }).leader_and_close(false).await {
                 Ok(leader) if leader.is_self => {
                     // Prefer the highest committed index, since a deposed leader may still claim to lead.
                     let index = leader.raft_committed_index;

@@ -26,7 +26,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn token_accessors(self) -> Result<Vec<String>> {
-        self.run(Call::list("auth/token/accessors", ServerResponse::names)?).await
+        self.call("sys.token_accessors", Call::list("auth/token/accessors", ServerResponse::names)?).await
     }
 
     /// Looks up a token by its accessor.
@@ -48,7 +48,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if there is no such token, for example because it has expired.
     pub async fn token(self, accessor: &str) -> Result<Token> {
         let body = json!({ "accessor": accessor });
-        self.run(Call::post("auth/token/lookup-accessor", Replay::Harmless, body, ServerResponse::data)?).await
+        self.call("sys.token", Call::post("auth/token/lookup-accessor", Replay::Harmless, body, ServerResponse::data)?)
+            .await
     }
 }
 

@@ -43,7 +43,7 @@ impl<H: Host> Sys<'_, H> {
         require_readable(object.expose(), "sys/wrapping/wrap")?;
         // Safe to retry: the token from a lost response is never used, and expires with its TTL.
         let call = Call::post("sys/wrapping/wrap", Replay::Harmless, object, Wrapped::read)?;
-        self.run(call.wrapped(ttl)).await
+        self.call("sys.wrap", call.wrapped(ttl)).await
     }
 
     /// Looks up a wrapping token without consuming it.
@@ -67,8 +67,11 @@ impl<H: Host> Sys<'_, H> {
     pub async fn wrapping_lookup(self, token: impl Into<SecretValue>) -> Result<WrappingInfo> {
         let token = token.into();
         let body = json!({ "token": token });
-        self.run(Call::post("sys/wrapping/lookup", Replay::Harmless, body, ServerResponse::data)?.unauthenticated())
-            .await
+        self.call(
+            "sys.wrapping_lookup",
+            Call::post("sys/wrapping/lookup", Replay::Harmless, body, ServerResponse::data)?.unauthenticated(),
+        )
+        .await
     }
 
     /// Exchanges a wrapping token for a new one with the same time to live.
@@ -93,7 +96,7 @@ impl<H: Host> Sys<'_, H> {
     pub async fn rewrap(self, token: impl Into<SecretValue>) -> Result<Wrapped> {
         let token = token.into();
         let body = json!({ "token": token });
-        self.run(Call::post("sys/wrapping/rewrap", Replay::Unsafe, body, Wrapped::read)?).await
+        self.call("sys.rewrap", Call::post("sys/wrapping/rewrap", Replay::Unsafe, body, Wrapped::read)?).await
     }
 
     /// Unwraps a response, consuming the wrapping token. Returns the whole JSON document, with the wrapped object in
@@ -122,7 +125,7 @@ impl<H: Host> Sys<'_, H> {
     /// As [`Sys::wrapping_lookup`]; a spent token may mean that another party unwrapped it. [`Code::Indeterminate`] if
     /// the response was lost, in which case the wrapped data is lost too.
     pub async fn unwrap(self, token: impl Into<SecretValue>) -> Result<SecretValue> {
-        self.run(wrapping::unwrap(&token.into())?).await
+        self.call("sys.unwrap", wrapping::unwrap(&token.into())?).await
     }
 }
 

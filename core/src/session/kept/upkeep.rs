@@ -170,6 +170,14 @@ impl Upkeep {
         self.held.as_ref().filter(|held| now < held.use_until || !self.rules.is_active(Rule::ExpiryIsChecked))
     }
 
+    /// Returns how long the value remains usable. `None` before the first value, and if it doesn't expire.
+    pub fn ttl(&self, now: Duration) -> Option<Duration> {
+        match &self.held {
+            Some(held) => (held.expires_at != Duration::MAX).then(|| held.use_until.saturating_sub(now)),
+            None => (self.generation > 0).then_some(Duration::ZERO),
+        }
+    }
+
     /// Returns the value if it is valid, or else the reason why there is none.
     pub fn current(&mut self, now: Duration) -> Result<Arc<KeptValue>> {
         // Timers stop while the system sleeps, so wake the background task if it is late.

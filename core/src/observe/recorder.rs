@@ -1,0 +1,213 @@
+//! Counts operations and attempts, and reports them to the observer.
+
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use super::scope::{SCOPE, Scope, TRACE_PARENT};
+use super::{Attempt, Kind, Observer, Operation, OperationStats, Outcome, Span, Stats, TraceParent};
+use crate::error::Code;
+use crate::host::Host;
+use crate::http::{Failure, FailureKind, Header, Request, Response};
+
+/// The ID of a span that started while the client had no observer.
+const UNOBSERVED: u64 = 0;
+
+/// A client's counters and observer. Never call it under the session's lock: an observer may use the client.
+#[derive(Default)]
+pub(crate) struct Recorder {
+    pub observer: OnceLock<Box<dyn Observer>>,
+    counters: Mutex<Counters>,
+}
+
+#[derive(Default)]
+struct Counters {
+    /// Few enough for a linear search: an application uses a handful of operations.
+    operations: Vec<OperationCounter>,
+    attempts: u64,
+    failovers: u64,
+    cache_hits: u64,
+}
+
+struct OperationCounter {
+    /// The operation's name and error code.
+    key: (&'static str, Option<&'static str>),
+    calls: u64,
+    duration: Duration,
+}
+
+impl Recorder {
+    /// Returns the counters, without the TTLs.
+    pub fn stats(&self) -> Stats {
+        let Counters { ref operations, attempts, failovers, cache_hits } = *self.counters();
+        let operations = operations.iter().map(|counter| OperationStats {
+            operation: counter.key.0.to_owned(),
+            code: counter.key.1.map(str::to_owned),
+            calls: counter.calls,
+            microseconds: counter.duration.as_micros().try_into().unwrap_or(u64::MAX),
+        });
+        Stats { operations: operations.collect(), attempts, failovers, cache_hits, ..Stats::default() }
+    }
+
+    fn counters(&self) -> MutexGuard<'_, Counters> {
+        self.counters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn start(&self, span: &mut Span<'_>) -> Option<TraceParent> {
+        static SPANS: AtomicUsize = AtomicUsize::new(0);
+        let observer = self.observer.get()?;
+        span.id = SPANS.fetch_add(1, Ordering::Relaxed) as u64 + 1;
+        catch_unwind(AssertUnwindSafe(|| observer.start(span))).unwrap_or_default()
+    }
+
+    fn end(&self, span: &Span<'_>, outcome: &Outcome<'_>) {
+        self.counters().add(span, outcome);
+        if let Some(observer) = self.observer.get().filter(|_| span.id != UNOBSERVED) {
+            drop(catch_unwind(AssertUnwindSafe(|| observer.end(span, outcome))));
+        }
+    }
+}
+
+impl fmt::Debug for Recorder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Recorder")
+    }
+}
+
+impl Counters {
+    fn add(&mut self, span: &Span<'_>, outcome: &Outcome<'_>) {
+        let Kind::Operation(operation) = span.kind else {
+            self.attempts += 1;
+            self.failovers += u64::from(outcome.is_failover);
+            return;
+        };
+        self.cache_hits += u64::from(outcome.cache_hits);
+        let (key, duration) = ((operation.name, outcome.operation_error()), outcome.duration);
+        match self.operations.iter_mut().find(|counter| counter.key == key) {
+            Some(counter) => {
+                counter.calls += 1;
+                counter.duration = counter.duration.saturating_add(duration);
+            }
+            None => self.operations.push(OperationCounter { key, calls: 1, duration }),
+        }
+    }
+}
+
+/// What started an operation, which decides its span's parent.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caller {
+    Application,
+    /// The current operation, which needs a login, for example.
+    Operation,
+    Background,
+}
+
+/// An operation's span. If it is dropped before its end, it ends as cancelled.
+pub(crate) struct ActiveOperation<'a, H: Host> {
+    host: &'a H,
+    recorder: &'a Recorder,
+    span: Span<'a>,
+    /// When the operation started, or `None` once it has ended.
+    started: Option<Duration>,
+    pub(super) scope: Scope,
+}
+
+impl<'a, H: Host> ActiveOperation<'a, H> {
+    /// Starts the operation `name`. `uri` may be empty.
+    pub fn start(host: &'a H, recorder: &'a Recorder, name: &'static str, uri: &'a str, caller: Caller) -> Self {
+        let parent = if caller == Caller::Operation { SCOPE.get().span } else { None };
+        let (kind, is_background) = (Kind::Operation(Operation { name, uri }), caller == Caller::Background);
+        let mut span = Span { id: UNOBSERVED, parent, is_background, kind };
+        recorder.start(&mut span);
+        let scope = Scope { span: Some(span.id).filter(|id| *id != UNOBSERVED), ..Scope::NONE };
+        Self { host, recorder, span, started: Some(host.now().monotonic), scope }
+    }
+
+    /// Ends the operation, with the code of its error if it failed.
+    pub fn end(&mut self, code: Option<Code>) {
+        self.report(Outcome { code, ..Outcome::default() });
+    }
+
+    fn report(&mut self, outcome: Outcome<'_>) {
+        if let Some(started) = self.started.take() {
+            let duration = self.host.now().monotonic.saturating_sub(started);
+            self.recorder.end(&self.span, &Outcome { duration, cache_hits: self.scope.cache_hits, ..outcome });
+        }
+    }
+}
+
+impl<H: Host> Drop for ActiveOperation<'_, H> {
+    fn drop(&mut self) {
+        if self.started.is_some() {
+            self.report(Outcome { is_cancelled: true, ..Outcome::default() });
+        }
+    }
+}
+
+/// An attempt's span. If it is dropped before its end, it ends as cancelled.
+pub(crate) struct ActiveAttempt<'a, H: Host> {
+    host: &'a H,
+    recorder: &'a Recorder,
+    span: Span<'static>,
+    /// When the attempt started, or `None` once it has ended.
+    started: Option<Duration>,
+}
+
+impl<'a, H: Host> ActiveAttempt<'a, H> {
+    /// Starts an attempt of `login` or else of the current operation, and adds the `traceparent` header to `request`.
+    pub fn start(
+        host: &'a H,
+        recorder: &'a Recorder,
+        login: Option<&ActiveOperation<'_, H>>,
+        request: &mut Request,
+        resend_count: u32,
+        now: Duration,
+    ) -> Self {
+        let (method, node, target) = (request.method, request.node.clone(), request.target.clone());
+        let kind = Kind::Attempt(Attempt { method, node, resend_count, target });
+        let parent = login.map_or_else(|| SCOPE.get().span, |login| login.scope.span);
+        let mut span = Span { id: UNOBSERVED, parent, is_background: false, kind };
+        // The caller of a raw request may have set the header.
+        if let Some(trace_parent) = recorder.start(&mut span).or_else(|| TRACE_PARENT.get())
+            && request.headers.iter().all(|header| header.name() != "traceparent")
+        {
+            request.headers.push(Header::plain("traceparent", trace_parent.as_str().to_owned()));
+        }
+        Self { host, recorder, span, started: Some(now) }
+    }
+
+    /// Ends the attempt with its result, or with `None` if it timed out.
+    pub fn end(&mut self, result: Option<&Result<Response, Failure>>) {
+        let (response, failure) = match result {
+            Some(Ok(response)) => (Some(response), None),
+            Some(Err(failure)) => (None, Some(failure.kind())),
+            None => (None, Some(FailureKind::Timeout)),
+        };
+        let (scope, is_served) = (SCOPE.get(), response.is_some_and(|response| response.status() < 500));
+        SCOPE.set(Scope { needs_failover: !is_served, ..scope });
+        self.report(Outcome {
+            response,
+            failure,
+            is_failover: is_served && scope.needs_failover,
+            ..Outcome::default()
+        });
+    }
+
+    fn report(&mut self, mut outcome: Outcome<'_>) {
+        if let (Some(started), Kind::Attempt(attempt)) = (self.started.take(), &self.span.kind) {
+            outcome.duration = self.host.now().monotonic.saturating_sub(started);
+            self.host.log_attempt(attempt, &outcome);
+            self.recorder.end(&self.span, &outcome);
+        }
+    }
+}
+
+impl<H: Host> Drop for ActiveAttempt<'_, H> {
+    fn drop(&mut self) {
+        if self.started.is_some() {
+            self.report(Outcome { is_cancelled: true, ..Outcome::default() });
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Tells an attempt which operation it belongs to.
+//!
+//! As in `tracing`, a future sets a thread-local for the duration of each poll. The innermost operation is then the
+//! current one on any executor, and the code between an operation and its requests passes nothing along.
+
+use std::cell::Cell;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::thread::LocalKey;
+
+use pin_project_lite::pin_project;
+
+use super::{ActiveOperation, TraceParent};
+use crate::error::{Error, Result};
+use crate::host::Host;
+
+/// The state that an operation shares with its attempts.
+#[derive(Clone, Copy)]
+pub(super) struct Scope {
+    /// The operation's span, if an observer knows it.
+    pub span: Option<u64>,
+    pub cache_hits: u32,
+    /// Whether a node has failed an attempt, and none has served one since.
+    pub needs_failover: bool,
+}
+
+impl Scope {
+    pub const NONE: Self = Self { span: None, cache_hits: 0, needs_failover: false };
+}
+
+thread_local! {
+    pub(super) static SCOPE: Cell<Scope> = const { Cell::new(Scope::NONE) };
+    pub(super) static TRACE_PARENT: Cell<Option<TraceParent>> = const { Cell::new(None) };
+}
+
+/// Records that the cache served a read of the current operation.
+pub(crate) fn count_cache_hit() {
+    let scope = SCOPE.get();
+    SCOPE.set(Scope { cache_hits: scope.cache_hits.saturating_add(1), ..scope });
+}
+
+/// Moves a value into a thread-local, and back on drop.
+struct Entered<'a, T: Copy + 'static>(&'static LocalKey<Cell<T>>, &'a mut T);
+
+impl<'a, T: Copy> Entered<'a, T> {
+    fn new(key: &'static LocalKey<Cell<T>>, value: &'a mut T) -> Self {
+        *value = key.replace(*value);
+        Self(key, value)
+    }
+}
+
+impl<T: Copy> Drop for Entered<'_, T> {
+    fn drop(&mut self) {
+        *self.1 = self.0.replace(*self.1);
+    }
+}
+
+pin_project! {
+    /// Runs the work of an operation. An `async fn` would hold two copies of `work`, which is large.
+    pub(crate) struct Observed<'a, H: Host, F> {
+        // Declared first, so that a cancelled attempt ends before its operation.
+        #[pin]
+        pub work: F,
+        pub operation: ActiveOperation<'a, H>,
+    }
+}
+
+impl<H: Host, T, F: Future<Output = Result<T>>> Future for Observed<'_, H, F> {
+    type Output = Result<T>;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<T>> {
+        let this = self.project();
+        let entered = Entered::new(&SCOPE, &mut this.operation.scope);
+        let result = ready!(this.work.poll(context));
+        drop(entered);
+        this.operation.end(result.as_ref().err().map(Error::code));
+        Poll::Ready(result)
+    }
+}
+
+pin_project! {
+    /// The future of [`TraceParent::propagate`].
+    #[derive(Debug)]
+    pub struct Traced<F> {
+        #[pin]
+        work: F,
+        parent: Option<TraceParent>,
+    }
+}
+
+impl<F> Traced<F> {
+    pub(super) fn new(parent: Option<TraceParent>, work: F) -> Self {
+        Self { work, parent }
+    }
+}
+
+impl<F: Future> Future for Traced<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        let _entered = Entered::new(&TRACE_PARENT, this.parent);
+        this.work.poll(context)
+    }
+}

@@ -1,0 +1,210 @@
+//! The events that an observer receives, and their names in OpenTelemetry's semantic conventions.
+
+use std::borrow::Cow;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::Origin;
+use crate::error::Code;
+use crate::http::{FailureKind, Method, Response};
+
+/// An operation, or an attempt to send one of its requests.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Span<'a> {
+    /// Identifies the span within the process.
+    pub id: u64,
+    /// The span of the operation that this attempt, login or token renewal belongs to. If it is `None`, the parent is
+    /// the application's current span, unless [`Span::is_background`] is set.
+    pub parent: Option<u64>,
+    /// Whether a background task started the operation. It then begins a new trace.
+    pub is_background: bool,
+    /// What the span covers.
+    pub kind: Kind<'a>,
+}
+
+/// What a [`Span`] covers.
+#[derive(Clone, Debug)]
+pub enum Kind<'a> {
+    /// A call by the application, a login, or a background renewal.
+    Operation(Operation<'a>),
+    /// One HTTP request.
+    Attempt(Attempt),
+}
+
+/// The details of an operation's span.
+#[derive(Clone, Copy)]
+pub struct Operation<'a> {
+    /// The operation's name, such as `read`, `transit.encrypt` or `login`.
+    pub name: &'static str,
+    pub(crate) uri: &'a str,
+}
+
+/// The details of an attempt's span.
+#[derive(Clone)]
+pub struct Attempt {
+    /// The HTTP method.
+    pub method: Method,
+    /// The node that the request goes to.
+    pub node: Origin,
+    /// The number of earlier attempts to send this request, including those that were redirected.
+    pub resend_count: u32,
+    pub(crate) target: Arc<str>,
+}
+
+/// How a span ended. A span with neither a code, a status nor a failure has succeeded, unless it was cancelled.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Outcome<'a> {
+    /// The time since the span started.
+    pub duration: Duration,
+    /// Whether the caller stopped waiting for the result.
+    pub is_cancelled: bool,
+    /// The code of a failed operation's error. The message isn't available, because it may name a secret.
+    pub code: Option<Code>,
+    /// How many of an operation's reads the cache served.
+    pub cache_hits: u32,
+    /// Why an attempt got no response.
+    pub failure: Option<FailureKind>,
+    /// Whether a node served this attempt after another attempt of the operation got no response or a server error.
+    pub is_failover: bool,
+    pub(crate) response: Option<&'a Response>,
+}
+
+/// The value of a span's attribute.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AttributeValue<'a> {
+    /// A string.
+    Text(Cow<'a, str>),
+    /// An integer.
+    Number(u32),
+}
+
+use AttributeValue::Number;
+
+fn text(text: &str) -> AttributeValue<'_> {
+    AttributeValue::Text(text.into())
+}
+
+impl Span<'_> {
+    /// Returns the span's name: `baokit.` and the operation's name, or an attempt's HTTP method.
+    #[must_use]
+    pub fn name(&self) -> String {
+        match &self.kind {
+            Kind::Operation(operation) => ["baokit.", operation.name].concat(),
+            Kind::Attempt(attempt) => attempt.method.as_str().to_owned(),
+        }
+    }
+
+    /// Returns the attributes that are known at the start. `include_paths` adds `baokit.uri` or `url.path`, which name
+    /// the secret.
+    #[must_use]
+    pub fn attributes(&self, include_paths: bool) -> Vec<(&'static str, AttributeValue<'_>)> {
+        let mut attributes = Vec::new();
+        let mut add = |name, value: Option<_>| attributes.extend(value.map(|value| (name, value)));
+        match &self.kind {
+            Kind::Operation(operation) => {
+                add("baokit.operation", Some(text(operation.name)));
+                add("baokit.uri", operation.expose_uri().filter(|_| include_paths).map(text));
+            }
+            Kind::Attempt(Attempt { method, node, resend_count, target }) => {
+                add("http.request.method", Some(text(method.as_str())));
+                add("server.address", Some(text(node.socket().unwrap_or(node.host()))));
+                add("server.port", node.socket().is_none().then_some(Number(node.port().into())));
+                add("http.request.resend_count", (*resend_count > 0).then_some(Number(*resend_count)));
+                // The query of a raw request may hold a value.
+                add("url.path", target.split('?').next().filter(|_| include_paths).map(text));
+            }
+        }
+        attributes
+    }
+}
+
+impl Operation<'_> {
+    /// Returns the URI that the operation was called with, if any.
+    #[must_use]
+    pub fn expose_uri(&self) -> Option<&str> {
+        // Anything else may be a value that was passed in the URI's place.
+        let is_ours = ["openbao+", "hashicorp+"].iter().any(|scheme| self.uri.starts_with(scheme));
+        is_ours.then_some(self.uri)
+    }
+}
+
+impl Attempt {
+    /// Returns the request's path and query.
+    #[must_use]
+    pub fn expose_target(&self) -> &str {
+        &self.target
+    }
+}
+
+impl Outcome<'_> {
+    /// Returns the status of an attempt's response.
+    #[must_use]
+    pub fn status(&self) -> Option<u16> {
+        self.response.map(Response::status)
+    }
+
+    /// Returns the `request_id` of an attempt's response, which identifies the request in OpenBao's audit log. Errors and
+    /// responses without a body have none.
+    #[must_use]
+    pub fn request_id(&self) -> Option<&str> {
+        // Only the first member is OpenBao's for certain: a secret may have a key of that name.
+        let (id, rest) = self.response?.body().strip_prefix(br#"{"request_id":""#)?.split_at_checked(36)?;
+        let is_uuid = rest.starts_with(b"\"") && id.iter().all(|byte| byte.is_ascii_hexdigit() || *byte == b'-');
+        std::str::from_utf8(id).ok().filter(|_| is_uuid)
+    }
+
+    /// Returns the value of `error.type` if the span failed: `CANCELLED`, an operation's error code, or an attempt's
+    /// status or kind of failure.
+    #[must_use]
+    pub fn error_type(&self) -> Option<Cow<'static, str>> {
+        match (self.operation_error(), self.failure) {
+            (Some(error), _) => Some(error.into()),
+            (None, Some(failure)) => Some(failure_name(failure).into()),
+            (None, None) => self.status().filter(|status| *status >= 400).map(|status| status.to_string().into()),
+        }
+    }
+
+    pub(super) fn operation_error(&self) -> Option<&'static str> {
+        if self.is_cancelled { Some("CANCELLED") } else { self.code.map(Code::as_str) }
+    }
+
+    /// Returns the attributes that are known at the end.
+    #[must_use]
+    pub fn attributes(&self) -> Vec<(&'static str, AttributeValue<'_>)> {
+        let mut attributes = Vec::new();
+        let mut add = |name, value: Option<_>| attributes.extend(value.map(|value| (name, value)));
+        add("error.type", self.error_type().map(AttributeValue::Text));
+        add("baokit.cache.hits", (self.cache_hits > 0).then_some(Number(self.cache_hits)));
+        add("baokit.failovers", self.is_failover.then_some(Number(1)));
+        add("http.response.status_code", self.status().map(|status| Number(status.into())));
+        add("openbao.request_id", self.request_id().map(text));
+        attributes
+    }
+}
+
+fn failure_name(kind: FailureKind) -> &'static str {
+    match kind {
+        FailureKind::Connect => "connect",
+        FailureKind::Tls | FailureKind::NotTls => "tls",
+        FailureKind::AfterSend | FailureKind::Body => "connection_lost",
+        FailureKind::Timeout => "timeout",
+        FailureKind::TooLarge | FailureKind::NotHttp => "invalid_response",
+        FailureKind::Cors => "cors",
+        FailureKind::BeforeSend | FailureKind::Caller | FailureKind::NotSigned | FailureKind::NoRuntime => "local",
+    }
+}
+
+impl fmt::Debug for Operation<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+impl fmt::Debug for Attempt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method.as_str(), self.node)
+    }
+}
