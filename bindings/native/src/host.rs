@@ -5,6 +5,7 @@ mod aws;
 mod clients;
 mod failure;
 mod identity;
+mod request_log;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,6 +26,7 @@ use zeroize::Zeroizing;
 use self::clients::HttpClients;
 use self::failure::failure;
 pub(crate) use self::failure::innermost;
+use self::request_log::RequestLog;
 use crate::tls::Reloading;
 use crate::transfer::{Upload, download, run_blocking};
 
@@ -39,6 +41,8 @@ pub struct NativeHost {
     /// The parsed URL of each configured node.
     urls: Arc<[(Origin, Url)]>,
     dpop_key: Option<DpopKey>,
+    /// Whether `send` logs each request. A client's request loop calls `log_attempt` instead.
+    logs_sends: bool,
 }
 
 impl NativeHost {
@@ -53,7 +57,13 @@ impl NativeHost {
         };
         let urls = settings.nodes().iter().map(parse).collect::<Result<_>>()?;
         let (clients, dpop_key) = (Arc::new(HttpClients::of(settings)?), settings.dpop_key().cloned());
-        Ok(Self { clients, urls, dpop_key })
+        Ok(Self { clients, urls, dpop_key, logs_sends: false })
+    }
+
+    /// Logs each request in [`Host::send`], for requests that no client sends.
+    #[cfg(feature = "service")]
+    pub(crate) fn logging_sends(self) -> Self {
+        Self { logs_sends: true, ..self }
     }
 
     /// [`Host::send_identity`], which needs no settings. It is public for the Kotlin and Swift binding.
@@ -129,17 +139,17 @@ impl Host for NativeHost {
     }
 
     async fn send(&self, request: Request) -> Result<Response, Failure> {
-        self.send_once(&request).await
+        let log = self.logs_sends.then(|| RequestLog::start(&request));
+        let result = self.send_once(&request).await;
+        if let Some(log) = log {
+            log.end(&result);
+        }
+        result
     }
 
     fn log_attempt(&self, attempt: &Attempt, outcome: &Outcome<'_>) {
         let (method, node, target) = (attempt.method.as_str(), attempt.node.as_str(), attempt.expose_target());
-        let elapsed = outcome.duration;
-        match (outcome.status(), outcome.failure) {
-            (Some(status), _) => tracing::debug!(method, node, target, status, ?elapsed, "response received"),
-            (None, Some(kind)) => tracing::debug!(method, node, target, ?kind, ?elapsed, "no response"),
-            (None, None) => tracing::debug!(method, node, target, ?elapsed, "request cancelled"),
-        }
+        request_log::log(method, node, target, outcome.status().map(Ok).or(outcome.failure.map(Err)), outcome.duration);
     }
 
     async fn load(&self, path: &str) -> Result<SecretString, Failure> {

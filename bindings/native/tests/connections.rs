@@ -204,10 +204,15 @@ async fn completed_or_cancelled_request_logs_one_event() {
     let client = builder(&silent.url).deadline(Duration::from_millis(300)).build().unwrap();
     client.read(URI).await.unwrap_err();
     assert_eq!(lines(&silent).len(), silent.seen().len());
-    assert!(lines(&silent)[0].contains(" request cancelled "), "{:?}", lines(&silent));
+    assert!(
+        lines(&silent)[0].contains(" no response ") && lines(&silent)[0].contains("Timeout"),
+        "{:?}",
+        lines(&silent)
+    );
 
     let silent = MockServer::start(Behaviour::Silence).await;
     let client = builder(&silent.url).build().unwrap();
     let read = tokio::time::timeout(Duration::from_millis(300), client.read(URI)).await;
     assert!(read.is_err() && lines(&silent).len() == 1, "dropped by its caller: {:?}", lines(&silent));
+    assert!(lines(&silent)[0].contains(" request cancelled "), "{:?}", lines(&silent));
 }

@@ -320,5 +320,5 @@ fn issuer_and_pdp(settings: &Settings, builder: SettingsBuilder) -> crate::Resul
         // No request will be sent, but the settings require a node.
         origins.push("http://localhost".to_owned());
     }
-    NativeHost::new(&builder.credential(Credential::None).urls(origins).build()?)
+    NativeHost::new(&builder.credential(Credential::None).urls(origins).build()?).map(NativeHost::logging_sends)
 }
