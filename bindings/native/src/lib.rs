@@ -66,6 +66,7 @@
 //! | other dynamic secrets and their leases | [`Client::request`], [`Reply`]; [`Sys::renew_lease`], [`Sys::revoke_lease`], [`Sys::lookup_lease`] |
 //! | raw requests, with status, headers and body | [`Client::send`], [`Request`], [`Response`] |
 //! | operate a cluster: seal, Raft, mounts, policies, AppRole, wrapping | [`Client::sys`], [`Sys`], [`sys`] |
+//! | traces and metrics | [`observe::Tracing`], [`stats`](baokit_core::Client::stats) |
 //! | check a cluster for common production problems | the `doctor` module (feature `doctor`) |
 //!
 //! # Policy enforcement and the Secrets API
@@ -148,7 +149,7 @@
 //! # Logs
 //!
 //! baokit logs to `tracing`, or to `log` if no subscriber is set: warnings about settings, and one debug event for each
-//! request. Logs never contain a token, a header or a body.
+//! request. Logs never contain a token, a header or a body. [`observe::Tracing`] adds spans.
 //!
 //! [`Client::cache_metrics`]: baokit_core::Client::cache_metrics
 //! [`Client::close`]: baokit_core::Client::close

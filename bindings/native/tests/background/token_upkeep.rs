@@ -1,8 +1,5 @@
 //! The background task that keeps an idle token alive, for a client and for the Secrets API's leases.
 
-#![cfg(feature = "service")]
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-
 use std::time::Duration;
 
 use baokit::service::Settings;
@@ -34,14 +31,18 @@ async fn renews_until_dropped<T>(server: &DevServer, owner: T) {
     assert!(server.requests().is_empty());
 }
 
+/// One test, so that the two waits take one thread.
 #[tokio::test]
+async fn idle_tokens_are_renewed() {
+    tokio::join!(idle_client_renews_its_token(), idle_secrets_api_renews_its_token_if_it_serves_leases());
+}
+
 async fn idle_client_renews_its_token() {
     let server = DevServer::start().await.unwrap();
     let client = short_lived(&server).await.option("keep_token_alive", "true").build().unwrap();
     renews_until_dropped(&server, client).await;
 }
 
-#[tokio::test]
 async fn idle_secrets_api_renews_its_token_if_it_serves_leases() {
     let server = DevServer::start().await.unwrap();
     let client = short_lived(&server).await.allowed_mounts(["openbao+database:database"]).build().unwrap();
