@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, clippy::panic, clippy::indexing_slicing)]
 
 mod support;
+#[path = "store/trace.rs"]
+mod trace;
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -12,7 +14,7 @@ use std::sync::{Barrier, Mutex, PoisonError};
 use std::time::Duration;
 
 use baokit_openbao::{Server, Version};
-use serde_json::json;
+use serde_json::{Value, json};
 use support::issuer::Issuer;
 use support::pdp::Pdp;
 use support::{CANARY, Service, VALUE, send};
@@ -25,7 +27,12 @@ static SERIAL: Mutex<()> = Mutex::new(());
 /// Starts a real server with a dedicated mount for the store, and returns it with its root token. It uses Raft storage,
 /// as in production, because the in-memory backend tolerates loads that would permanently stall Raft.
 fn server() -> (Server, String) {
-    let server = Server::start_uninitialized(Version::V2_7_2).unwrap();
+    server_with(&json!({}))
+}
+
+/// Like `server`, with additional `settings` in its configuration file.
+fn server_with(settings: &Value) -> (Server, String) {
+    let server = Server::start_uninitialized_with(Version::V2_7_2, settings.as_object().unwrap()).unwrap();
     let unsealing = server.initialize().unwrap();
     server.unseal(&unsealing).unwrap();
     let token = [("X-Vault-Token", unsealing.root_token.as_str())];

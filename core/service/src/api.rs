@@ -3,12 +3,15 @@
 //! See `docs/secrets-api.md` in the repository for the endpoints, their scopes and purposes, and the limits.
 //! [`description`] returns them as OpenAPI 3.1.
 //!
-//! These correlation headers are audited and, except for the trace, sent to the PDP:
+//! These correlation headers are audited and sent to the PDP:
 //!
 //! | header | accepted from |
 //! |---|---|
 //! | `X-Correlation-Id` or else `X-Request-Id`; `traceparent` | any caller |
 //! | `X-Workflow-Run-Id`, `X-Node-Id`, `X-System-Id` | `TRUSTED_PROXY_CIDRS` proxies, which must set or remove them |
+//!
+//! A valid `traceparent` is passed on as a header, also to OpenBao. An invalid or repeated one is ignored, and so are
+//! `tracestate` and `baggage`.
 
 mod answer;
 mod body;
@@ -146,7 +149,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
                 Response::json(200, &description)
             }
             Open::Metrics => {
-                let text = Zeroizing::new(self.enforcer.audit().metrics().render().into_bytes());
+                let text = Zeroizing::new(self.enforcer.render_metrics().into_bytes());
                 Response::new(200, "text/plain; version=0.0.4; charset=utf-8", text)
             }
         })
@@ -164,7 +167,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     /// # Errors
     /// The error from the first failed check, or from the provider.
     pub async fn run(&self, mut request: Request<'_>, uri: &str, operation: Operation) -> Result<Outcome> {
-        let (sender, caller) = (self.sender(&request), request.caller.take());
+        let (sender, caller) = (self.sender(&request), request.take_caller());
         let mut who = caller.map_or_else(|| sender.who(), Who::known);
         sender.validate().map_err(|error| self.enforcer.refuse(&who, operation.purpose(), None, error))?;
         let resource = self.enforcer.admit(&who, uri, &operation)?;
@@ -172,7 +175,7 @@ impl<H: Host, S: Store> SecretsApi<H, S> {
     }
 
     async fn guarded(&self, route: &Route, action: &Guarded, request: &mut Request<'_>) -> Result<Response> {
-        let (sender, caller) = (self.sender(request), request.caller.take());
+        let (sender, caller) = (self.sender(request), request.take_caller());
         let mut who = caller.map_or_else(|| sender.who(), Who::known);
         // Malformed requests are audited too, without a caller or resource.
         let input = sender.validate().and_then(|()| Input::read(route, action, request));

@@ -6,6 +6,7 @@
 //! `audit_sink_failed_total` but doesn't fail the operation. With `AUDIT_REQUIRED`, later operations are rejected and
 //! the service isn't ready until the sink recovers.
 
+mod client_metrics;
 mod event;
 mod metrics;
 mod monitored;
@@ -24,6 +25,7 @@ pub use self::recent::{Delivery, Page, RECENT_EVENTS, Recorded, Subscription};
 pub use self::reference::References;
 pub use self::time::rfc3339;
 
+pub(crate) use self::client_metrics::render as render_client_metrics;
 use self::monitored::MonitoredSink;
 use self::recent::Recent;
 use crate::caller::{Caller, SenderKey};
@@ -183,7 +185,7 @@ impl Audit {
             workflow_run_id: context.workflow_run_id.clone(),
             node_id: context.node_id.clone(),
             correlation_id: context.correlation_id.clone(),
-            trace_id: context.trace_id.clone(),
+            trace_id: context.trace_id.clone().or_else(|| Some(context.trace_parent.as_ref()?.trace_id().to_owned())),
             cnf_jkt,
             mtls_thumbprint,
             token_jti: caller.token_jti.clone(),

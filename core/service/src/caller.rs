@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::pin::Pin;
 use std::time::Duration;
 
+use baokit_core::observe::TraceParent;
+use futures_util::future::Either;
 use serde_json::{Map, Value};
 
 /// The allowed clock skew between issuer, caller and service.
@@ -58,7 +61,7 @@ pub struct Caller {
     pub context: Context,
 }
 
-/// Correlation IDs for a request. All are audited, and all except the trace ID are sent to the PDP.
+/// Correlation IDs for a request. They are audited and sent to the PDP; the trace is sent only as a header.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Context {
@@ -72,6 +75,18 @@ pub struct Context {
     pub system_id: Option<String>,
     /// The trace ID (W3C Trace Context).
     pub trace_id: Option<String>,
+    /// The `traceparent` header for the requests to the PDP and to OpenBao. Its trace ID is audited unless `trace_id` is
+    /// set.
+    pub trace_parent: Option<TraceParent>,
+}
+
+/// Makes `parent` the `traceparent` of the requests that `work` sends to OpenBao. `work` is borrowed, because it is too
+/// large to copy.
+pub(crate) fn traced<F: Future>(parent: Option<TraceParent>, work: Pin<&mut F>) -> impl Future<Output = F::Output> {
+    match parent {
+        Some(_) => Either::Left(TraceParent::propagate(parent, work)),
+        None => Either::Right(work),
+    }
 }
 
 impl Caller {

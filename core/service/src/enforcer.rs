@@ -18,6 +18,7 @@ mod transfer;
 mod who;
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -30,9 +31,9 @@ use self::readiness::Readiness;
 use self::record::{Completion, OpenEvent, Progress};
 use self::rules::{Rule, Rules};
 pub use self::who::Who;
-use crate::audit::{Audit, Effect, Kind, Metrics, Sink, Subscription};
+use crate::audit::{Audit, Effect, Kind, Metrics, Sink, Subscription, render_client_metrics};
 use crate::bearer::{Bearer, Signatures};
-use crate::caller::Caller;
+use crate::caller::{Caller, traced};
 use crate::error::{Code, Error, Result};
 use crate::operation::{Operation, Outcome};
 use crate::policy::{self, Basis, Binding, Grants, MemoryStore, Pdp, Question, Store, Verdict};
@@ -231,6 +232,14 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         &self.audit
     }
 
+    /// Renders the service's [`Metrics`] and each client's [`stats`](Client::stats) in the Prometheus text format, as
+    /// `GET /metrics` does.
+    #[must_use]
+    pub fn render_metrics(&self) -> String {
+        let stats: Vec<_> = self.clients.iter().map(|(provider, client)| (*provider, client.stats())).collect();
+        self.audit.metrics().render() + &render_client_metrics(&stats)
+    }
+
     /// Reads the value of a URI or pointer. Shorthand for [`Operation::Read`].
     ///
     /// # Errors
@@ -348,7 +357,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         // Record an event even if the caller disconnects. `progress` supplies the caller's identity once it is known.
         let progress = Progress::new(who);
         let event = OpenEvent::new(|completion| self.record_undecided(&completion, &access, &progress));
-        let decided = self.decide(who, &access, &progress).await;
+        let decided = traced(who.caller().context.trace_parent, pin!(self.decide(who, &access, &progress))).await;
         event.end_if_failed(&decided);
         let (caller, basis) = decided?;
         let spent = self.host.now().monotonic.saturating_sub(started);
@@ -450,7 +459,7 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let covers_it = *purpose == operation.purpose() && resource.widened_for(&operation).is_none();
         let stale_reads = self.stale_reads(&permit.access);
         let result = if covers_it {
-            self.perform(&permit, operation, began.wall).await
+            traced(permit.caller.context.trace_parent, pin!(self.perform(&permit, operation, began.wall))).await
         } else {
             Err(Error::new(Code::PolicyDenied)
                 .because("the permit is for another purpose, or for one key of the secret"))

@@ -5,6 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Condvar, Mutex};
 
 use axum::Router;
+use axum::http::HeaderMap;
 use axum::routing::post;
 use serde_json::{Value, json};
 
@@ -22,6 +23,8 @@ pub struct Pdp {
 struct State {
     decide: Mutex<Decide>,
     questions: Mutex<Vec<Value>>,
+    /// The `traceparent` header of each request.
+    trace_parents: Mutex<Vec<Option<String>>>,
     /// Whether responses are held back.
     held: Mutex<bool>,
     released: Condvar,
@@ -33,14 +36,17 @@ impl Pdp {
         let state = Arc::new(State {
             decide: Mutex::new(Box::new(decide)),
             questions: Mutex::default(),
+            trace_parents: Mutex::default(),
             held: Mutex::new(false),
             released: Condvar::new(),
         });
         let shared = state.clone();
-        let evaluate =
-            move |body: String| async move { tokio::task::spawn_blocking(move || shared.respond(&body)).await };
-        let app = Router::new()
-            .route("/access/v1/evaluation", post(|body| async { axum_json(&evaluate(body).await.unwrap()) }));
+        let evaluate = move |headers: HeaderMap, body: String| async move {
+            let parent = headers.get("traceparent").map(|value| value.to_str().unwrap().to_owned());
+            shared.trace_parents.lock().unwrap().push(parent);
+            axum_json(&tokio::task::spawn_blocking(move || shared.respond(&body)).await.unwrap())
+        };
+        let app = Router::new().route("/access/v1/evaluation", post(evaluate));
         Self { web: HttpServer::serve(app), state }
     }
 
@@ -55,6 +61,10 @@ impl Pdp {
 
     pub fn questions(&self) -> Vec<Value> {
         self.state.questions.lock().unwrap().clone()
+    }
+
+    pub fn trace_parents(&self) -> Vec<Option<String>> {
+        self.state.trace_parents.lock().unwrap().clone()
     }
 
     /// Holds back responses while `held` is `true`.

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use baokit_core::observe::TraceParent;
 use zeroize::Zeroizing;
 
 use crate::caller::{Caller, Context};
@@ -65,14 +66,29 @@ impl<'a> Request<'a> {
         let is_trusted = settings.trusts(self.peer);
         // Ignore a repeated header: it means that the proxy also forwarded the caller's own value.
         let fact = |name: &str| text(name).filter(|_| is_trusted && self.all(name).len() == 1);
+        let trace_parent = self.trace_parent();
         Context {
             correlation_id: text("x-correlation-id").or_else(|| text("x-request-id")),
             workflow_run_id: fact("x-workflow-run-id"),
             node_id: fact("x-node-id"),
             system_id: fact("x-system-id"),
-            // version-traceid-parentid-flags
-            trace_id: self.header("traceparent").and_then(|text| text.split('-').nth(1)).map(bounded),
+            trace_id: trace_parent.as_ref().map(|parent| parent.trace_id().to_owned()),
+            trace_parent,
         }
+    }
+
+    /// Takes the caller that the host has authenticated. It joins the request's trace, unless it has a different one.
+    pub(crate) fn take_caller(&mut self) -> Option<Caller> {
+        let mut caller = self.caller.take()?;
+        let Context { trace_id, trace_parent, .. } = &mut caller.context;
+        let is_same_trace = |parent: &TraceParent| trace_id.as_deref().is_none_or(|id| id == parent.trace_id());
+        *trace_parent = trace_parent.or_else(|| self.trace_parent().filter(is_same_trace));
+        Some(caller)
+    }
+
+    /// Returns the `traceparent` header, unless it is invalid or repeated.
+    fn trace_parent(&self) -> Option<TraceParent> {
+        TraceParent::parse(self.header("traceparent")?).filter(|_| self.all("traceparent").len() == 1)
     }
 }
 

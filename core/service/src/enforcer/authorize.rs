@@ -1,5 +1,6 @@
 //! Authorisation for applications that access the secrets themselves.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use baokit_core::Host;
@@ -7,7 +8,7 @@ use baokit_core::Host;
 use super::record::{OpenEvent, Progress};
 use super::{Access, Enforcer, Permit, Who};
 use crate::audit::Effect;
-use crate::caller::Caller;
+use crate::caller::{Caller, traced};
 use crate::error::{Code, Error, Result};
 use crate::operation::Operation;
 use crate::policy::pdp::Evaluation;
@@ -41,7 +42,8 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let progress = &Progress::new(who);
         let open = |access| OpenEvent::new(move |completion| self.record_undecided(&completion, access, progress));
         let events: Vec<_> = accesses.iter().map(open).collect();
-        let decided = self.decide_all(who, purpose, &accesses, progress).await;
+        let trace_parent = who.caller().context.trace_parent;
+        let decided = traced(trace_parent, pin!(self.decide_all(who, purpose, &accesses, progress))).await;
         events.into_iter().for_each(|event| event.end_if_failed(&decided));
         let (caller, decisions) = decided?;
         for (access, (decision, refusal)) in accesses.into_iter().zip(&decisions) {

@@ -1,5 +1,6 @@
 //! Copies and moves secrets. Every step is authorised before the first one runs.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use baokit_core::{Copied, Host};
@@ -7,6 +8,7 @@ use baokit_core::{Copied, Host};
 use super::record::{Completion, OpenEvent};
 use super::{Enforcer, Permit, Who};
 use crate::audit::{Kind, KvVersion};
+use crate::caller::traced;
 use crate::error::{Code, Error, Result};
 use crate::kv2::{self, OnBehalfOf};
 use crate::operation::Outcome;
@@ -66,12 +68,16 @@ impl<H: Host, S: Store> Enforcer<H, S> {
         let read_event = OpenEvent::new(|completion| self.record_completion(taking, taken, completion));
         let write_event = OpenEvent::new(|completion| self.record_completion(&write, Kind::Written, completion));
         let (source, destination) = (&read.access.resource, &write.access.resource);
-        let copied = self.count_unreachable(destination, self.copy(&read, &write, overwrite, moves, began.wall).await);
+        let trace_parent = write.caller.context.trace_parent;
+        let copied = traced(trace_parent, pin!(self.copy(&read, &write, overwrite, moves, began.wall))).await;
+        let copied = self.count_unreachable(destination, copied);
         let done = copied.as_ref().map(|copied| kv2::changed(copied.old_version, copied.new_version));
         let done = done.map_err(Error::clone);
         write_event.end(Completion::of(&done, None));
         let ended = match (&copied, self.client_of(source)) {
-            (Ok(copied), Some(client)) if moves => kv2::finish_move(client, source, destination, copied).await,
+            (Ok(copied), Some(client)) if moves => {
+                traced(trace_parent, pin!(kv2::finish_move(client, source, destination, copied))).await
+            }
             (copied, _) => copied.as_ref().map(drop).map_err(Error::clone),
         };
         let spent = self.host.now().monotonic.saturating_sub(began.monotonic);

@@ -30,7 +30,7 @@ use crate::settings::Settings;
 /// - the workflow run, node and system IDs;
 /// - the sender key. A request that differs only in this is rejected until the grant expires.
 ///
-/// A grant never outlives the token. The correlation ID, trace ID and secret metadata are not bound, so a grant stays
+/// A grant never outlives the token. The correlation ID, trace and secret metadata are not bound, so a grant stays
 /// valid after the secret's owner changes.
 ///
 /// ```

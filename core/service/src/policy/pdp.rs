@@ -40,7 +40,7 @@ pub const MAX_BATCH: usize = 50;
 /// endpoints from the PDP's metadata (sections 6, 7 and 9). It does not follow redirects.
 ///
 /// Every request has an `X-Request-ID` header (section 10): the caller's correlation ID if that is 1 to 128 visible
-/// ASCII characters, otherwise a random ID.
+/// ASCII characters, otherwise a random ID. It also has the caller's `traceparent`, if any.
 ///
 /// ```
 /// # mod baokit { pub use {baokit_core::*, baokit_service as service}; }
@@ -154,6 +154,9 @@ impl Pdp {
                 .with_header("accept", "application/json")
                 .with_header("x-request-id", id.clone())
                 .with_body(body.clone());
+            if let Some(parent) = &question.caller.context.trace_parent {
+                request = request.with_header("traceparent", parent.as_str().to_owned());
+            }
             if let Some(authorization) = authorization {
                 request = request.with_secret_header("authorization", authorization.value);
             }

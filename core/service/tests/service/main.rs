@@ -39,3 +39,4 @@ mod refusals;
 mod secrets_api_client;
 mod settings;
 mod support;
+mod telemetry;
