@@ -1,9 +1,8 @@
 //! Credentials that stay valid. `npm/kept.js` has the handles that users get.
 
 use std::rc::Rc;
-use std::sync::Arc;
 
-use baokit_core::{CertificateRequest, Code, Error, Host, Kept, KeptValue, Result};
+use baokit_core::{CertificateRequest, Code, Error, Host, Kept, Result};
 use baokit_wasm_host::{FetchHost, Promise, js_error, spawn};
 use wasm_bindgen::prelude::*;
 
@@ -21,9 +20,11 @@ impl Client {
         let (client, uri) = (self.clone(), uri.text()?);
         let request = common_name.map(|name| certificate_request(name, Some(&options))).transpose()?;
         self.run(options, |core| async move {
-            let _first = open(&core, &uri, request.as_ref()).await.map_err(js_error)?;
+            let mut kept = open(&core, &uri, request.as_ref()).await.map_err(js_error)?;
             // Other callers share the handle, so return one that doesn't have this call's timeout.
-            let kept = open(client.core(), &uri, request.as_ref()).await.map_err(js_error)?;
+            if !std::ptr::eq(&*core, client.core()) {
+                kept = open(client.core(), &uri, request.as_ref()).await.map_err(js_error)?;
+            }
             if core.host().wakes_across_tasks() {
                 spawn(kept.upkeep());
             }
@@ -58,21 +59,21 @@ impl RawKept {
     /// Returns the valid value, without a request.
     #[wasm_bindgen(skip_typescript)]
     pub fn current(&self) -> Result<JsValue, JsValue> {
-        js_value(self.kept.current())
+        js_result(self.kept.current())
     }
 
     /// Waits for a value with a later generation than `seen`.
     #[wasm_bindgen(js_name = nextChange, skip_typescript)]
     pub fn next_change(&self, seen: u32, options: JsValue) -> Promise {
         let kept = self.kept.clone();
-        self.client.run(options, |_| async move { js_value(kept.next_change(seen.into()).await) })
+        self.client.run(options, |_| async move { js_result(kept.next_change(seen.into()).await) })
     }
 
     /// Reports that the value was rejected, and waits for a new one.
     #[wasm_bindgen(skip_typescript)]
     pub fn refresh(&self, options: JsValue) -> Promise {
         let kept = self.kept.clone();
-        self.client.run(options, |_| async move { js_value(kept.refresh().await) })
+        self.client.run(options, |_| async move { js_result(kept.refresh().await) })
     }
 
     /// Closes the handle, and revokes the leases if it is the last.
@@ -87,8 +88,4 @@ impl RawKept {
             Ok(JsValue::UNDEFINED)
         })
     }
-}
-
-fn js_value(value: Result<Arc<KeptValue>>) -> Promise {
-    js_result(value.map(Arc::unwrap_or_clone))
 }

@@ -10,7 +10,7 @@ use baokit_wasm_host::{Promise, js_error, pairs, response, secret, secret_value}
 use wasm_bindgen::prelude::*;
 
 use crate::client::{Client, Core, Kv2};
-use crate::results::{IntoJs, js_result, record};
+use crate::results::{ToJs, js_result, record};
 use crate::shapes::{
     CallOptions, CasOptions, ConfigFields, CopyOptions, DeleteOptions, IncrementOptions, JsonArg, MetadataFields,
     Numbers, Path, PinOptions, Prefix, ReadOptions, RotateOptions, RotationOptions, SubkeysOptions, Text, Uri, Uris,
@@ -472,10 +472,10 @@ fn folder_path(folder: Option<Path>) -> Result<String, JsValue> {
 /// A list result: the name of its items field, the items, and whether the list is complete.
 struct Listed<T>(&'static str, Vec<T>, bool);
 
-impl<T: IntoJs> IntoJs for Listed<T> {
-    fn into_js(self) -> Result<JsValue, JsValue> {
+impl<T: ToJs> ToJs for Listed<T> {
+    fn to_js(&self) -> Result<JsValue, JsValue> {
         let Self(field, items, is_complete) = self;
-        Ok(record(&[(field, items.into_js()?), ("isComplete", is_complete.into())]))
+        record(&[(field, items), ("isComplete", is_complete)])
     }
 }
 

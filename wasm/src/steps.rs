@@ -4,7 +4,7 @@ use baokit_core::{Apply, ApplyError, Secret, SecretValue};
 use baokit_wasm_host::call;
 use wasm_bindgen::prelude::*;
 
-use crate::results::IntoJs;
+use crate::results::ToJs;
 
 #[wasm_bindgen]
 extern "C" {
@@ -29,7 +29,7 @@ impl Apply for Steps {
     }
 
     async fn test(&self, new: &SecretValue) -> Result<(), ApplyError> {
-        self.run("test", new.clone().into_js().map(|new| vec![new])).await
+        self.run("test", new.to_js().map(|new| vec![new])).await
     }
 
     async fn undo(&self, old: Option<&Secret>, new: &SecretValue) -> Result<(), ApplyError> {
@@ -38,5 +38,5 @@ impl Apply for Steps {
 }
 
 fn old_and_new(old: Option<&Secret>, new: &SecretValue) -> Result<Vec<JsValue>, JsValue> {
-    Ok(vec![old.cloned().into_js()?, new.clone().into_js()?])
+    Ok(vec![old.cloned().to_js()?, new.to_js()?])
 }

@@ -5,7 +5,7 @@ use baokit_wasm_host::{FetchHost, Promise, js_error};
 use wasm_bindgen::prelude::*;
 
 use crate::client::{Client, Core};
-use crate::results::{IntoJs, js_result, record};
+use crate::results::{ToJs, js_result, record};
 use crate::shapes::{CallOptions, Text, Texts, Uri, number, word};
 
 #[wasm_bindgen(raw_module = "../transit.js")]
@@ -52,14 +52,14 @@ impl SignedList {
     }
 }
 
-impl IntoJs for DataKey {
-    fn into_js(self) -> Result<JsValue, JsValue> {
-        Ok(record(&[("plaintext", self.plaintext.into_js()?), ("ciphertext", self.ciphertext.into())]))
+impl ToJs for DataKey {
+    fn to_js(&self) -> Result<JsValue, JsValue> {
+        record(&[("plaintext", &self.plaintext), ("ciphertext", &self.ciphertext)])
     }
 }
 
-impl IntoJs for Plaintext {
-    fn into_js(self) -> Result<JsValue, JsValue> {
+impl ToJs for Plaintext {
+    fn to_js(&self) -> Result<JsValue, JsValue> {
         Ok(plaintext(self.expose()))
     }
 }

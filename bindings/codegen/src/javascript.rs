@@ -12,13 +12,13 @@ pub fn conversions(core: &Core) -> String {
     let import = format!("import type {{ {names}}} from \"../sys.js\";");
     let conversions = each(&core.records, |record| {
         let fields = each(&record.fields, |field| {
-            format!("            ({:?}, self{}.into_js()?),\n", field.name.to_lower_camel_case(), field.access)
+            format!("            ({:?}, &self{}),\n", field.name.to_lower_camel_case(), field.access)
         });
         let core = record.rust_path();
         format!(
-            "impl IntoJs for {core} {{
-    fn into_js(self) -> Result<JsValue, JsValue> {{
-        Ok(record(&[\n{fields}        ]))
+            "impl ToJs for {core} {{
+    fn to_js(&self) -> Result<JsValue, JsValue> {{
+        record(&[\n{fields}        ])
     }}
 }}\n"
         )
