@@ -71,6 +71,7 @@ def wasm(part, every_runtime=False):
         project = Path(folder)
         shutil.copytree(FACE / "tests", project, dirs_exist_ok=True)
         shutil.copy(ROOT / "tests" / "vectors" / "references.json", project)
+        shutil.copy(ROOT / "tests" / "telemetry" / "expected.json", project / "telemetry.json")
         shutil.copytree(ROOT / "examples" / "edge", project / "edge", ignore=shutil.ignore_patterns("node_modules"))
         (project / "package.json").write_text(json.dumps({"private": True, "type": "module"}))
         status, text = run(["npm", "pack", npm, "--pack-destination", project, "--json"], timeout=60, quiet=True)
@@ -115,8 +116,9 @@ def _test(part, project, programs, environment):
         tsc = ["node", FACE / "node_modules" / "typescript" / "bin" / "tsc", *TYPES, "--lib", lib]
         part.check(f"tsc --strict --lib {lib}", [*tsc, "types.ts"], cwd=project)
     # In a run of its own, because pg's types bring in Node's, which the package must not need.
-    (project / "node_modules" / "@types").symlink_to(FACE / "node_modules" / "@types")
-    part.check("tsc --strict with pg", [*tsc, "--skipLibCheck", "engine-types.ts"], cwd=project)
+    for scope in ("@types", "@opentelemetry"):
+        (project / "node_modules" / scope).symlink_to(FACE / "node_modules" / scope)
+    part.check("tsc --strict with pg and OpenTelemetry", [*tsc, "--skipLibCheck", "engine-types.ts", "telemetry-types.ts"], cwd=project)
     vectors = ["node", "vectors.mjs", programs / "flow-server", REPORT]
     part.check("the vectors", vectors, cwd=project, timeout=TEST_LIMIT)
     # Which fetches with pip.

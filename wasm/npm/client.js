@@ -8,6 +8,7 @@ import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { Kept, keep } from "./kept.js";
 import { fromAwsVariables, fromFunction } from "./login.js";
+import { RawObserver } from "./observer.js";
 import { checkOptions } from "./options.js";
 import { resolve } from "./references.js";
 import { checked, texts } from "./settings.js";
@@ -36,6 +37,9 @@ function iterable(answer, items) {
 
 /** The options of each rotation that a client has prepared. */
 const rotations = new WeakMap();
+
+/** Keeps an observed client alive while a handle uses its raw client, so that a gauge with a weak reference still sees it. */
+const observed = new WeakMap();
 
 /** A client of one OpenBao cluster. */
 export class Client {
@@ -69,6 +73,18 @@ export class Client {
 
   get settings() {
     return call(() => this.#raw.settings());
+  }
+
+  observe(observer) {
+    call(() => {
+      const wrapped = new RawObserver(observer);
+      this.#raw.observe(wrapped, wrapped.includePaths);
+    });
+    observed.set(this.#raw, this);
+  }
+
+  stats() {
+    return call(() => this.#raw.stats());
   }
 
   sys() {

@@ -106,6 +106,15 @@ export function obtain(token) {
 /** Node's `fetch` accepts only its own signals, and test environments such as jsdom replace the global class. */
 const NodeAbortController = isNode && globalThis.process.getBuiltinModule?.("node:util").transferableAbortController().constructor;
 
+/** The key of an observer's function for `wrapTracedRequests`. It isn't public, and works across copies of the package. */
+export const AROUND_REQUEST = Symbol.for("baokit.aroundRequest");
+let aroundTraced = (start) => start();
+
+/** Has `around` start each request that has a `traceparent`, so that it can keep other instrumentation from adding one. */
+export function wrapTracedRequests(around) {
+  aroundTraced = around;
+}
+
 /** Sends a request. Headers are `[name, value]` pairs. The outcome is `{ status, headers, body }` or `{ failure, reason }`. */
 export function send(fetch, method, url, target, headers, body, limit) {
   // Audit logs would otherwise show Node's default, `node`.
@@ -115,7 +124,8 @@ export function send(fetch, method, url, target, headers, body, limit) {
   const init = { method, headers, body: body?.slice(), signal: controller.signal };
   return new Effect((settle) => {
     const odd = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
-    exchange(fetch ?? globalThis.fetch, url, target, init, limit).then(settle, odd);
+    const start = () => exchange(fetch ?? globalThis.fetch, url, target, init, limit);
+    (headers.some(([name]) => name === "traceparent") ? aroundTraced(start) : start()).then(settle, odd);
     return () => controller.abort();
   });
 }

@@ -4,12 +4,14 @@
 import type { ReportedOptions, SharedOptions, Variables } from "./client-settings.js";
 import type { Code } from "./codes.js";
 import type { KeepOptions, Kept, RotationSteps, Transit, TransitOptions } from "./engines.js";
-import type { Entry, Rotated, Versions as VersionsFields, Watched } from "./results.js";
+import type { Observer } from "./observer-types.js";
+import type { Entry, Rotated, Stats, Versions as VersionsFields, Watched } from "./results.js";
 import type { Sys } from "./sys.js";
 import type { Wrapped } from "./sys-results.js";
 import type { Client as ClientOperations, Kv2 as Kv2Operations } from "./wasm/baokit.js";
 export type { Code, Variables };
 export * from "./engines.js";
+export * from "./observer-types.js";
 export * from "./results.js";
 export type { Lease, Wrapped } from "./sys-results.js";
 
@@ -270,6 +272,13 @@ export class Client {
   static viaSecretsApi(url: string, token: () => string | Promise<string>, options?: SecretsApiOptions): Client;
   readonly settings: Settings;
 
+  /**
+   * Reports this client's operations and attempts to `observer` from now on. A second observer throws `INVALID_VALUE`.
+   * An observer that refers to the client keeps it from being garbage-collected.
+   */
+  observe(observer: Observer): void;
+  /** Returns the client's counters, and how long its token and kept credentials remain valid. Sends no request. */
+  stats(): Stats;
   /**
    * The operations for operators: the state of the nodes, unsealing, Raft, mounts, policies and AppRole.
    */

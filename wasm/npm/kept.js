@@ -11,7 +11,7 @@ import { writePem } from "./pem.js";
 import { OURS, address, object, ours, seconds, signal, string } from "./shapes.js";
 import { closedHandle } from "./wasm/baokit.js";
 
-/** @typedef {{ raw: any, handles: number, forget(): void }} Shared */
+/** @typedef {{ raw: any, client: object, handles: number, forget(): void }} Shared `client` keeps the client in the gauges. */
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const ASYNC_DISPOSE = Symbol.asyncDispose ?? Symbol.for("Symbol.asyncDispose");
@@ -27,7 +27,7 @@ export async function keep(client, open, uri, options) {
   const obtained = client.keep(uri, isCertificate ? string(commonName, "commonName") : undefined, options);
   const key = JSON.stringify([address(uri), commonName, altNames, ipSans, uriSans, ttl]);
   const raw = await obtained;
-  const shared = open.get(key) ?? { raw, handles: 0, forget: () => open.delete(key) };
+  const shared = open.get(key) ?? { raw, client, handles: 0, forget: () => open.delete(key) };
   if (shared.raw !== raw) release(raw);
   open.set(key, shared);
   shared.handles += 1;

@@ -53,12 +53,17 @@ const ENGINE_CALLS = {
   "kept.refresh": { form: "kept.refresh(", options: ["signal"] },
 };
 /** @type {Calls} */
-const CALLS = { ...BASIC_CALLS, ...ENGINE_CALLS, resolveReferences: { form: "resolveReferences(settings, ", options: ["client", "literal"] } };
+const FUNCTIONS = {
+  resolveReferences: { form: "resolveReferences(settings, ", options: ["client", "literal"] },
+  instrument: { form: "instrument(client, ", options: ["tracerProvider", "meterProvider", "includePaths"] },
+};
+/** @type {Calls} */
+const CALLS = { ...BASIC_CALLS, ...ENGINE_CALLS, ...FUNCTIONS };
 /** The calls whose URI can select a version. */
 const VERSIONED = ["client.read", "client.delete", "client.copy", "client.move"];
 
-/** The calls that reject every unknown option, because ignoring one could weaken a ciphertext or a generated secret, or read a literal. */
-const STRICT = /^(client\.transit|client\.rotation|resolveReferences|transit\..*)$/;
+/** The calls that reject every unknown option, because ignoring one could weaken a ciphertext or a generated secret, read a literal, or lose telemetry. */
+const STRICT = /^(client\.transit|client\.rotation|resolveReferences|instrument|transit\..*)$/;
 
 /** The unknown options that were already reported. @type {Set<string>} */
 const reported = new Set();
@@ -97,7 +102,7 @@ function correction(call, name, accepted) {
   // In a batch, `context` may mean the option of the key.
   if (own === "contexts" && name === "context") return "pass one per item as contexts, or use client.transit(uri, { context })";
   if (own) return `did you mean ${own}?`;
-  if (call === "resolveReferences") return undefined;
+  if (call in FUNCTIONS) return undefined;
   const related = Object.entries(call in ENGINE_CALLS || call.startsWith("transit.") ? { ...BASIC_CALLS, ...ENGINE_CALLS } : BASIC_CALLS);
   const option = closest(name, [...new Set(related.flatMap(([, { options }]) => options))]);
   if (!option) return undefined;

@@ -9,6 +9,7 @@
 //! | `operations` | the operations, each returning a promise |
 //! | `engines`, `transit` | database leases, certificates and encryption |
 //! | `keep` | credentials that stay valid |
+//! | `observe` | the observer and the counters |
 //! | `steps` | the application's steps of a rotation |
 //! | `sys` | the operator API |
 //! | `client` | the client that runs the operations |
@@ -21,6 +22,7 @@
 mod client;
 mod engines;
 mod keep;
+mod observe;
 mod operations;
 mod results;
 mod shapes;

@@ -87,6 +87,8 @@ fn build(folder: Option<PathBuf>, is_release: bool) -> Result<PathBuf> {
         package = package.replacen('{', "{\n  \"private\": true,", 1);
     }
     fs::write(folder.join("package.json"), package)?;
+    let version = folder.join("version.js");
+    fs::write(&version, fs::read_to_string(&version)?.replace("0.0.0", env!("CARGO_PKG_VERSION")))?;
     fs::write(folder.join("codes.d.ts"), codes())?;
     for (name, text) in javascript::declarations(&Core::parse()?) {
         fs::write(folder.join(name), text)?;

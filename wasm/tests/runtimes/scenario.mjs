@@ -1,8 +1,10 @@
-// The scenario that every runtime runs: login, write, read, rotate, list, watch, denied access and failover. It then
-// rotates through the Secrets API, with a token bound to a key that the runtime generated.
+// The scenario that every runtime runs: login, write, read, rotate, list, watch, denied access, tracing and failover.
+// It then rotates through the Secrets API, with a token bound to a key that the runtime generated.
 
 import { Client } from "baokit";
 import { Client as ApiClient } from "baokit/api";
+
+const TRACEPARENT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 
 /**
  * Throws if any result is unexpected.
@@ -36,6 +38,18 @@ export async function scenario({ url, failing, api, tokens, roleId, secretId }) 
   equal(await client.read("openbao+kv2://secret/others").catch(({ code }) => code), "PERMISSION_DENIED");
   equal(await client.read("openbao+kv2://elsewhere/a").catch(({ code }) => code), "TENANT_MOUNT_MISMATCH");
 
+  let sent;
+  const recordingFetch = (address, init) => {
+    sent = new Headers(init.headers).get("traceparent");
+    return fetch(address, init);
+  };
+  const traced = new Client({ url, ...options, fetch: recordingFetch });
+  traced.observe({ onStart: () => TRACEPARENT });
+  equal((await traced.read(`${uri}#token`)).exposeString(), "newest");
+  // OpenBao's CORS would refuse the header.
+  equal(sent, "document" in globalThis ? null : TRACEPARENT);
+  traced.close();
+
   await client.write(`${folder}/failover`, { token: "there" });
   const both = new Client({ urls: [failing, url], ...options });
   equal((await both.read(`${folder}/failover#token`)).exposeString(), "there");
@@ -45,9 +59,11 @@ export async function scenario({ url, failing, api, tokens, roleId, secretId }) 
   const dpopKey = await crypto.subtle.generateKey({ name: "ECDSA", namedCurve: "P-256" }, false, ["sign", "verify"]);
   const body = JSON.stringify(await crypto.subtle.exportKey("jwk", dpopKey.publicKey));
   const token = async () => (await fetch(tokens, { method: "POST", body })).text();
-  const remote = ApiClient.viaSecretsApi(api, token, { dpopKey });
+  const remote = ApiClient.viaSecretsApi(api, token, { dpopKey, fetch: recordingFetch });
+  remote.observe({ onStart: () => TRACEPARENT });
   equal((await remote.rotate(`${uri}#token`, "last")).newVersion, 4);
   equal((await remote.read(`${uri}#token`)).exposeString(), "last");
+  equal(sent, TRACEPARENT);
   remote.close();
 }
 
