@@ -133,8 +133,8 @@ def _unpack(part: Part, folder: Path) -> None:
         alignments = [int(line.split()[-1], 16) for line in segments.splitlines() if line.split()[:1] == ["LOAD"]]
         part.verdict(f"{abi} supports 16 KB pages", min(alignments, default=0) < PAGE_SIZE and f"its alignments are {alignments}")
     published, compiled = _dependencies(BUILD / f"{_name()}.pom"), _dependencies(part_uniffi.FACE / "kotlin" / "pom.xml")
-    # The application's Kotlin plugin adds the standard library, and only the jar has the class that uses HikariCP.
-    del compiled["kotlin-stdlib"], compiled["HikariCP"]
+    # The application's Kotlin plugin adds the standard library, and only the jar uses HikariCP and OpenTelemetry.
+    del compiled["kotlin-stdlib"], compiled["HikariCP"], compiled["opentelemetry-api"]
     part.verdict("the pom has the versions that the classes need", published != compiled and f"{published}, not {compiled}")
 
 

@@ -37,7 +37,7 @@ START_LIMIT = 30
 # Each run compiles once: neither a process for later ones nor the best of the JVM's optimiser would pay.
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
 REPOSITORY = f"-Dmaven.repo.local={BUILD / 'm2'}"
-JAVA_APP_OUTPUT = "1 value 200 false SECRET_NOT_FOUND"
+JAVA_APP_OUTPUT = "1 value 200 false SECRET_NOT_FOUND, observed SECRET_NOT_FOUND and 0 failovers"
 JDKS = {"8": "8.0.472", "25": "25.0.2"}
 # The jars that every application needs.
 REQUIRED_JARS = ("baokit-", "jna-", "kotlin-stdlib-", "kotlinx-coroutines-")
@@ -126,6 +126,7 @@ def run_tests(part, programs, face, command, is_mobile=False):
         **launcher(),
         "BAOKIT_BAO": str(ROOT / "tests" / "openbao" / ".servers" / "2.7.2" / "bao"),
         "BAOKIT_DEVSERVER": str(programs / "baokit-devserver"),
+        "BAOKIT_TELEMETRY": str(ROOT / "tests" / "telemetry" / "expected.json"),
         "BAOKIT_LIBRARY": "mobile" if is_mobile else "desktop",
     }
     if is_mobile:
@@ -169,9 +170,9 @@ def _modular_app(part: Part, programs: Path) -> None:
 
 def _optional_modules(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:
     command = [programs / "baokit-devserver", "java", *JVM, "--module-path", _path(project, jars)]
-    command += ["--add-modules", "okhttp3,com.zaxxer.hikari", "--module", "app/app.Extras"]
+    command += ["--add-modules", "okhttp3,com.zaxxer.hikari,io.opentelemetry.api", "--module", "app/app.Extras"]
     # The pool gets as far as looking for a JDBC driver.
-    part.check("OkHttp and HikariCP as modules", command, expect=says("No suitable driver"))
+    part.check("OkHttp, HikariCP and OpenTelemetry as modules", command, expect=says("No suitable driver"))
 
 
 def _java_8(part: Part, programs: Path, project: Path, jars: list[Path]) -> None:

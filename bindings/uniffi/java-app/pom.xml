@@ -29,6 +29,11 @@
       <artifactId>HikariCP</artifactId>
       <version>6.2.1</version>
     </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>1.68.0</version>
+    </dependency>
   </dependencies>
 
   <build>

@@ -60,6 +60,13 @@
       <version>6.2.1</version>
       <optional>true</optional>
     </dependency>
+    <dependency>
+      <!-- The oldest supported version, which is Spring Boot 3.5's. -->
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>1.49.0</version>
+      <optional>true</optional>
+    </dependency>
   </dependencies>
 
   <profiles>
@@ -82,7 +89,8 @@
       </dependencies>
     </profile>
     <profile>
-      <!-- The classes that Android can't use, and the module descriptor. The AAR is built without this profile. -->
+      <!-- The classes that Android can't use, the OpenTelemetry adapter, and the module descriptor.
+           The AAR is built without this profile. -->
       <id>jvm</id>
       <activation><file><exists>${basedir}/src/jvm/kotlin/org/baokit</exists></file></activation>
       <build>

@@ -12,7 +12,10 @@ import java.util.Set;
 import java.util.stream.Stream;
 import kotlin.coroutines.Continuation;
 import org.baokit.ApiRequest;
+import org.baokit.ClientObserver;
+import org.baokit.ObservedSpan;
 import org.baokit.Results;
+import org.baokit.SpanOutcome;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -38,7 +41,7 @@ class JavaSurfaceTest {
     @Test
     void resultsAndRequestsAreUsable() {
         Arrays.stream(Results.class.getClasses()).forEach(JavaSurfaceTest::assertUsable);
-        assertUsable(ApiRequest.class);
+        Stream.of(ApiRequest.class, ClientObserver.class, ObservedSpan.class, SpanOutcome.class).forEach(JavaSurfaceTest::assertUsable);
     }
 
     private static void assertUsable(Class<?> type) {

@@ -73,7 +73,7 @@ object ClosingApplication {
 }
 
 /** Runs an application in a new JVM, and returns its output. */
-private fun outputOf(application: String, url: String): String {
+fun outputOf(application: String, url: String): String {
     val java = File(System.getProperty("java.home"), "bin/java").path
     val command = listOf(java, "-XX:TieredStopAtLevel=1", "-cp", System.getProperty("java.class.path"), application, url)
     val process = ProcessBuilder(command).redirectErrorStream(true).start()

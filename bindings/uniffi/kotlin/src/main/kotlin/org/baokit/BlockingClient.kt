@@ -18,7 +18,8 @@ import kotlin.time.toDurationUnit
  *
  * Create one with [fromEnv], or with [Client.builder] and [ClientBuilder.buildBlocking].
  */
-public class BlockingClient private constructor(private val client: Client, private val timeout: Duration?) : AutoCloseable {
+public class BlockingClient private constructor(@get:JvmSynthetic internal val client: Client, private val timeout: Duration?) :
+    AutoCloseable {
     /** Wraps a client that Kotlin code created. Closing either closes both. */
     public constructor(client: Client) : this(client, null)
 
@@ -235,6 +236,13 @@ public class BlockingClient private constructor(private val client: Client, priv
     /** Revokes the client's own token, and closes the client. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun revokeSelf(): Unit = runBlocking { client.revokeSelf(timeout) }
+
+    /** Reports the operations and attempts of this client and its views to [observer] from now on. See [Client.observe]. */
+    @Throws(BaokitException::class)
+    public fun observe(observer: ClientObserver): Unit = client.observe(observer)
+
+    /** Returns the client's counters, and how long its token and kept credentials remain valid. Sends no request. */
+    public fun stats(): Results.Stats = Results.Stats(client.stats())
 
     /** Returns the client's settings, without the credential. */
     public fun getSettings(): Map<String, Any?> = client.settings

@@ -422,7 +422,7 @@ public class Client private constructor(private val native: NativeClient, privat
      * Obtains a database credential, such as `openbao+database://database/app`, or a KVv2 secret, and keeps it valid in the
      * background. All handles for one URI share one credential.
      */
-    public suspend fun keep(uri: String, timeout: Duration? = null): Kept = Kept(native.keep(uriText(uri), null, timeout), uri)
+    public suspend fun keep(uri: String, timeout: Duration? = null): Kept = Kept(native.keep(uriText(uri), null, timeout), uri, this)
 
     /** Issues a certificate like [issue], and replaces it in the background at two thirds of its lifetime. */
     public suspend fun keep(
@@ -433,7 +433,7 @@ public class Client private constructor(private val native: NativeClient, privat
         uriSans: List<String> = emptyList(),
         ttl: Duration? = null,
         timeout: Duration? = null,
-    ): Kept = Kept(native.keep(uriText(uri), CertificateRequest(commonName, altNames, ipSans, uriSans, ttl), timeout), uri)
+    ): Kept = Kept(native.keep(uriText(uri), CertificateRequest(commonName, altNames, ipSans, uriSans, ttl), timeout), uri, this)
 
     /** Creates a database user, or reads a static role. [keep] also renews and replaces it. */
     public suspend fun lease(uri: String, timeout: Duration? = null): Leased = native.lease(uriText(uri), timeout)
@@ -543,6 +543,15 @@ public class Client private constructor(private val native: NativeClient, privat
 
     /** Revokes the client's own token, and closes the client. */
     public suspend fun revokeSelf(timeout: Duration? = null): Unit = native.revokeSelf(timeout)
+
+    /**
+     * Reports this client's operations and attempts to [observer] from now on. Fails with `INVALID_VALUE` if the client already has
+     * one. The native library holds the observer, so a strong reference from it to the client keeps both in memory.
+     */
+    public fun observe(observer: ClientObserver): Unit = translated { native.observe(ObserverBridge(observer), observer.includePaths) }
+
+    /** Returns the client's counters, and how long its token and kept credentials remain valid. Sends no request. */
+    public fun stats(): Stats = native.stats()
 
     /**
      * Wipes token and credential. Calls under way send nothing more, and later calls fail with `CLIENT_CLOSED`.

@@ -19,7 +19,12 @@ import org.baokit.ffi.Kept as NativeKept
  *
  * Hold a reference for as long as the credential is in use: a handle that is garbage-collected is closed.
  */
-public class Kept internal constructor(private val native: NativeKept, private val uri: String) : AutoCloseable {
+public class Kept internal constructor(
+    private val native: NativeKept,
+    private val uri: String,
+    // Keeps the client reachable, because the gauges of its credentials refer to it only weakly.
+    @Suppress("unused") private val client: Client,
+) : AutoCloseable {
     /** For each certificate file, the last generation that it has written or failed to write. */
     internal val files: MutableList<Flow<ULong>> = CopyOnWriteArrayList()
 

@@ -11,5 +11,8 @@
 -keepattributes RuntimeVisibleAnnotations
 -keep class org.baokit.ffi.** extends com.sun.jna.Structure { <fields>; <init>(...); }
 
-# Only native code calls these: transports, token providers, signers and the completion of each call.
+# Only native code calls these: transports, token providers, signers, observers and the completion of each call.
 -keep class org.baokit.ffi.** implements com.sun.jna.Callback { *** callback(...); }
+
+# OpenTelemetry is an optional dependency.
+-dontwarn org.baokit.opentelemetry.**

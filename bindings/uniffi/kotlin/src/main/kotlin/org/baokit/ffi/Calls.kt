@@ -6,10 +6,13 @@ import com.sun.jna.CallbackThreadInitializer
 import com.sun.jna.Native
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineDispatcher
+import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.ExperimentalCoroutinesApi
+import kotlinx.coroutines.async
+import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.currentCoroutineContext
-import kotlinx.coroutines.withContext
+import kotlinx.coroutines.ensureActive
 import org.baokit.translate
 import kotlin.coroutines.ContinuationInterceptor
 
@@ -21,6 +24,8 @@ internal val threads: CoroutineDispatcher = Dispatchers.IO.limitedParallelism(In
 internal fun keepNativeThreadsAttached() {
     val initializer = CallbackThreadInitializer(true, false, "baokit-native")
     Native.setCallbackThreadInitializer(uniffiRustFutureContinuationCallbackImpl, initializer)
+    Native.setCallbackThreadInitializer(uniffiCallbackInterfaceClientObserver.onStart, initializer)
+    Native.setCallbackThreadInitializer(uniffiCallbackInterfaceClientObserver.onEnd, initializer)
 }
 
 /**
@@ -31,7 +36,8 @@ internal fun keepNativeThreadsAttached() {
  *
  * The result arrives on the native library's only thread, which all calls share. A caller with a dispatcher leaves that
  * thread immediately. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers would keep running on it,
- * where a blocking call deadlocks, so they resume on [threads] instead.
+ * where a blocking call deadlocks, so they resume on [threads] instead. Every call starts on its caller's thread, so that an
+ * observer finds the caller's current span.
  */
 internal suspend fun <T, F> uniffiRustCallAsync(
     rustFuture: Long,
@@ -49,7 +55,9 @@ internal suspend fun <T, F> uniffiRustCallAsync(
     try {
         val context = currentCoroutineContext()
         val dispatcher = context[ContinuationInterceptor] as? CoroutineDispatcher
-        return if (dispatcher?.isDispatchNeeded(context) == true) call() else withContext(threads) { call() }
+        if (dispatcher?.isDispatchNeeded(context) == true) return call()
+        context.ensureActive()
+        return coroutineScope { async(threads, CoroutineStart.UNDISPATCHED) { call() }.await() }
     } catch (error: CancellationException) {
         throw error
     } catch (error: Exception) {
