@@ -48,6 +48,18 @@
       <version>11.7.2</version>
       <scope>provided</scope>
     </dependency>
+    <dependency>
+      <groupId>io.micrometer</groupId>
+      <artifactId>micrometer-core</artifactId>
+      <version>1.15.12</version>
+      <scope>provided</scope>
+    </dependency>
+    <dependency>
+      <groupId>io.opentelemetry</groupId>
+      <artifactId>opentelemetry-api</artifactId>
+      <version>1.49.0</version>
+      <scope>provided</scope>
+    </dependency>
 
     <!-- Boot 4 moved the health and Flyway interfaces to these modules, with new package names. -->
     <dependency>

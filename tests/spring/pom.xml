@@ -12,8 +12,9 @@
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <maven.compiler.release>17</maven.compiler.release>
     <boot.version>4.2.0</boot.version>
-    <!-- Boot 3 has Flyway's configuration in its core. -->
+    <!-- Boot 3 has the configuration of Flyway and of tracing in its core. -->
     <flyway.starter>spring-boot-starter-flyway</flyway.starter>
+    <tracing.module>spring-boot-micrometer-tracing-opentelemetry</tracing.module>
   </properties>
 
   <profiles>
@@ -22,6 +23,7 @@
       <properties>
         <boot.version>3.5.16</boot.version>
         <flyway.starter>spring-boot-starter</flyway.starter>
+        <tracing.module>spring-boot-actuator-autoconfigure</tracing.module>
       </properties>
     </profile>
   </profiles>
@@ -44,6 +46,9 @@
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-jdbc</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-actuator</artifactId></dependency>
     <dependency><groupId>org.springframework.boot</groupId><artifactId>${flyway.starter}</artifactId></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>${tracing.module}</artifactId></dependency>
+    <dependency><groupId>io.micrometer</groupId><artifactId>micrometer-tracing-bridge-otel</artifactId></dependency>
+    <dependency><groupId>io.opentelemetry</groupId><artifactId>opentelemetry-sdk-testing</artifactId></dependency>
     <dependency><groupId>org.flywaydb</groupId><artifactId>flyway-database-postgresql</artifactId></dependency>
     <dependency><groupId>org.postgresql</groupId><artifactId>postgresql</artifactId></dependency>
     <dependency><groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter</artifactId></dependency>

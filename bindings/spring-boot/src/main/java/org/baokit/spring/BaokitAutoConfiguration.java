@@ -9,13 +9,15 @@ import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.core.env.ConfigurableEnvironment;
 
-/** Provides the {@link BlockingClient}, and integrates it with Actuator. */
+/** Provides the {@link BlockingClient}, and integrates it with Actuator and OpenTelemetry. */
 @AutoConfiguration
 @ConditionalOnBooleanProperty(name = ClientSettings.ENABLED, matchIfMissing = true)
 @Import({
   ActuatorConfiguration.Sanitizer.class,
   ActuatorConfiguration.Boot3Health.class,
-  ActuatorConfiguration.Boot4Health.class
+  ActuatorConfiguration.Boot4Health.class,
+  TelemetryConfiguration.Tracing.class,
+  TelemetryConfiguration.Metrics.class
 })
 public final class BaokitAutoConfiguration {
   static final String CLIENT = "baokitClient";

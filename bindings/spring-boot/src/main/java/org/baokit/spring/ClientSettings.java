@@ -25,6 +25,8 @@ final class ClientSettings {
   static final String ENABLED = "baokit.enabled";
   static final String CREDENTIAL = "baokit.datasource.credential";
   static final String OWNER_ROLE = "baokit.datasource.owner-role";
+  static final String TELEMETRY = "baokit.telemetry.enabled";
+  static final String INCLUDE_PATHS = "baokit.telemetry.include-paths";
 
   private static final ConfigurationPropertyName ROOT = ConfigurationPropertyName.of("baokit");
   private static final String MOUNTS = "allowed_mounts";
@@ -82,7 +84,7 @@ final class ClientSettings {
     List<ConfigurationPropertyName> known =
         Stream.concat(
                 settingNames().stream().map(ClientSettings::property),
-                Stream.of(ENABLED, CREDENTIAL, OWNER_ROLE))
+                Stream.of(ENABLED, CREDENTIAL, OWNER_ROLE, TELEMETRY, INCLUDE_PATHS))
             .map(ConfigurationPropertyName::of)
             .toList();
     for (ConfigurationPropertySource source : ConfigurationPropertySources.get(environment)) {
