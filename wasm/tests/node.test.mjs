@@ -435,7 +435,7 @@ test("no method sends anything under a signal that is aborted already", async ()
       metadata: ["a"], subkeys: ["a"], scan: ["a"], config: [], writeConfig: [{}], writeMetadata: ["a", {}], patchMetadata: ["a", {}], listDetailed: ["a"] },
   };
   // What sends nothing, whatever becomes of it.
-  const silent = ["constructor", "sys", "kv2", "admitPrefix", "close", "toJSON", "toString", "settings", "rotation", "watch", "transit"];
+  const silent = ["constructor", "sys", "kv2", "admitPrefix", "close", "toJSON", "toString", "settings", "rotation", "watch", "transit", "observe", "stats"];
   for (const [name, object] of Object.entries({ Client: client, Kv2: client.kv2("secret") })) {
     const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(object)).filter((method) => !silent.includes(method));
     assert.deepEqual(methods.sort(), Object.keys(words[name]).sort());
