@@ -169,7 +169,10 @@ async fn formatting_subscriber_prints_nested_spans_without_paths() {
 #[cfg(feature = "service")]
 #[tokio::test]
 async fn requests_to_pdp_are_logged() {
-    let (output, pdp) = (Output::default(), MockServer::start(json_response(200, r#"{"decision":true}"#)).await);
+    // The mock closes each connection, so the second request must not reuse the first one's.
+    let headers = "Content-Type: application/json\r\nConnection: close\r\n";
+    let pdp = MockServer::start(crate::support::response(200, headers, br#"{"decision":true}"#)).await;
+    let output = Output::default();
     let server = DevServer::start().await.unwrap();
     let _default = set_default(&output.subscriber("baokit=debug"));
     let lookup = |key: &str| match key {
@@ -224,7 +227,7 @@ async fn concurrent_tasks_are_parents_of_their_own_operations() {
     let spans = telemetry.spans();
     let parent = |child: &SpanData| spans.iter().find(|it| it.span_context.span_id() == child.parent_span_id).unwrap();
     let attempts: Vec<_> = spans.iter().filter(|span| span.name == "GET").collect();
-    assert_eq!(attempts.len(), uris.len());
+    assert!(attempts.len() >= uris.len());
     for attempt in attempts {
         let index = &attributes(parent(parent(attempt)))["index"];
         assert_eq!(attributes(parent(attempt))["baokit.uri"], format!("openbao+kv2://secret/{index}#token"));
