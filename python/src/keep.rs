@@ -1,7 +1,8 @@
 //! `Kept` and `AsyncKept`: credentials that stay valid, and the iterators of their changes.
 
-use std::future::ready;
+use std::future::{poll_fn, ready};
 use std::path::absolute;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -39,17 +40,15 @@ impl ProcessKept {
         runtime: &Handle,
         causes: Causes,
     ) -> Result<Self> {
-        let core: &baokit_core::Client<_> = &client;
-        let _first = match &certificate {
-            Some(request) => core.keep_certificate(&uri, request).await?,
-            None => core.keep(&uri).await?,
-        };
-        // This handle shares the first one's credential, so opening it sends no request.
-        let kept = run_on(runtime, async move {
+        let mut open = pin!(async {
             match &certificate {
                 Some(request) => client.keep_certificate(&uri, request).await,
                 None => client.keep(&uri).await,
             }
+        });
+        let kept = poll_fn(|context| {
+            let _runtime = runtime.enter();
+            open.as_mut().poll(context)
         });
         Ok(Self { process: std::process::id(), kept: kept.await?, causes })
     }
