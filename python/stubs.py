@@ -24,6 +24,7 @@ IMPORTS = """import builtins
 from collections.abc import Mapping
 from typing_extensions import Unpack
 from baokit._keywords import Settings
+from baokit._observer import Observer
 from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
 """
 

@@ -7,7 +7,7 @@ use baokit::http::Response;
 use baokit::sys::Lease;
 use baokit::{
     Certificate, Change, Copied, CopyOptions, Leased, Metadata, ReadOptions, Renewal, Rotated, Secret, SecretValue,
-    TokenInfo,
+    Stats, TokenInfo,
 };
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyTuple};
@@ -23,9 +23,10 @@ use crate::certificate::CertificateOptions;
 use crate::errors::{Causes, raise};
 use crate::keep::{AsyncKept, Kept, ProcessKept};
 use crate::kv2::{AsyncKv2, Kv2};
+use crate::observe::{PythonObserver, WithClient};
 use crate::process::{ProcessClient, revoke};
 use crate::rotation::{Rotation, rotation};
-use crate::run::{background, runtime};
+use crate::run::{Held, background, runtime};
 use crate::send::with_options;
 use crate::settings;
 use crate::steps::RunningRotation;
@@ -48,7 +49,7 @@ macro_rules! client {
     ($(#[$about:meta])* $client:ident, $kv2:ident, $sys:ident, $watch:ident, $kept:ident, $transit:ident,
         $of:ident; $($methods:tt)*) => {
         $(#[$about])*
-        #[pyclass(module = "baokit", frozen, dict)]
+        #[pyclass(module = "baokit", frozen, dict, weakref)]
         pub struct $client(pub ProcessClient);
 
         impl $client {
@@ -60,6 +61,11 @@ macro_rules! client {
                 call: impl FnOnce(baokit::Client) -> F,
             ) -> PyResult<$of<T>> {
                 $of::run_with(py, self.0.with_timeout(py, timeout)?, self.0.causes.clone(), call)
+            }
+
+            /// Returns the reference for a [`WithClient`].
+            fn if_observed(this: &Bound<'_, Self>) -> Option<Held> {
+                this.get().0.observer().map(|_| this.clone().into_any().into())
             }
         }
 
@@ -119,6 +125,20 @@ macro_rules! client {
             #[getter]
             fn settings(&self, py: Python<'_>) -> PyResult<Blocking<JsonObject>> {
                 Blocking::of(py, JsonObject(self.0.any().settings().describe()))
+            }
+
+            /// Reports operations and their HTTP requests to observer.on_start(span) and observer.on_end(span, outcome),
+            /// also after a fork. They run synchronously in the caller's contextvars context, possibly on another
+            /// thread, and must not block. Their exceptions fail no call. A client can have only one observer.
+            #[pyo3(signature = (observer: "Observer"))]
+            fn observe(&self, py: Python<'_>, observer: &Bound<'_, PyAny>) -> PyResult<()> {
+                self.0.observe(py, PythonObserver::new(observer)?)
+            }
+
+            /// Returns the client's counters in this process, and how long its token and kept credentials remain valid.
+            /// Sends no request.
+            fn stats(&self, py: Python<'_>) -> PyResult<Blocking<Stats>> {
+                Blocking::of(py, self.0.stats())
             }
 
             /// Reads a secret, or one key of it if the URI has a fragment such as #token. With min_version, the result
@@ -332,7 +352,7 @@ macro_rules! client {
             #[pyo3(signature = (uri, common_name = None, *, alt_names = None, ip_sans = None, uri_sans = None, ttl = None,
                 timeout = None))]
             fn keep(
-                &self,
+                this: &Bound<'_, Self>,
                 py: Python<'_>,
                 uri: Uri,
                 common_name: Option<CommonName>,
@@ -341,11 +361,12 @@ macro_rules! client {
                 uri_sans: Option<UriSans>,
                 ttl: Option<Ttl>,
                 timeout: Option<Timeout>,
-            ) -> PyResult<$of<$kept>> {
+            ) -> PyResult<$of<WithClient<$kept>>> {
                 let request = CertificateOptions { alt_names, ip_sans, uri_sans, ttl }.optional_request(py, common_name)?;
-                let (runtime, causes) = (runtime(py)?, self.0.causes.clone());
-                self.run(py, timeout, |client| async move {
-                    ProcessKept::open(client, uri.0, request, runtime, causes).await.map($kept)
+                let (runtime, causes, owner) = (runtime(py)?, this.get().0.causes.clone(), Self::if_observed(this));
+                this.get().run(py, timeout, |client| async move {
+                    let kept = ProcessKept::open(client, uri.0, request, runtime, causes).await?;
+                    Ok(WithClient($kept(kept), owner))
                 })
             }
 
@@ -403,23 +424,25 @@ macro_rules! client {
             #[pyo3(signature = (uri, *, context = None, associated_data = None, hash_algorithm = None,
                 signature_algorithm = None))]
             fn transit(
-                &self,
+                this: &Bound<'_, Self>,
                 py: Python<'_>,
                 uri: Uri,
                 context: Option<Context>,
                 associated_data: Option<AssociatedData>,
                 hash_algorithm: Option<HashAlgorithm>,
                 signature_algorithm: Option<SignatureAlgorithm>,
-            ) -> PyResult<$transit> {
+            ) -> PyResult<Blocking<WithClient<Py<$transit>>>> {
                 let key = Key { uri, context, associated_data, hash_algorithm, signature_algorithm };
-                key.on(&self.0.get(py)?).map(drop).map_err(|error| raise(py, error))?;
-                Ok($transit(self.0.clone(), Arc::new(key)))
+                key.on(&this.get().0.get(py)?).map(drop).map_err(|error| raise(py, error))?;
+                let transit = Py::new(py, $transit(this.get().0.clone(), Arc::new(key)))?;
+                Blocking::of(py, WithClient(transit, Self::if_observed(this)))
             }
 
             /// Returns the KVv2 engine at a mount. It takes paths instead of URIs, and isn't restricted to the tenant's
             /// allowed mounts.
-            fn kv2(&self, mount: Mount) -> $kv2 {
-                $kv2::new(self.0.clone(), mount.0)
+            fn kv2(this: &Bound<'_, Self>, py: Python<'_>, mount: Mount) -> PyResult<Blocking<WithClient<Py<$kv2>>>> {
+                let kv2 = Py::new(py, $kv2::new(this.get().0.clone(), mount.0))?;
+                Blocking::of(py, WithClient(kv2, Self::if_observed(this)))
             }
 
             /// Administrative operations: node status, seals, Raft, mounts, policies, AppRole, wrapping and leases.
@@ -497,9 +520,10 @@ macro_rules! client {
                 $of::run(py, self.0.for_closing(py, timeout)?, |client| async move { client.log_out().await })
             }
 
-            // A callback's exception can refer to the client. All clones of `Causes` share one reference, so no other
-            // class may visit it.
+            // The observer or a callback's exception can refer to the client. All clones of `ProcessClient` share these
+            // references, so no other class may visit them.
             fn __traverse__(&self, visit: pyo3::PyVisit<'_>) -> Result<(), pyo3::PyTraverseError> {
+                visit.call(self.0.observer().and_then(PythonObserver::dispatcher))?;
                 visit.call(self.0.causes.by_reason())
             }
 

@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use pyo3::prelude::*;
 
+use crate::observe::Context;
+
 /// A task waiting for a call. Drop it only with the GIL held: otherwise pyo3 locks a mutex, which would stay locked
 /// forever in a child forked at that moment.
 pub struct Waiter {
@@ -12,6 +14,8 @@ pub struct Waiter {
     pub wake: Py<PyAny>,
     /// The event loop, if the task runs on asyncio.
     pub event_loop: Option<Py<PyAny>>,
+    /// Outlives the call's own reference, so that a runtime worker needn't take the GIL to drop it.
+    pub _context: Context,
 }
 
 /// The queue of tasks that an event loop has to wake.

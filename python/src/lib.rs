@@ -6,8 +6,8 @@
 //! - Classes: `client`, `kv2`, `sys`, `watch`, `keep`, `transit`, `rotation` and `send` (raw requests).
 //! - Conversions: `arguments`, `durations`, `certificate`, `settings`, `answers` (results), `values`, `uris` and
 //!   `errors`.
-//! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks)
-//!   and `steps` (a rotation's steps).
+//! - Runtime: `run`, `blocked` (threads), `inbox` (event loops), `process` (forks), `token` and `login` (the callbacks),
+//!   `steps` (a rotation's steps) and `observe` (the observer).
 //! - Tools: `enforcer` (policy enforcement), `asgi` (the Secrets API) and `command` (the `baokit` command).
 
 mod answers;
@@ -24,6 +24,7 @@ mod inbox;
 mod keep;
 mod kv2;
 mod login;
+mod observe;
 mod process;
 mod rotation;
 mod run;

@@ -1,23 +1,25 @@
 //! Gives each process its own client, and revokes tokens on close.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use baokit::{Code, Error, Settings};
+use baokit::{Code, Error, Settings, Stats};
 use pyo3::prelude::*;
 use tokio::runtime::Handle;
 
 use crate::arguments::Timeout;
 use crate::errors::{Causes, logged, raise};
+use crate::observe::PythonObserver;
 use crate::run::runtime;
 
-/// A fork-safe client. A forked child gets a new client with the same settings, because on shared connections the two
-/// processes would read each other's responses.
+/// A fork-safe client. A forked child gets a new client with the same settings and observer, because on shared
+/// connections the two processes would read each other's responses.
 #[derive(Clone)]
 pub struct ProcessClient {
     state: Arc<Mutex<ProcessState>>,
     /// Whether closing revokes a token obtained by logging in.
     revokes: bool,
     pub causes: Causes,
+    observer: Arc<OnceLock<PythonObserver>>,
 }
 
 /// The client of one process. Its mutex is only locked with the GIL held, which a fork also needs, so a child never
@@ -41,7 +43,7 @@ impl Drop for ProcessState {
 impl ProcessClient {
     pub fn new(py: Python<'_>, (settings, revokes): (Settings, bool)) -> PyResult<Self> {
         let state = ProcessState::new(py, settings)?;
-        Ok(Self { state: Arc::new(Mutex::new(state)), revokes, causes: Causes::default() })
+        Ok(Self { state: Arc::new(Mutex::new(state)), revokes, causes: Causes::default(), observer: Arc::default() })
     }
 
     pub fn with_causes(self, causes: Causes) -> Self {
@@ -69,11 +71,31 @@ impl ProcessClient {
         let closed = || raise(py, Error::new(Code::ClientClosed).about("client"));
         // Create the client outside the lock, because logging its warnings lets other threads run.
         let created = ProcessState::new(py, settings.ok_or_else(closed)?)?;
+        if let Some(observer) = self.observer() {
+            created.client.observe(observer.clone()).map_err(|error| raise(py, error))?;
+        }
         let mut state = self.lock();
         if state.process != created.process {
             *state = created;
         }
         Ok(state.client.clone())
+    }
+
+    /// Sets the observer of this process's client, and of those in processes that are forked afterwards.
+    pub fn observe(&self, py: Python<'_>, observer: PythonObserver) -> PyResult<()> {
+        self.get(py)?.observe(observer.clone()).map_err(|error| raise(py, error))?;
+        self.observer.get_or_init(|| observer);
+        Ok(())
+    }
+
+    pub fn observer(&self) -> Option<&PythonObserver> {
+        self.observer.get()
+    }
+
+    /// Returns this process's counters. It creates no client in a forked child, which could start a login.
+    pub fn stats(&self) -> Stats {
+        let state = self.lock();
+        if state.process == std::process::id() { state.client.stats() } else { Stats::default() }
     }
 
     /// Returns the client with a per-call timeout, if given.

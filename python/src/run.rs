@@ -1,11 +1,14 @@
 //! Runs Rust futures for Python threads, tasks and greenlets. Manages the background threads, and forwards log records
 //! to `logging`.
 
+use std::cell::Cell;
+use std::future::poll_fn;
 use std::iter::once;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,6 +26,7 @@ use tokio::time::timeout;
 use crate::blocked::Connections;
 use crate::errors::{Causes, raise};
 use crate::inbox::{Inbox, Waiter};
+use crate::observe::{CONTEXT, copy_context};
 
 /// How often a blocked thread checks for signals such as Ctrl-C.
 const SIGNAL_CHECK: Duration = Duration::from_millis(50);
@@ -41,6 +45,8 @@ struct Threads {
 tokio::task_local! {
     /// The call that the current tokio task runs for a Python task or greenlet.
     static CALL: Call;
+    /// The exception that interrupts the current thread's blocking call.
+    static INTERRUPT: Cell<Option<PyErr>>;
 }
 
 static THREADS: Mutex<Option<&Threads>> = Mutex::new(None);
@@ -59,6 +65,28 @@ pub fn attached<T>(call: impl FnOnce(Python<'_>) -> T) -> Option<T> {
     let result = if EXITING.load(Ordering::SeqCst) { None } else { Python::try_attach(call) };
     ATTACHED.fetch_sub(1, Ordering::SeqCst);
     result
+}
+
+/// A Python object that any thread may drop, unless it holds a lock. Without the GIL, pyo3 would lock a mutex and delay
+/// the release until our next call.
+pub struct Held(Option<Py<PyAny>>);
+
+impl Held {
+    pub fn get(&self) -> Option<&Py<PyAny>> {
+        self.0.as_ref()
+    }
+}
+
+impl From<Bound<'_, PyAny>> for Held {
+    fn from(object: Bound<'_, PyAny>) -> Self {
+        Self(Some(object.unbind()))
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        attached(|_| drop(self.0.take()));
+    }
 }
 
 /// The `atexit` hook: waits up to [`EXIT_TIMEOUT`] until none of our threads holds the GIL.
@@ -140,7 +168,7 @@ pub fn block<C, T: Send + 'static, F: Future<Output = Result<T, Error>> + Send +
     }
     follow_log_level(py)?;
     let (connections, call) = (&threads(py)?.connections, interruptible(call(client)));
-    let result = py.detach(|| connections.wait(call))?;
+    let result = py.detach(|| INTERRUPT.sync_scope(Cell::new(None), || connections.wait(call)))?;
     convert(py, result.map_err(|error| causes.raise(py, error))?)
 }
 
@@ -158,13 +186,27 @@ fn imported<'py>(py: Python<'py>, name: &Bound<'py, PyString>) -> PyResult<Optio
 
 async fn interruptible<T>(call: impl Future<Output = T>) -> PyResult<T> {
     let mut call = pin!(call);
+    let mut call = poll_fn(|context| {
+        let poll = call.as_mut().poll(context);
+        INTERRUPT.try_with(Cell::take).unwrap_or_default().map_or(poll.map(Ok), |error| Poll::Ready(Err(error)))
+    });
     loop {
-        match timeout(SIGNAL_CHECK, call.as_mut()).await {
-            Ok(done) => return Ok(done),
+        match timeout(SIGNAL_CHECK, &mut call).await {
+            Ok(done) => return done,
             // Signals can't be checked during interpreter exit.
             Err(_) => attached(|py| py.check_signals()).unwrap_or(Ok(()))?,
         }
     }
+}
+
+/// Returns `true` if the current thread is running a blocking call.
+pub fn is_blocking() -> bool {
+    INTERRUPT.try_with(|_| ()).is_ok()
+}
+
+/// Cancels the current thread's blocking call, which then raises `error`.
+pub fn interrupt(error: PyErr) {
+    let _ = INTERRUPT.try_with(|slot| slot.set(Some(error)));
 }
 
 /// Like [`block`], for asyncio and trio: returns a coroutine that sends nothing until it is awaited, and drops the call
@@ -276,15 +318,17 @@ impl Call {
         };
         follow_log_level(py)?;
         let threads = threads(py)?;
+        let context = copy_context(py)?;
+        let waiter = Waiter { wake, event_loop, _context: context.clone() };
         let mut guard = WakeOnDrop { call: self.clone(), convert: None, done: &threads.done };
         // Holding this lock keeps the call from completing before it is marked as running.
         let mut stage = self.stage();
         let task = threads.runtime.spawn(async move {
-            let convert = CALL.scope(guard.call.clone(), call).await;
+            let convert = CONTEXT.scope(context, CALL.scope(guard.call.clone(), call)).await;
             guard.convert = Some(convert);
             drop(guard);
         });
-        *stage = Stage::Running(task.abort_handle(), soon, Waiter { wake, event_loop });
+        *stage = Stage::Running(task.abort_handle(), soon, waiter);
         Ok(())
     }
 
@@ -314,7 +358,7 @@ fn method_of<C>(_: &C) -> String {
 
 /// Spawns a call without waiting for its result.
 pub fn background(py: Python<'_>, call: impl Future<Output = Result<(), Error>> + Send + 'static) -> PyResult<()> {
-    runtime(py)?.spawn(call);
+    runtime(py)?.spawn(CONTEXT.scope(copy_context(py)?, call));
     Ok(())
 }
 

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from ._codes import *
     from ._keywords import *
     from ._lists import *
+    from ._observer import *
     from ._references import resolve_references as resolve_references
     from ._settings import DpopSigner as DpopSigner
     from ._settings import MetadataChange as MetadataChange
@@ -52,6 +53,8 @@ else:
             from . import _steps as module
         elif name == "resolve_references":
             from . import _references as module
+        elif name in ("Observer", "Outcome", "Span"):
+            from . import _observer as module
         elif name == "Code":
             from . import _codes as module
         else:

@@ -8,12 +8,13 @@ import builtins
 from collections.abc import Mapping
 from typing_extensions import Unpack
 from baokit._keywords import Settings
+from baokit._observer import Observer
 from baokit._settings import DpopSigner, MetadataChange, SecretsApiSettings, TokenFunction
 from _typeshed import Incomplete, SupportsGetItem
 from baokit._answers import Change, DataKey, KeptValue, Request
 from baokit._errors import BaokitError
 from baokit._lists import Entries, Names, Search
-from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, TokenInfo, Versions, Watched, Written
+from baokit._results import Certificate, Copied, Kv2Config, Leased, Metadata, Renewal, Rotated, Stats, TokenInfo, Versions, Watched, Written
 from baokit._settings import Value
 from baokit._steps import RotationSteps
 from baokit.sys import AuditDevice, AutopilotConfiguration, AutopilotState, EncryptionKey, HaNode, Health, Initialization, InstalledVersion, Leader, Lease, LeaseInfo, Mount, RaftConfiguration, Rekey, Role, SealStatus, SecretId, SecretIdInfo, Token, Wrapped, WrappingInfo
@@ -234,6 +235,12 @@ class AsyncClient:
         """
         Copies a secret like copy, then soft-deletes the copied versions at the source.
         """
+    def observe(self, /, observer: Observer) -> None:
+        """
+        Reports operations and their HTTP requests to observer.on_start(span) and observer.on_end(span, outcome),
+        also after a fork. They run synchronously in the caller's contextvars context, possibly on another
+        thread, and must not block. Their exceptions fail no call. A client can have only one observer.
+        """
     async def patch(self, /, uri: str, changes: Value, *, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
@@ -311,6 +318,11 @@ class AsyncClient:
     def settings(self, /) -> dict[str, Any]:
         """
         The client's settings, without the credential.
+        """
+    def stats(self, /) -> Stats:
+        """
+        Returns the client's counters in this process, and how long its token and kept credentials remain valid.
+        Sends no request.
         """
     @property
     def sys(self, /) -> AsyncSys:
@@ -864,6 +876,12 @@ class Client:
         """
         Copies a secret like copy, then soft-deletes the copied versions at the source.
         """
+    def observe(self, /, observer: Observer) -> None:
+        """
+        Reports operations and their HTTP requests to observer.on_start(span) and observer.on_end(span, outcome),
+        also after a fork. They run synchronously in the caller's contextvars context, possibly on another
+        thread, and must not block. Their exceptions fail no call. A client can have only one observer.
+        """
     def patch(self, /, uri: str, changes: Value, *, timeout: float | timedelta | None = None) -> Change:
         """
         Merges changes into the latest version (RFC 7396): None removes a key, and nested dicts are merged. With
@@ -941,6 +959,11 @@ class Client:
     def settings(self, /) -> dict[str, Any]:
         """
         The client's settings, without the credential.
+        """
+    def stats(self, /) -> Stats:
+        """
+        Returns the client's counters in this process, and how long its token and kept credentials remain valid.
+        Sends no request.
         """
     @property
     def sys(self, /) -> Sys:

@@ -50,12 +50,17 @@ def wait(call):
     import gevent
     from gevent.event import Event
 
+    from . import _greenlets
+
+    _greenlets.use_current_hub()
     done, watcher = Event(), gevent.get_hub().loop.async_()
     # It also keeps the loop running, which ends if there is nothing to wait for.
     watcher.start(done.set)
     try:
         call.start(None, watcher.send_ignoring_arg, None)
         done.wait()
+        # End the call's spans before it returns.
+        _greenlets.drain()
         return call.result()
     finally:
         call.end()
