@@ -19,7 +19,8 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TypedDict
 from typing_extensions import Unpack
-from baokit import AsyncClient, BaokitError, Client, Secret, SecretUri, Settings, resolve_references
+from baokit import AsyncClient, BaokitError, Client, Outcome, Secret, SecretUri, Settings, Span, resolve_references
+from baokit.opentelemetry import instrument
 from baokit.sys import Role
 from baokit.testing import DevServer
 
@@ -41,6 +42,15 @@ def resolved(client: Client) -> dict[str, str]:
 
 def logins() -> list[Client]:
     return [Client(login=login), connect({}, login=lambda: ("auth/gcp/login", {})), Client(jwt=lambda: "a.b.c", auth_role="app")]
+
+class Printer:
+    def on_end(self, span: Span, outcome: Outcome) -> None:
+        print(span.name, outcome.duration + 1)
+
+def observed(client: Client) -> AsyncClient:
+    client.observe(Printer())
+    print(client.stats().attempts + 1)
+    return instrument(AsyncClient(), include_paths=True)
 
 def blocking() -> str:
     with DevServer() as server, connect(server.env, timeout=timedelta(seconds=5), ca_path=Path("ca.pem")) as client:
@@ -79,6 +89,7 @@ BaokitError().code == "SECRET_NOT_FUOND"
 Client("http://127.0.0.1:1")
 Client().read("x")["token"]
 Client().read("x") == "right"
+Client().observe(print)
 '''
 
 
@@ -138,7 +149,7 @@ def test_mypy_takes_a_program(tmp_path):
 
     good, wrong = mypy("good.py"), mypy("wrong.py")
     assert good.returncode == 0, good.stdout
-    assert wrong.stdout.count("error:") == 10, wrong.stdout
+    assert wrong.stdout.count("error:") == 11, wrong.stdout
 
 
 def test_stubtest_takes_the_stubs():

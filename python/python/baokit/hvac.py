@@ -9,6 +9,8 @@ hvac still builds the requests and parses the responses, so results and exceptio
 replaced, by `Client.send`.
 
 For libraries that create their own `hvac.Client`, call `install()` first.
+
+For traces and metrics, pass `on_client=baokit.opentelemetry.instrument` to `hvac.Client` or to `install`.
 """
 
 from __future__ import annotations
@@ -19,7 +21,7 @@ import inspect
 import io
 import os
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
@@ -43,7 +45,13 @@ _ERRORS = {"DEADLINE_EXCEEDED": requests.Timeout, "TLS_FAILED": requests.excepti
 
 
 class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
-    """Replaces `hvac.adapters.RawAdapter`: calls return a `requests.Response`."""
+    """Replaces `hvac.adapters.RawAdapter`: calls return a `requests.Response`.
+
+    `on_client` is called with each baokit `Client` that the adapter creates, before its first request.
+    """
+
+    # The default for an adapter that was pickled without it.
+    _on_client: Callable[[Client], object] | None = None
 
     def __init__(
         self,
@@ -52,8 +60,11 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         cert: Cert = None,
         verify: Verify = True,
         *args: object,
+        on_client: Callable[[Client], object] | None = None,
         **kwargs: object,
     ) -> None:
+        _check_on_client(on_client)
+        self._on_client = on_client
         super().__init__(base_uri, token, cert, verify, *args, **kwargs)
         # Restore the CA path: hvac overrides it with a session's default, verify=True, which trusts the system's CAs.
         if verify and is_path(verify) and self._kwargs["verify"] is True:
@@ -75,6 +86,8 @@ class RawAdapter(hvac.adapters.RawAdapter):  # type: ignore[misc]
         transport = session.adapters.get("")
         # from_adapter() passes another adapter's session. In that case, keep the application's original session.
         self._original: requests.Session = transport.adapter._original if isinstance(transport, _Transport) else session
+        if isinstance(transport, _Transport) and self._on_client is None:
+            self._on_client = transport.adapter._on_client
         self._attach(session)
 
     def _attach(self, session: requests.Session) -> None:
@@ -105,13 +118,22 @@ class Adapter(RawAdapter, hvac.adapters.JSONAdapter):  # type: ignore[misc]
     """Replaces `hvac.adapters.JSONAdapter`, hvac's default: calls return the JSON response as a dict."""
 
 
-def install() -> None:
-    """Makes `Adapter` the default of every `hvac.Client` that is created from now on. An explicit `adapter=` still wins."""
+def install(*, on_client: Callable[[Client], object] | None = None) -> None:
+    """Makes `Adapter` the default of every `hvac.Client` that is created from now on. An explicit `adapter=` still wins.
+
+    `on_client` is passed to each default adapter.
+    """
+    _check_on_client(on_client)
     init = inspect.unwrap(hvac.Client.__init__)
     names = inspect.getfullargspec(init).args[-len(init.__defaults__) :]
     defaults = list(init.__defaults__)
-    defaults[names.index("adapter")] = Adapter
+    defaults[names.index("adapter")] = Adapter if on_client is None else functools.partial(Adapter, on_client=on_client)
     init.__defaults__ = tuple(defaults)
+
+
+def _check_on_client(on_client: object) -> None:
+    if on_client is not None and not callable(on_client):
+        raise TypeError(f"on_client must be a function that takes a baokit Client, not {type(on_client).__name__}")
 
 
 class _RejectedToken(requests.exceptions.InvalidHeader, hvac.exceptions.InvalidRequest):  # type: ignore[misc]
@@ -127,7 +149,13 @@ class _Transport(BaseAdapter):  # type: ignore[misc]
     def __init__(self, adapter: RawAdapter) -> None:
         super().__init__()
         self.adapter = adapter
-        self._client = functools.lru_cache(maxsize=16)(_client)
+        self._client = functools.lru_cache(maxsize=16)(self._create_client)
+
+    def _create_client(self, *settings: Any) -> Client:  # noqa: ANN401 (the arguments of `_client`)
+        client = _client(*settings)
+        if self.adapter._on_client is not None:
+            self.adapter._on_client(client)
+        return client
 
     def __reduce__(self) -> tuple[type[_Transport], tuple[RawAdapter]]:
         # Clients hold connections and can't be pickled. The copy creates its own.

@@ -9,7 +9,8 @@
         }
     }
 
-`migrate` runs as `OWNER_ROLE`. `CLIENT` may be a function that returns the `Client` to use instead of `Client.from_env()`.
+`migrate` runs as `OWNER_ROLE`. `CLIENT` may be a function that returns the `Client` to use instead of `Client.from_env()`,
+such as `lambda: instrument(Client.from_env())` for OpenTelemetry.
 """
 
 from ._process import close
