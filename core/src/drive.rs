@@ -198,10 +198,9 @@ fn follow_login<'a, H: Host>(
     {
         finished.end(result.err());
     }
-    *span = run.login_name().map(|name| {
-        span.take()
-            .unwrap_or_else(|| Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Caller::Operation)))
-    });
+    if let (Some(name), None) = (run.login_name(), &span) {
+        *span = Some(Box::new(ActiveOperation::start(host, &shared.recorder, name, "", Caller::Operation)));
+    }
 }
 
 fn timed_out(limit: Duration) -> Input {

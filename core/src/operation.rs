@@ -198,11 +198,11 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied) if the token lacks the default policy.
     pub async fn lookup_self(&self) -> Result<TokenInfo> {
-        self.observed("lookup_self", "", async {
+        let work = async {
             let call = self.about_token(call::auth::lookup_self());
             self.begin().run(call).await
-        })
-        .await
+        };
+        self.span("lookup_self", "").run(work).await
     }
 
     /// Renews the client's token for `increment` seconds, or for its own period if `None`. The client also renews the
@@ -223,7 +223,7 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// [`RequestRejected`](crate::Code::RequestRejected) if the token can't be renewed.
     pub async fn renew_self(&self, increment: Option<u64>) -> Result<Renewal> {
-        self.observed("renew_self", "", async {
+        let work = async {
             let sent = self.host.now().monotonic;
             let call = self.about_token(call::auth::renew_self(increment)?);
             let operation = self.begin();
@@ -233,8 +233,8 @@ impl<H: Host> Client<H> {
                 self.shared.with(|session| session.tokens.renewed_by_caller(generation, renewal.clone(), sent));
             }
             Ok(renewal)
-        })
-        .await
+        };
+        self.span("renew_self", "").run(work).await
     }
 
     /// Revokes the client's token, if it has one, and closes the client like [`Client::close`].
@@ -269,7 +269,7 @@ impl<H: Host> Client<H> {
                 result => result,
             }
         };
-        let result = self.observed(name, "", revocation).await;
+        let result = self.span(name, "").run(revocation).await;
         if result.is_ok() {
             // Revoking the token has revoked its leases, so there is nothing to warn about.
             self.close_kept();

@@ -27,6 +27,7 @@ STEPS = {
     "parse escaped": "parse a URI with escapes",
     "parse long": "parse a URI of 17 segments",
     "read key": "read one key of a secret, without the network",
+    "read observed": "read one key with an observer, without its telemetry library",
     "read whole": "read a whole secret, without the network",
     "cached_parsed of_100": "read from a cache of 100 secrets",
     "cached_parsed of_2k": "read from a cache of 2,000 secrets",

@@ -127,22 +127,21 @@ impl<'a, H: Host> ActiveOperation<'a, H> {
 
     /// Ends the operation, with the code of its error if it failed.
     pub fn end(&mut self, code: Option<Code>) {
-        self.report(Outcome { code, ..Outcome::default() });
+        self.report(code, false);
     }
 
-    fn report(&mut self, outcome: Outcome<'_>) {
+    fn report(&mut self, code: Option<Code>, is_cancelled: bool) {
         if let Some(started) = self.started.take() {
             let duration = self.host.now().monotonic.saturating_sub(started);
-            self.recorder.end(&self.span, &Outcome { duration, cache_hits: self.scope.cache_hits, ..outcome });
+            let cache_hits = self.scope.cache_hits;
+            self.recorder.end(&self.span, &Outcome { duration, is_cancelled, code, cache_hits, ..Outcome::default() });
         }
     }
 }
 
 impl<H: Host> Drop for ActiveOperation<'_, H> {
     fn drop(&mut self) {
-        if self.started.is_some() {
-            self.report(Outcome { is_cancelled: true, ..Outcome::default() });
-        }
+        self.report(None, true);
     }
 }
 
@@ -206,8 +205,6 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
 
 impl<H: Host> Drop for ActiveAttempt<'_, H> {
     fn drop(&mut self) {
-        if self.started.is_some() {
-            self.report(Outcome { is_cancelled: true, ..Outcome::default() });
-        }
+        self.report(Outcome { is_cancelled: true, ..Outcome::default() });
     }
 }

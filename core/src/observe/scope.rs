@@ -55,17 +55,23 @@ impl<T: Copy> Drop for Entered<'_, T> {
     }
 }
 
-pin_project! {
-    /// Runs the work of an operation. An `async fn` would hold two copies of `work`, which is large.
-    pub(crate) struct Observed<'a, H: Host, F> {
-        // Declared first, so that a cancelled attempt ends before its operation.
-        #[pin]
-        pub work: F,
-        pub operation: ActiveOperation<'a, H>,
+impl<'a, H: Host> ActiveOperation<'a, H> {
+    /// Runs `work` as this operation, which ends with its result.
+    pub fn run<F>(&mut self, work: F) -> Observed<'_, 'a, H, F> {
+        Observed { work, operation: self }
     }
 }
 
-impl<H: Host, T, F: Future<Output = Result<T>>> Future for Observed<'_, H, F> {
+pin_project! {
+    /// The future of [`ActiveOperation::run`]. An `async fn` would hold two copies of `work`, which is large.
+    pub(crate) struct Observed<'o, 'a, H: Host, F> {
+        #[pin]
+        work: F,
+        operation: &'o mut ActiveOperation<'a, H>,
+    }
+}
+
+impl<H: Host, T, F: Future<Output = Result<T>>> Future for Observed<'_, '_, H, F> {
     type Output = Result<T>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Result<T>> {

@@ -25,7 +25,7 @@ impl<H: Host> Client<H> {
     /// It is public for the Secrets API, and isn't part of the stable API.
     #[doc(hidden)]
     pub async fn call_engine(&self, uri: &EngineUri, action: EngineAction, body: &SecretValue) -> Result<SecretValue> {
-        self.observed(action.operation_name(), &uri.to_string(), self.begin().call_engine(uri, action, body)).await
+        self.span(action.operation_name(), &uri.to_string()).run(self.begin().call_engine(uri, action, body)).await
     }
 
     pub(super) fn admit_engine(&self, engine: Engine, uri: &str) -> Result<EngineUri> {

@@ -36,7 +36,7 @@ impl<H: Host + Clone> Client<H> {
     /// Those of [`Client::lease`] or [`Client::read`].
     pub async fn keep(&self, uri: impl AsRef<str>) -> Result<Kept<H>> {
         let uri = uri.as_ref();
-        self.observed("keep", uri, async {
+        let work = async {
             let source = match Engine::split(uri) {
                 None => Source::Secret(self.admit(uri)?.uri().clone()),
                 Some((Engine::Pki, _)) => {
@@ -45,8 +45,8 @@ impl<H: Host + Clone> Client<H> {
                 Some(_) => Source::Database(self.admit_leased(uri)?),
             };
             self.keep_from(source).await
-        })
-        .await
+        };
+        self.span("keep", uri).run(work).await
     }
 
     /// Like [`Client::keep`], but for a certificate from a PKI role such as `openbao+pki://pki/web`. It is replaced,
@@ -56,10 +56,9 @@ impl<H: Host + Clone> Client<H> {
     /// Those of [`Client::issue`].
     pub async fn keep_certificate(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Kept<H>> {
         let uri = uri.as_ref();
-        self.observed("keep", uri, async {
-            self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri)?, request.body()?)).await
-        })
-        .await
+        let work =
+            async { self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri)?, request.body()?)).await };
+        self.span("keep", uri).run(work).await
     }
 
     async fn keep_from(&self, source: Source) -> Result<Kept<H>> {
@@ -116,7 +115,7 @@ impl<H: Host + Clone> Kept<H> {
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
         let since = self.task.now();
         let replacement = self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.replacement(since, now));
-        self.task.client.observed("keep.refresh", &self.task.entry.source.uri(), replacement).await
+        self.task.client.span("keep.refresh", &self.task.entry.source.uri()).run(replacement).await
     }
 
     /// Waits for a valid value. If [`Kept::upkeep`] isn't running, as on Workers, it first does the work that is due.

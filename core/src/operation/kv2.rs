@@ -27,48 +27,48 @@ impl<H: Host> Client<H> {
         version: Option<u64>,
         options: ReadOptions,
     ) -> Result<Secret> {
-        self.observed("kv2.read", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             let at = Address::new(&mount, &path);
             self.read_kv2(at, version, kv2::read_call(at, version), options).await
-        })
-        .await
+        };
+        self.span("kv2.read", "").run(work).await
     }
 
     /// Writes a whole secret. Endpoint: `POST mount/data/path`.
     ///
     /// `cas` is the current version, or 0 for a secret that was never written.
     pub async fn kv2_write(&self, mount: &str, path: &str, data: &SecretValue, cas: Option<u64>) -> Result<Written> {
-        self.observed("kv2.write", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             require_object(data, &format_args!("{}/{}", mount.wire(), path.wire()))?;
             let base = cas.map(|version| Observation { version, ..Observation::default() });
             self.begin().write(Address::new(&mount, &path), data, base).await
-        })
-        .await
+        };
+        self.span("kv2.write", "").run(work).await
     }
 
     /// Merges an object into the newest version of a secret (RFC 7396). Endpoints: `GET` and `PATCH mount/data/path`.
     pub async fn kv2_patch(&self, mount: &str, path: &str, changes: &SecretValue, cas: Option<u64>) -> Result<Change> {
-        self.observed("kv2.patch", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             let name = format!("{}/{}", mount.wire(), path.wire());
             require_object(changes, &name)?;
             self.begin().patch(Address::new(&mount, &path), changes, cas, &name).await
-        })
-        .await
+        };
+        self.span("kv2.patch", "").run(work).await
     }
 
     /// Soft-deletes versions of a secret. Endpoint: `POST mount/delete/path`.
     ///
     /// An empty list fails with [`Code::InvalidVersion`].
     pub async fn kv2_delete_versions(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        self.observed("kv2.delete", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             check_nonempty_versions(versions)?;
             self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, versions, None).await
-        })
-        .await
+        };
+        self.span("kv2.delete", "").run(work).await
     }
 
     /// Deletes versions of a secret (deprecated in Rust, where an empty list deletes the newest version). Endpoint:
@@ -83,51 +83,51 @@ impl<H: Host> Client<H> {
 
     /// Soft-deletes the newest version of a secret. Endpoint: `DELETE mount/data/path`.
     pub async fn kv2_delete_newest(&self, mount: &str, path: &str) -> Result<()> {
-        self.observed("kv2.delete", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             self.begin().change_versions(Address::new(&mount, &path), VersionChange::Delete, &[], None).await
-        })
-        .await
+        };
+        self.span("kv2.delete", "").run(work).await
     }
 
     /// Restores deleted versions of a secret. Endpoint: `POST mount/undelete/path`.
     pub async fn kv2_undelete(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        self.observed("kv2.undelete", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             check_nonempty_versions(versions)?;
             self.begin().undelete(Address::new(&mount, &path), versions).await
-        })
-        .await
+        };
+        self.span("kv2.undelete", "").run(work).await
     }
 
     /// Permanently destroys the data of versions. Endpoint: `POST mount/destroy/path`.
     pub async fn kv2_destroy(&self, mount: &str, path: &str, versions: &[u64]) -> Result<()> {
-        self.observed("kv2.destroy", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             check_nonempty_versions(versions)?;
             self.begin().change_versions(Address::new(&mount, &path), VersionChange::Destroy, versions, None).await
-        })
-        .await
+        };
+        self.span("kv2.destroy", "").run(work).await
     }
 
     /// Lists the versions of a secret. Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_versions(&self, mount: &str, path: &str) -> Result<Versions> {
-        self.observed("kv2.versions", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             Ok(self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?.into_versions())
-        })
-        .await
+        };
+        self.span("kv2.versions", "").run(work).await
     }
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`.
     ///
     /// Endpoint: `GET mount/metadata/path`.
     pub async fn kv2_metadata(&self, mount: &str, path: &str) -> Result<Metadata> {
-        self.observed("kv2.metadata", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             Ok(*self.begin().require_metadata(Address::new(&mount, &path), ReadOptions::new()).await?)
-        })
-        .await
+        };
+        self.span("kv2.metadata", "").run(work).await
     }
 
     /// Writes the metadata of a secret, and replaces its `custom_metadata` if the change has any.
@@ -142,11 +142,11 @@ impl<H: Host> Client<H> {
         change: &MetadataChange,
         cas: Option<u64>,
     ) -> Result<()> {
-        self.observed("kv2.write_metadata", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Replace, cas).await
-        })
-        .await
+        };
+        self.span("kv2.write_metadata", "").run(work).await
     }
 
     /// Merges a change into the metadata of a secret. Endpoints: `GET` and `PATCH mount/metadata/path`.
@@ -157,20 +157,20 @@ impl<H: Host> Client<H> {
         change: &MetadataChange,
         cas: Option<u64>,
     ) -> Result<()> {
-        self.observed("kv2.patch_metadata", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             self.begin().change_metadata(Address::new(&mount, &path), change, CustomMetadata::Merge, cas).await
-        })
-        .await
+        };
+        self.span("kv2.patch_metadata", "").run(work).await
     }
 
     /// Permanently deletes a secret with all its versions and metadata. Endpoint: `DELETE mount/metadata/path`.
     pub async fn kv2_delete_key(&self, mount: &str, path: &str) -> Result<()> {
-        self.observed("kv2.delete_key", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             self.begin().delete_whole(Address::new(&mount, &path)).await
-        })
-        .await
+        };
+        self.span("kv2.delete_key", "").run(work).await
     }
 
     /// Lists the names in a folder (`app/`; empty for the root), page by page. Endpoint: `LIST mount/metadata/folder`.
@@ -187,11 +187,11 @@ impl<H: Host> Client<H> {
     ///
     /// Endpoints: `SCAN mount/metadata/folder`, or `LIST mount/metadata/folder` for each folder.
     pub async fn kv2_scan(&self, mount: &str, folder: &str) -> Result<Scan> {
-        self.observed("kv2.scan", "", async {
+        let work = async {
             let folder = Folder::parse(mount, folder)?;
             self.begin().scan(&folder).await
-        })
-        .await
+        };
+        self.span("kv2.scan", "").run(work).await
     }
 
     /// Reads the names of a secret's keys without their values. Endpoint: `GET mount/subkeys/path`.
@@ -205,12 +205,12 @@ impl<H: Host> Client<H> {
         depth: u64,
         options: ReadOptions,
     ) -> Result<Secret> {
-        self.observed("kv2.subkeys", "", async {
+        let work = async {
             let (mount, path) = (Mount::parse(mount)?, SecretPath::parse(path)?);
             let at = Address::new(&mount, &path);
             self.read_kv2(at, version, kv2::subkeys_call(at, version, depth), options).await
-        })
-        .await
+        };
+        self.span("kv2.subkeys", "").run(work).await
     }
 
     /// Reads the data or the key names of a version. Fails if the version is missing, deleted or destroyed.
@@ -229,20 +229,20 @@ impl<H: Host> Client<H> {
 
     /// Reads the settings of a KVv2 mount. Endpoint: `GET mount/config`.
     pub async fn kv2_config(&self, mount: &str) -> Result<Kv2Config> {
-        self.observed("kv2.config", "", async {
+        let work = async {
             let mount = Mount::parse(mount)?;
             self.begin().run(config::read(&mount)).await
-        })
-        .await
+        };
+        self.span("kv2.config", "").run(work).await
     }
 
     /// Writes all settings of a KVv2 mount. Endpoint: `POST mount/config`.
     pub async fn kv2_write_config(&self, mount: &str, config: &Kv2Config) -> Result<()> {
-        self.observed("kv2.write_config", "", async {
+        let work = async {
             let mount = Mount::parse(mount)?;
             self.begin().write_config(&mount, config).await
-        })
-        .await
+        };
+        self.span("kv2.write_config", "").run(work).await
     }
 }
 

@@ -155,7 +155,7 @@ impl<T> Pages<T> {
                     Backend::SecretsApi(api) => self.fetch_from_api(&api).await,
                 }
             };
-            client.observed("list", "", fetch).await?;
+            client.span("list", "").run(fetch).await?;
         }
         let page = self.buffered.by_ref().take(self.limit).map(|mut item| {
             escape_name(&mut item.name);

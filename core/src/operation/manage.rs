@@ -43,13 +43,13 @@ impl<H: Host> Client<H> {
     /// [`SecretDestroyed`](crate::Code::SecretDestroyed), and those of [`Client::write`].
     pub async fn patch(&self, uri: impl AsRef<str>, changes: impl Into<SecretValue>) -> Result<Change> {
         let uri = uri.as_ref();
-        self.observed("patch", uri, async {
+        let work = async {
             let admitted = self.admit_without_version(uri)?;
             let (uri, changes) = (admitted.uri(), changes.into());
             self.check_value(uri, &changes)?;
             on_backend!(self, patch(uri, changes))
-        })
-        .await
+        };
+        self.span("patch", uri).run(work).await
     }
 
     /// Restores deleted versions of a secret. As in OpenBao, versions that are live, destroyed or missing are ignored.
@@ -79,12 +79,12 @@ impl<H: Host> Client<H> {
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn undelete(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let uri = uri.as_ref();
-        self.observed("undelete", uri, async {
+        let work = async {
             let admitted = self.admit_bare(uri)?;
             check_nonempty_versions(versions)?;
             on_backend!(self, undelete(admitted.uri(), versions))
-        })
-        .await
+        };
+        self.span("undelete", uri).run(work).await
     }
 
     /// Permanently destroys the data of versions. As in OpenBao, missing versions are ignored.
@@ -108,12 +108,12 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::undelete`].
     pub async fn destroy(&self, uri: impl AsRef<str>, versions: &[u64]) -> Result<()> {
         let uri = uri.as_ref();
-        self.observed("destroy", uri, async {
+        let work = async {
             let admitted = self.admit_bare(uri)?;
             check_nonempty_versions(versions)?;
             on_backend!(self, destroy(admitted.uri(), versions))
-        })
-        .await
+        };
+        self.span("destroy", uri).run(work).await
     }
 
     /// Reads the metadata of a secret: its versions, settings and `custom_metadata`. Works even if no version is left.
@@ -147,11 +147,11 @@ impl<H: Host> Client<H> {
     /// [`NotSupported`](crate::Code::NotSupported) through a Secrets API, which supports only the default options.
     pub async fn metadata_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Metadata> {
         let uri = uri.as_ref();
-        self.observed("metadata", uri, async {
+        let work = async {
             let admitted = self.admit_bare(uri)?;
             on_backend!(self, metadata(admitted.uri(), options))
-        })
-        .await
+        };
+        self.span("metadata", uri).run(work).await
     }
 
     /// Sets the owner of a secret: `owner` in its `custom_metadata`. Other keys stay unchanged.
@@ -178,11 +178,11 @@ impl<H: Host> Client<H> {
     /// [`Indeterminate`](crate::Code::Indeterminate), and those of [`Client::metadata`].
     pub async fn set_owner(&self, uri: impl AsRef<str>, owner: &str) -> Result<()> {
         let uri = uri.as_ref();
-        self.observed("set_owner", uri, async {
+        let work = async {
             let admitted = self.admit_bare(uri)?;
             on_backend!(self, set_owner(admitted.uri(), owner))
-        })
-        .await
+        };
+        self.span("set_owner", uri).run(work).await
     }
 
     /// Lists the names in a folder (`openbao+kv2://secret/app/`), page by page.

@@ -3,7 +3,7 @@
 use super::Client;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
-use crate::observe::{ActiveOperation, Caller, Observed, Observer, Stats};
+use crate::observe::{ActiveOperation, Caller, Observer, Stats};
 
 impl<H: Host> Client<H> {
     /// Reports this client's operations and attempts to `observer` from now on. See [`Observer`] for an example.
@@ -39,21 +39,15 @@ impl<H: Host> Client<H> {
         Stats { token_ttl, credential_ttls, ..self.shared.recorder.stats() }
     }
 
-    /// Runs `work` as the operation `name`. `uri` may be empty.
+    /// Starts the span of the operation `name`. `uri` may be empty.
     ///
     /// Each public method that sends requests calls this once, and calls no other method that does.
-    pub(super) fn observed<'a, F>(&'a self, name: &'static str, uri: &'a str, work: F) -> Observed<'a, H, F> {
-        self.observed_for(Caller::Application, name, uri, work)
+    pub(super) fn span<'a>(&'a self, name: &'static str, uri: &'a str) -> ActiveOperation<'a, H> {
+        self.span_for(Caller::Application, name, uri)
     }
 
-    /// Like [`Self::observed`], for any caller.
-    pub(super) fn observed_for<'a, F>(
-        &'a self,
-        caller: Caller,
-        name: &'static str,
-        uri: &'a str,
-        work: F,
-    ) -> Observed<'a, H, F> {
-        Observed { operation: ActiveOperation::start(&self.host, &self.shared.recorder, name, uri, caller), work }
+    /// Like [`Self::span`], for any caller.
+    pub(super) fn span_for<'a>(&'a self, caller: Caller, name: &'static str, uri: &'a str) -> ActiveOperation<'a, H> {
+        ActiveOperation::start(&self.host, &self.shared.recorder, name, uri, caller)
     }
 }

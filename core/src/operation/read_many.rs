@@ -37,7 +37,7 @@ impl<H: Host> Client<H> {
     /// [`InvalidValue`](Code::InvalidValue) for more than [`MAX_READS`] URIs. Each result has the errors of
     /// [`Client::read`].
     pub async fn read_many(&self, uris: &[impl AsRef<str>]) -> Result<Vec<Result<Secret>>> {
-        self.observed("read_many", "", async {
+        let work = async {
             if uris.len() > MAX_READS {
                 let reason = format!("there are {}; read at most {MAX_READS} at a time", uris.len());
                 return Err(Error::new(Code::InvalidValue).about("uris").because(reason));
@@ -59,8 +59,8 @@ impl<H: Host> Client<H> {
                 Box::pin(self.read_many_kv1(uris, &mut results)).await;
             }
             Ok(results)
-        })
-        .await
+        };
+        self.span("read_many", "").run(work).await
     }
 
     /// Replaces the results of the KVv1 URIs, which aren't valid as [`SecretUri`]s.

@@ -71,11 +71,11 @@ impl<H: Host> Client<H> {
     /// [`DeadlineExceeded`](crate::Code::DeadlineExceeded); those of [`Client::list`].
     pub async fn search(&self, prefix: impl AsRef<str>, text: &str) -> Result<Search> {
         let prefix = prefix.as_ref();
-        self.observed("search", prefix, async {
+        let work = async {
             let prefix = self.admit_prefix(prefix)?;
             on_backend!(self, search(prefix.prefix(), text))
-        })
-        .await
+        };
+        self.span("search", prefix).run(work).await
     }
 }
 

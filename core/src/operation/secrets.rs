@@ -2,6 +2,7 @@
 //! [`super::search`] and [`super::transfer`].
 
 use std::fmt::Display;
+use std::pin::pin;
 
 use super::backend::on_backend;
 use super::confirm::Purpose;
@@ -67,14 +68,16 @@ impl<H: Host> Client<H> {
     /// deadline.
     pub async fn read_with(&self, uri: impl AsRef<str>, options: ReadOptions) -> Result<Secret> {
         let uri = uri.as_ref();
-        self.observed("read", uri, async {
+        let mut span = self.span("read", uri);
+        // Pinned in place, because moving this large future would cost a fifth of a cached read.
+        let read = pin!(async {
             let admitted = match self.admit(uri) {
                 Ok(admitted) => admitted,
                 Err(error) => return Box::pin(self.read_kv1(self.as_kv1(uri).ok_or(error)?, options)).await,
             };
             on_backend!(self, read(admitted.borrowed(), options))
-        })
-        .await
+        });
+        span.run(read).await
     }
 
     /// Reads a secret like [`Client::read_with`], from a parsed URI. This avoids parsing the URI on every read.
@@ -96,7 +99,7 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::read_with`].
     pub async fn read_uri(&self, uri: &SecretUri, options: ReadOptions) -> Result<Secret> {
-        self.observed("read", uri.as_ref(), self.read_parsed(uri, options)).await
+        self.span("read", uri.as_ref()).run(pin!(self.read_parsed(uri, options))).await
     }
 
     /// [`Self::read_uri`] as a part of another operation.
@@ -210,11 +213,11 @@ impl<H: Host> Client<H> {
     /// [`Indeterminate`](crate::Code::Indeterminate) if the request to delete the newest version got no response.
     pub async fn delete(&self, uri: impl AsRef<str>) -> Result<()> {
         let uri = uri.as_ref();
-        self.observed("delete", uri, async {
+        let work = async {
             let admitted = self.admit_without_fragment(uri)?;
             on_backend!(self, delete(admitted.uri()))
-        })
-        .await
+        };
+        self.span("delete", uri).run(work).await
     }
 
     /// Lists the versions of a secret, oldest first, without their data.
@@ -240,11 +243,11 @@ impl<H: Host> Client<H> {
     /// [`FragmentNotAllowed`](crate::Code::FragmentNotAllowed).
     pub async fn versions(&self, uri: impl AsRef<str>) -> Result<Versions> {
         let uri = uri.as_ref();
-        self.observed("versions", uri, async {
+        let work = async {
             let admitted = self.admit_without_fragment(uri)?;
             on_backend!(self, metadata(admitted.uri(), ReadOptions::new())).map(Metadata::into_versions)
-        })
-        .await
+        };
+        self.span("versions", uri).run(work).await
     }
 
     /// Parses the URI and checks its provider and tenant.
@@ -307,13 +310,13 @@ impl<H: Host> Client<H> {
 
     async fn change(&self, uri: &str, value: SecretValue, purpose: Purpose) -> Result<Change> {
         let name = if purpose == Purpose::Write { "write" } else { "rotate" };
-        self.observed(name, uri, async {
+        let work = async {
             let admitted = self.admit_without_version(uri)?;
             let uri = admitted.uri();
             self.check_value(uri, &value)?;
             on_backend!(self, change(purpose, uri, value))
-        })
-        .await
+        };
+        self.span(name, uri).run(work).await
     }
 }
 

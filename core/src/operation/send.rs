@@ -67,14 +67,14 @@ impl<H: Host> Client<H> {
     /// [`Code::NotFound`](crate::Code::NotFound), [`Code::PermissionDenied`](crate::Code::PermissionDenied) or
     /// [`Code::RequestRejected`](crate::Code::RequestRejected), depending on OpenBao's response.
     pub async fn request(&self, method: &str, path: &str, body: Option<&SecretValue>) -> Result<SecretValue> {
-        self.observed("request", "", async {
+        let work = async {
             let mut request = ApiRequest::new(method, path);
             if let Some(body) = body {
                 request = request.json(body);
             }
             self.dispatch(request.call(ServerResponse::value)?).await
-        })
-        .await
+        };
+        self.span("request", "").run(work).await
     }
 
     /// Sends a request to OpenBao's API and returns status, headers and body, with the same failover, retries,
@@ -87,7 +87,7 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::request`], and [`Code::InvalidValue`](crate::Code::InvalidValue) for a header that can't be
     /// sent.
     pub async fn send(&self, request: &ApiRequest) -> Result<Response> {
-        self.observed("send", "", async {
+        let work = async {
             let is_checked = !request.is_as_received();
             let read = if is_checked {
                 ServerResponse::checked
@@ -108,8 +108,8 @@ impl<H: Host> Client<H> {
                 }
                 answer => answer,
             }
-        })
-        .await
+        };
+        self.span("send", "").run(work).await
     }
 
     async fn dispatch<T>(&self, mut call: Call<T>) -> Result<T> {

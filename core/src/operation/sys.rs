@@ -133,7 +133,7 @@ impl<'a, H: Host> Sys<'a, H> {
 
     /// Runs the operation `name`, which consists of one call.
     async fn call<T>(self, name: &'static str, call: Call<T>) -> Result<T> {
-        self.client.observed(name, "", self.run(call)).await
+        self.client.span(name, "").run(self.run(call)).await
     }
 
     /// Selects the client's only node if none is selected. Fails if none is selected and the client has several.

@@ -133,10 +133,10 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::copy`]; [`VersionNotAllowed`](crate::Code::VersionNotAllowed) if `all_versions` is set and
     /// the source URI pins a version.
     pub async fn copy_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
-        let from = from.as_ref();
-        self.observed("copy", from, async {
+        let (from, to) = (from.as_ref(), to.as_ref());
+        let work = async {
             if let Some((provider, rest)) = self.as_kv1(from) {
-                let (from, to) = (self.settings.tenant().admit_kv1(provider, rest)?, self.admit_bare(to.as_ref())?);
+                let (from, to) = (self.settings.tenant().admit_kv1(provider, rest)?, self.admit_bare(to)?);
                 if from.1.is_some() {
                     return Err(Error::new(Code::FragmentNotAllowed).about(from.0.to_string()));
                 }
@@ -145,12 +145,12 @@ impl<H: Host> Client<H> {
                 return operation.write_copies(vec![source], None, to.uri(), options.all_versions(false)).await;
             }
             let from = if options.all_versions { self.admit_bare(from) } else { self.admit_without_fragment(from) }?;
-            let to = self.admit_bare(to.as_ref())?;
+            let to = self.admit_bare(to)?;
             let (from, to) = (from.uri(), to.uri());
             check_distinct(from, to)?;
             on_backend!(self, copy(from, to, options))
-        })
-        .await
+        };
+        self.span("copy", from).run(work).await
     }
 
     /// Deletes the copied versions from the source, unless it was recreated. This is the second half of
@@ -175,11 +175,11 @@ impl<H: Host> Client<H> {
     /// Those of [`Client::delete`]; [`Code::CasConflict`] if the source was recreated; [`Code::VersionNotAllowed`].
     pub async fn delete_copied(&self, from: impl AsRef<str>, copied: &Copied) -> Result<()> {
         let from = from.as_ref();
-        self.observed("delete_copied", from, async {
+        let work = async {
             let from = self.admit_bare(from)?;
             self.begin().delete_copied(from.uri(), copied).await
-        })
-        .await
+        };
+        self.span("delete_copied", from).run(work).await
     }
 
     /// Moves the data of a secret's newest version to another path: runs [`Client::copy`], then deletes the copied
@@ -219,14 +219,14 @@ impl<H: Host> Client<H> {
     /// # Errors
     /// Those of [`Client::move_to`].
     pub async fn move_with(&self, from: impl AsRef<str>, to: impl AsRef<str>, options: CopyOptions) -> Result<Copied> {
-        let from = from.as_ref();
-        self.observed("move", from, async {
-            let (from, to) = (self.admit_bare(from)?, self.admit_bare(to.as_ref())?);
+        let (from, to) = (from.as_ref(), to.as_ref());
+        let work = async {
+            let (from, to) = (self.admit_bare(from)?, self.admit_bare(to)?);
             let (from, to) = (from.uri(), to.uri());
             check_distinct(from, to)?;
             on_backend!(self, move_to(from, to, options))
-        })
-        .await
+        };
+        self.span("move", from).run(work).await
     }
 }
 

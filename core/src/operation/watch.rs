@@ -198,7 +198,7 @@ impl<H: Host> Client<H> {
         let (operation, uri) = (self.begin_by(deadline), watch.uri.uri());
         let poll = operation.metadata(Address::of(uri), ReadOptions::new());
         // A watch may run for days, so its polls don't belong in the caller's trace.
-        let result = self.observed_for(Caller::Background, "watch", uri.as_ref(), poll).await;
+        let result = self.span_for(Caller::Background, "watch", uri.as_ref()).run(poll).await;
         let outcome = match result {
             Ok((metadata, _)) => Some(Ok(metadata.and_then(|metadata| metadata.versions().newest().cloned()))),
             Err(error) if error.is_retryable() || error.code() == Code::StaleRead => None,

@@ -5,6 +5,8 @@
 use std::borrow::Cow;
 use std::num::NonZeroU64;
 
+use memchr::memchr2;
+
 use super::names::Context;
 use super::{MAX_LENGTH, MAX_VERSION, Provider, SecretPrefix, SecretUri, end_of_mount, names};
 use crate::error::{Code, Error, Result};
@@ -133,7 +135,8 @@ impl<'a> Parts<'a> {
         check_length(text.len())?;
         let text = if legacy { text.trim_ascii() } else { text };
         let (provider, rest) = Provider::split(text)?;
-        let (names, tail) = split_before(rest, |byte| matches!(byte, b'#' | b'?'));
+        let end = memchr2(b'#', b'?', rest.as_bytes());
+        let (names, tail) = end.and_then(|end| rest.split_at_checked(end)).unwrap_or((rest, ""));
         let (fragment, query) = if let Some(tail) = tail.strip_prefix('#') {
             let (fragment, query) = split_before(tail, |byte| byte == b'?');
             (Some(fragment), query.strip_prefix('?'))

@@ -24,6 +24,7 @@ mod login_from;
 mod mounts;
 mod names;
 mod notices;
+mod observe;
 mod properties;
 mod races;
 mod races_cache;

@@ -37,9 +37,16 @@ fn warm(uri: &'static str) -> (Warm, &'static str) {
     (client, uri)
 }
 
+fn observed(uri: &'static str) -> (Warm, &'static str) {
+    let (client, uri) = warm(uri);
+    client.observe();
+    (client, uri)
+}
+
 #[library_benchmark]
 #[bench::key(args = (TYPICAL), setup = warm)]
 #[bench::whole(args = (WHOLE), setup = warm)]
+#[bench::observed(args = (TYPICAL), setup = observed)]
 fn read((client, uri): (Warm, &'static str)) -> (Warm, Result<Secret>) {
     let secret = black_box(client.read(black_box(uri)));
     (client, secret)

@@ -13,6 +13,7 @@ pub mod keys;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::{Future, pending};
+use std::hint::black_box;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use baokit_core::config::{CacheConfig, Credential, SettingsBuilder};
 use baokit_core::http::{Failure, Request, Response};
+use baokit_core::observe::{Observer, Outcome, Span, TraceParent};
 use baokit_core::uri::Provider;
 use baokit_core::{Client, Host, Kept, Now, ReadOptions, Result, Secret, SecretUri, Settings};
 use zeroize::Zeroizing;
@@ -86,6 +88,19 @@ fn json(status: u16, body: &str) -> Response {
     Response::new(status, Zeroizing::new(body.as_bytes().to_vec())).header("content-type", b"application/json")
 }
 
+struct Adapter;
+
+impl Observer for Adapter {
+    fn start(&self, span: &Span<'_>) -> Option<TraceParent> {
+        black_box((span.name(), span.attributes(false)));
+        TraceParent::parse(black_box("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"))
+    }
+
+    fn end(&self, _: &Span<'_>, outcome: &Outcome<'_>) {
+        black_box(outcome.attributes());
+    }
+}
+
 /// A client that has already completed one read, to measure steady-state rather than first-call cost.
 #[derive(Debug)]
 pub struct Warm {
@@ -107,6 +122,15 @@ impl Warm {
         let secret = warm.read(TYPICAL).expect("valid response");
         assert_eq!(secret.expose_str().expect("the key holds a string"), "a1b2c3d4e5f6a7b8c9d0");
         warm
+    }
+
+    /// Adds an observer that does what every adapter does: it takes each span's name and attributes, and supplies a
+    /// `traceparent`.
+    ///
+    /// # Panics
+    /// Panics if the client already has an observer.
+    pub fn observe(&self) {
+        self.client.observe(Adapter).expect("the first observer");
     }
 
     /// Queues one response, so that building it isn't measured.

@@ -44,7 +44,7 @@ impl<H: Host> Client<H> {
     /// exist until its lease expires.
     pub async fn lease(&self, uri: impl AsRef<str>) -> Result<Leased> {
         let uri = uri.as_ref();
-        self.observed("lease", uri, async { self.begin().lease(&self.admit_leased(uri)?).await }).await
+        self.span("lease", uri).run(async { self.begin().lease(&self.admit_leased(uri)?).await }).await
     }
 
     /// Renews a lease of the role `uri` for `increment` from now, by default the role's TTL.
@@ -65,10 +65,9 @@ impl<H: Host> Client<H> {
         increment: Option<Duration>,
     ) -> Result<Lease> {
         let uri = uri.as_ref();
-        self.observed("renew_lease", uri, async {
-            self.begin().renew_lease(&self.admit_leased(uri)?, lease_id, increment).await
-        })
-        .await
+        self.span("renew_lease", uri)
+            .run(async { self.begin().renew_lease(&self.admit_leased(uri)?, lease_id, increment).await })
+            .await
     }
 
     /// Revokes a lease of the role `uri`, which drops its database user.
@@ -80,10 +79,9 @@ impl<H: Host> Client<H> {
     /// since the `default` policy allows neither endpoint.
     pub async fn revoke_lease(&self, uri: impl AsRef<str>, lease_id: &str) -> Result<()> {
         let uri = uri.as_ref();
-        self.observed("revoke_lease", uri, async {
-            self.begin().revoke_lease(&self.admit_leased(uri)?, lease_id).await
-        })
-        .await
+        self.span("revoke_lease", uri)
+            .run(async { self.begin().revoke_lease(&self.admit_leased(uri)?, lease_id).await })
+            .await
     }
 }
 

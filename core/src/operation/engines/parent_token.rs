@@ -32,7 +32,7 @@ impl<H: Host> Client<H> {
         let (mut due, mut is_failing) = (Duration::ZERO, false);
         while self.sleep_until(due).await {
             let operation = self.begin_without_slot();
-            let result = self.observed_for(Caller::Background, "keep_token_alive", "", operation.fresh_token()).await;
+            let result = self.span_for(Caller::Background, "keep_token_alive", "").run(operation.fresh_token()).await;
             let now = self.host.now().monotonic;
             let pause = match result {
                 Ok(token) => {

@@ -104,13 +104,13 @@ impl<H: Host> Client<H> {
     /// allow a name; [`Indeterminate`](Code::Indeterminate) if the response was lost.
     pub async fn issue(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Certificate> {
         let uri = uri.as_ref();
-        self.observed("issue", uri, async {
+        let work = async {
             self.begin()
                 .issue(&self.admit_engine(Engine::Pki, uri)?, &request.body()?)
                 .await
                 .map(|(certificate, _)| certificate)
-        })
-        .await
+        };
+        self.span("issue", uri).run(work).await
     }
 }
 

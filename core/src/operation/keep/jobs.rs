@@ -32,7 +32,7 @@ impl<H: Host + Clone> Task<H> {
             Job::Renew(_) => "keep.renew",
             Job::Revoke(_) => "keep.revoke",
         };
-        let result = client.observed_for(caller, name, &uri, self.execute(job, deadline)).await;
+        let result = client.span_for(caller, name, &uri).run(self.execute(job, deadline)).await;
         let (now, mut jitter) = (self.client.host.now(), [0]);
         self.client.host.random(&mut jitter);
         let first_error = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));

@@ -318,7 +318,7 @@ impl<H: Host> Client<H> {
     }
 
     async fn run_rotation<A: Apply>(&self, uri: &str, rotation: &Rotation, apply: Option<&A>) -> Result<Rotated> {
-        self.observed("rotate", uri, async {
+        let work = async {
             let admitted = self.admit_without_version(uri)?;
             let uri = admitted.uri();
             rotation.check(self, uri)?;
@@ -326,8 +326,8 @@ impl<H: Host> Client<H> {
             let rotated = Protocol::new(&operation, uri, rotation, apply)?.run().await?;
             self.warn_of_creation(uri, rotated.created);
             Ok(rotated)
-        })
-        .await
+        };
+        self.span("rotate", uri).run(work).await
     }
 }
 

@@ -61,9 +61,8 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn roles(&self) -> Result<Vec<String>> {
-        self.sys
-            .call("sys.app_role.roles", Call::list(&format!("auth/{}/role", self.mount.wire()), ServerResponse::names)?)
-            .await
+        let call = Call::list(&format!("auth/{}/role", self.mount.wire()), ServerResponse::names)?;
+        self.sys.call("sys.app_role.roles", call).await
     }
 
     /// Reads a role.
@@ -251,12 +250,8 @@ impl<H: Host> AppRole<'_, H> {
     /// # Errors
     /// [`MountNotFound`](crate::Code::MountNotFound).
     pub async fn secret_id_accessors(&self, name: &str) -> Result<Vec<String>> {
-        self.sys
-            .call(
-                "sys.app_role.secret_id_accessors",
-                Call::list(&(self.path(name)? + "/secret-id"), ServerResponse::names)?,
-            )
-            .await
+        let call = Call::list(&(self.path(name)? + "/secret-id"), ServerResponse::names)?;
+        self.sys.call("sys.app_role.secret_id_accessors", call).await
     }
 
     /// Looks up a secret ID by its accessor.
@@ -312,12 +307,8 @@ impl<H: Host> AppRole<'_, H> {
     pub async fn destroy_secret_id(&self, name: &str, accessor: &str) -> Result<()> {
         let (path, body) =
             (self.path(name)? + "/secret-id-accessor/destroy", json!({ "secret_id_accessor": accessor }));
-        self.sys
-            .call(
-                "sys.app_role.destroy_secret_id",
-                Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?,
-            )
-            .await
+        let call = Call::post(&path, Replay::Repeatable, body, ServerResponse::nothing)?;
+        self.sys.call("sys.app_role.destroy_secret_id", call).await
     }
 }
 

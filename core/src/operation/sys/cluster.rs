@@ -71,7 +71,7 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::health`]; [`ServerSealed`](crate::Code::ServerSealed).
     pub async fn leader(self) -> Result<Leader> {
-        self.client.observed("sys.leader", "", self.leader_and_close(false)).await
+        self.client.span("sys.leader", "").run(self.leader_and_close(false)).await
     }
 
     /// Like `leader`, but closes the connection afterwards if `closes` is set.
@@ -98,11 +98,8 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn ha_status(self) -> Result<Vec<HaNode>> {
-        self.call(
-            "sys.ha_status",
-            Call::get("sys/ha-status", |spec, response| response.field(spec, "nodes"))?.without_namespace(),
-        )
-        .await
+        let call = Call::get("sys/ha-status", |spec, response| response.field(spec, "nodes"))?.without_namespace();
+        self.call("sys.ha_status", call).await
     }
 
     /// Lists the versions of OpenBao that the cluster has run, oldest first.
@@ -165,20 +162,19 @@ impl<H: Host> Sys<'_, H> {
     /// invalid; [`Indeterminate`](crate::Code::Indeterminate) if the response was lost, in which case the keys are lost
     /// too and the node must start over with empty storage; [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn init(self, shares: u8, threshold: u8) -> Result<Initialization> {
-        self.client
-            .observed("sys.init", "", async {
-                let node = self.at_one_node()?;
-                // If the status is unavailable, assume Shamir. The server's error names the kind of shares that it expects.
-                let is_recovery = node.run(seal_status()?).await.is_ok_and(|status| status.recovery_seal);
-                let key = if is_recovery { "recovery" } else { "secret" };
-                let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
-                // Never retried: the second response would contain no keys.
-                let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
-                    .without_namespace()
-                    .unauthenticated();
-                node.run(call.expensive()).await
-            })
-            .await
+        let work = async {
+            let node = self.at_one_node()?;
+            // If the status is unavailable, assume Shamir. The server's error names the kind of shares that it expects.
+            let is_recovery = node.run(seal_status()?).await.is_ok_and(|status| status.recovery_seal);
+            let key = if is_recovery { "recovery" } else { "secret" };
+            let body = json!({ (format!("{key}_shares")): shares, (format!("{key}_threshold")): threshold });
+            // Never retried: the second response would contain no keys.
+            let call = Call::post("sys/init", Replay::Unsafe, body, ServerResponse::document)?
+                .without_namespace()
+                .unauthenticated();
+            node.run(call.expensive()).await
+        };
+        self.client.span("sys.init", "").run(work).await
     }
 
     /// Submits one share of the unseal key to a node. The node unseals when the threshold is reached. Duplicate shares
@@ -271,11 +267,9 @@ impl<H: Host> Sys<'_, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn step_down(self) -> Result<()> {
         // Never retried: a delayed request could depose the next leader.
-        self.call(
-            "sys.step_down",
-            Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace(),
-        )
-        .await
+        let call =
+            Call::post("sys/step-down", Replay::Unsafe, Value::Null, ServerResponse::nothing)?.without_namespace();
+        self.call("sys.step_down", call).await
     }
 }
 

@@ -52,11 +52,9 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn rotate_encryption_key(self) -> Result<()> {
         // Safe to retry: a second rotation is harmless.
-        self.call(
-            "sys.rotate_encryption_key",
-            Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::nothing)?.without_namespace(),
-        )
-        .await
+        let call =
+            Call::post("sys/rotate", Replay::Repeatable, Value::Null, ServerResponse::nothing)?.without_namespace();
+        self.call("sys.rotate_encryption_key", call).await
     }
 
     /// Starts a rekey, which replaces the unseal key. The new key has `shares` shares, of which `threshold` unseal a
@@ -90,14 +88,12 @@ impl<'a, H: Host> Sys<'a, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if a rekey is in progress or the numbers are invalid;
     /// [`InvalidNode`](crate::Code::InvalidNode) behind a load balancer, because only the leader can rekey.
     pub async fn start_rekey(self, shares: u8, threshold: u8) -> Result<Rekey> {
-        self.client
-            .observed("sys.start_rekey", "", async {
-                let target = self.rekey_target().await?;
-                let body =
-                    json!({ "secret_shares": shares, "secret_threshold": threshold, "require_verification": true });
-                Ok(Rekey::new(shares, threshold).after(target.post("init", body).await?))
-            })
-            .await
+        let work = async {
+            let target = self.rekey_target().await?;
+            let body = json!({ "secret_shares": shares, "secret_threshold": threshold, "require_verification": true });
+            Ok(Rekey::new(shares, threshold).after(target.post("init", body).await?))
+        };
+        self.client.span("sys.start_rekey", "").run(work).await
     }
 
     /// Submits one share to a rekey: first those of the current key, then the new ones. `nonce` identifies the rekey,
@@ -123,22 +119,21 @@ impl<'a, H: Host> Sys<'a, H> {
     /// combine; [`Indeterminate`](crate::Code::Indeterminate) if the response was lost (if it contained the new shares,
     /// cancel the rekey and start again); [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn rekey(self, share: impl Into<SecretValue>, nonce: &str) -> Result<Rekey> {
-        self.client
-            .observed("sys.rekey", "", async {
-                let target = self.rekey_target().await?;
-                let (state, verifies) = target.state().await?;
-                if !state.started || state.nonce != nonce {
-                    let reason =
-                        if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
-                    return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
-                }
-                let mut body = json!({ "nonce": nonce });
-                if let Some(body) = body.as_object_mut() {
-                    body.insert("key".to_owned(), share.into().take());
-                }
-                Ok(state.after(target.post(if verifies { "verify" } else { "update" }, body).await?))
-            })
-            .await
+        let work = async {
+            let target = self.rekey_target().await?;
+            let (state, verifies) = target.state().await?;
+            if !state.started || state.nonce != nonce {
+                let reason =
+                    if state.started { "the nonce belongs to another rekey" } else { "no rekey is in progress" };
+                return Err(Error::new(Code::RequestRejected).about(target.path).because(reason));
+            }
+            let mut body = json!({ "nonce": nonce });
+            if let Some(body) = body.as_object_mut() {
+                body.insert("key".to_owned(), share.into().take());
+            }
+            Ok(state.after(target.post(if verifies { "verify" } else { "update" }, body).await?))
+        };
+        self.client.span("sys.rekey", "").run(work).await
     }
 
     /// Reads the progress of a rekey.
@@ -158,7 +153,7 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// [`PermissionDenied`](crate::Code::PermissionDenied); [`InvalidNode`](crate::Code::InvalidNode).
     pub async fn rekey_status(self) -> Result<Rekey> {
-        self.client.observed("sys.rekey_status", "", async { Ok(self.rekey_target().await?.state().await?.0) }).await
+        self.client.span("sys.rekey_status", "").run(async { Ok(self.rekey_target().await?.state().await?.0) }).await
     }
 
     /// Cancels the rekey in progress, if any. The current key stays valid.
@@ -178,12 +173,11 @@ impl<'a, H: Host> Sys<'a, H> {
     /// # Errors
     /// As [`Sys::rekey_status`].
     pub async fn cancel_rekey(self) -> Result<()> {
-        self.client
-            .observed("sys.cancel_rekey", "", async {
-                let RekeyTarget { leader, path } = self.rekey_target().await?;
-                leader.run(Call::delete(&format!("{path}/init"))?.without_namespace()).await
-            })
-            .await
+        let work = async {
+            let RekeyTarget { leader, path } = self.rekey_target().await?;
+            leader.run(Call::delete(&format!("{path}/init"))?.without_namespace()).await
+        };
+        self.client.span("sys.cancel_rekey", "").run(work).await
     }
 
     /// Returns the node and path for rekey requests. The node is the leader, because a standby tracks its own progress.

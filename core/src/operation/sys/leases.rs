@@ -38,11 +38,9 @@ impl<H: Host> Sys<'_, H> {
     pub async fn renew_lease(self, lease_id: &str, increment: Option<Duration>) -> Result<Lease> {
         // Safe to retry: the increment is measured from the time of renewal. 0 requests the default duration.
         let body = json!({ "lease_id": lease_id, "increment": increment.map_or(0, whole_seconds) });
-        self.call(
-            "sys.renew_lease",
-            Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?.bypassing_cache(),
-        )
-        .await
+        let call =
+            Call::post("sys/leases/renew", Replay::Repeatable, body, ServerResponse::document)?.bypassing_cache();
+        self.call("sys.renew_lease", call).await
     }
 
     /// Revokes a lease and its resource, such as a database user. The server does this asynchronously, and retries on
@@ -63,11 +61,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::PermissionDenied`](crate::Code::PermissionDenied).
     pub async fn revoke_lease(self, lease_id: &str) -> Result<()> {
         let body = json!({ "lease_id": lease_id });
-        self.call(
-            "sys.revoke_lease",
-            Call::post("sys/leases/revoke", Replay::Repeatable, body, ServerResponse::nothing)?,
-        )
-        .await
+        let call = Call::post("sys/leases/revoke", Replay::Repeatable, body, ServerResponse::nothing)?;
+        self.call("sys.revoke_lease", call).await
     }
 
     /// Looks up a lease.
@@ -88,8 +83,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`Code::NotFound`](crate::Code::NotFound) if the lease doesn't exist or has expired.
     pub async fn lookup_lease(self, lease_id: &str) -> Result<LeaseInfo> {
         let body = json!({ "lease_id": lease_id });
-        self.call("sys.lookup_lease", Call::post("sys/leases/lookup", Replay::Harmless, body, ServerResponse::data)?)
-            .await
+        let call = Call::post("sys/leases/lookup", Replay::Harmless, body, ServerResponse::data)?;
+        self.call("sys.lookup_lease", call).await
     }
 }
 

@@ -53,16 +53,13 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if the path is in use or the type is unknown;
     /// [`IllegalSegment`](crate::Code::IllegalSegment); [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn enable_mount(self, path: &str, config: &MountConfig) -> Result<()> {
-        self.call(
-            "sys.enable_mount",
-            Call::post(
-                &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
-                Replay::Unsafe,
-                json!(config),
-                ServerResponse::nothing,
-            )?,
-        )
-        .await
+        let call = Call::post(
+            &format!("sys/mounts/{}", ApiPath::parse(path)?.wire()),
+            Replay::Unsafe,
+            json!(config),
+            ServerResponse::nothing,
+        )?;
+        self.call("sys.enable_mount", call).await
     }
 
     /// Unmounts a secrets engine and deletes all its data. Succeeds if there is no such mount.
@@ -126,16 +123,13 @@ impl<H: Host> Sys<'_, H> {
     /// # Errors
     /// As [`Sys::enable_mount`].
     pub async fn enable_auth(self, path: &str, config: &MountConfig) -> Result<()> {
-        self.call(
-            "sys.enable_auth",
-            Call::post(
-                &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
-                Replay::Unsafe,
-                json!(config),
-                ServerResponse::nothing,
-            )?,
-        )
-        .await
+        let call = Call::post(
+            &format!("sys/auth/{}", ApiPath::parse(path)?.wire()),
+            Replay::Unsafe,
+            json!(config),
+            ServerResponse::nothing,
+        )?;
+        self.call("sys.enable_auth", call).await
     }
 
     /// Unmounts an auth method and revokes the tokens that it issued.

@@ -97,7 +97,7 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) for a built-in policy that can't be deleted;
     /// [`Indeterminate`](crate::Code::Indeterminate).
     pub async fn delete_policy(self, name: &str) -> Result<()> {
-        self.call("sys.delete_policy", Call::delete(&format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()))?)
-            .await
+        let call = Call::delete(&format!("sys/policies/acl/{}", ApiPath::parse(name)?.wire()))?;
+        self.call("sys.delete_policy", call).await
     }
 }

@@ -166,12 +166,8 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_state(&self) -> Result<AutopilotState> {
-        self.0
-            .call(
-                "sys.raft.autopilot_state",
-                Call::get("sys/storage/raft/autopilot/state", ServerResponse::data)?.without_namespace(),
-            )
-            .await
+        let call = Call::get("sys/storage/raft/autopilot/state", ServerResponse::data)?.without_namespace();
+        self.0.call("sys.raft.autopilot_state", call).await
     }
 
     /// Reads the autopilot configuration.
@@ -191,12 +187,8 @@ impl<H: Host> Raft<'_, H> {
     /// # Errors
     /// [`Code::PermissionDenied`].
     pub async fn autopilot_configuration(&self) -> Result<AutopilotConfiguration> {
-        self.0
-            .call(
-                "sys.raft.autopilot_configuration",
-                Call::get("sys/storage/raft/autopilot/configuration", ServerResponse::data)?.without_namespace(),
-            )
-            .await
+        let call = Call::get("sys/storage/raft/autopilot/configuration", ServerResponse::data)?.without_namespace();
+        self.0.call("sys.raft.autopilot_configuration", call).await
     }
 
     /// Updates the autopilot configuration.
@@ -252,24 +244,22 @@ impl<H: Host> Raft<'_, H> {
     /// [`Code::ConnectionLost`] if the transfer was interrupted; [`Code::MalformedAnswer`] if the archive is incomplete
     /// or damaged; [`Code::LocalIo`] if the writer failed; [`Code::PermissionDenied`]. Discard the output on any error.
     pub async fn snapshot<W: Write + Send + 'static>(&self, writer: W) -> Result<W> {
-        self.0
-            .client
-            .observed("sys.raft.snapshot", "", async {
-                let (sink, writer) = Sink::new(VerifyingWriter::new(writer));
-                let node = match (self.0.node, self.0.client.settings.nodes()) {
-                    (None, [_, _, ..]) => self.0.find_leader().await.ok(),
-                    (named, _) => named,
-                };
-                let call = Call::get("sys/storage/raft/snapshot", |spec, response| {
-                    if response.is_success() { Ok(()) } else { Err(response.into_error(spec)) }
-                })?;
-                Sys { node, ..self.0 }.run(with_transfer(call, Transfer::Download(sink))).await?;
-                let writer = Arc::into_inner(writer).ok_or_else(|| {
-                    Error::new(Code::Internal).because("the host didn't release the writer after the snapshot download")
-                })?;
-                writer.into_inner().unwrap_or_else(PoisonError::into_inner).finish()
-            })
-            .await
+        let work = async {
+            let (sink, writer) = Sink::new(VerifyingWriter::new(writer));
+            let node = match (self.0.node, self.0.client.settings.nodes()) {
+                (None, [_, _, ..]) => self.0.find_leader().await.ok(),
+                (named, _) => named,
+            };
+            let call = Call::get("sys/storage/raft/snapshot", |spec, response| {
+                if response.is_success() { Ok(()) } else { Err(response.into_error(spec)) }
+            })?;
+            Sys { node, ..self.0 }.run(with_transfer(call, Transfer::Download(sink))).await?;
+            let writer = Arc::into_inner(writer).ok_or_else(|| {
+                Error::new(Code::Internal).because("the host didn't release the writer after the snapshot download")
+            })?;
+            writer.into_inner().unwrap_or_else(PoisonError::into_inner).finish()
+        };
+        self.0.client.span("sys.raft.snapshot", "").run(work).await
     }
 
     /// Restores the cluster's whole storage from one of its snapshots. Later writes are lost, and their version numbers
@@ -321,16 +311,14 @@ impl<H: Host> Raft<'_, H> {
     }
 
     async fn upload_snapshot(&self, snapshot: impl Read + Seek + Send + 'static, endpoint: &str) -> Result<()> {
-        self.0
-            .client
-            .observed("sys.raft.restore", "", async {
-                let leader = self.0.at_leader().await?;
-                // Never retried: a delayed request would discard the writes made since the first attempt.
-                let path = format!("sys/storage/raft/{endpoint}");
-                let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
-                leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
-            })
-            .await
+        let work = async {
+            let leader = self.0.at_leader().await?;
+            // Never retried: a delayed request would discard the writes made since the first attempt.
+            let path = format!("sys/storage/raft/{endpoint}");
+            let call = Call::post(&path, Replay::Unsafe, Value::Null, ServerResponse::nothing)?;
+            leader.run(with_transfer(call, Transfer::Upload(Source::new(snapshot)))).await
+        };
+        self.0.client.span("sys.raft.restore", "").run(work).await
     }
 }
 

@@ -48,8 +48,8 @@ impl<H: Host> Sys<'_, H> {
     /// [`RequestRejected`](crate::Code::RequestRejected) if there is no such token, for example because it has expired.
     pub async fn token(self, accessor: &str) -> Result<Token> {
         let body = json!({ "accessor": accessor });
-        self.call("sys.token", Call::post("auth/token/lookup-accessor", Replay::Harmless, body, ServerResponse::data)?)
-            .await
+        let call = Call::post("auth/token/lookup-accessor", Replay::Harmless, body, ServerResponse::data)?;
+        self.call("sys.token", call).await
     }
 }
 

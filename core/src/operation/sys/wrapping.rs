@@ -67,11 +67,8 @@ impl<H: Host> Sys<'_, H> {
     pub async fn wrapping_lookup(self, token: impl Into<SecretValue>) -> Result<WrappingInfo> {
         let token = token.into();
         let body = json!({ "token": token });
-        self.call(
-            "sys.wrapping_lookup",
-            Call::post("sys/wrapping/lookup", Replay::Harmless, body, ServerResponse::data)?.unauthenticated(),
-        )
-        .await
+        let call = Call::post("sys/wrapping/lookup", Replay::Harmless, body, ServerResponse::data)?.unauthenticated();
+        self.call("sys.wrapping_lookup", call).await
     }
 
     /// Exchanges a wrapping token for a new one with the same time to live.

@@ -78,7 +78,7 @@ impl<H: Host> Transit<'_, H> {
         self.add_contexts(action, &mut items)?;
         items.iter_mut().for_each(|item| self.add_options(action, item, |option| option.is_per_item));
         let (name, uri) = (action.operation_name(), self.uri.to_string());
-        self.client.observed(name, &uri, self.send_batch(action, &items, parser)).await
+        self.client.span(name, &uri).run(self.send_batch(action, &items, parser)).await
     }
 
     /// Sends the items in as few requests as their size allows.
