@@ -57,6 +57,7 @@ pub use self::pointer::{PointerTarget, SecretPointer, SecretRef};
 pub use self::prefix::SecretPrefix;
 pub use self::provider::Provider;
 use crate::error::{Code, Error, Result};
+pub(crate) use grammar::is_safe_to_show;
 
 /// The maximum length of a URI or path in bytes. It applies to both the input and the escaped canonical form.
 pub const MAX_LENGTH: usize = 2048;

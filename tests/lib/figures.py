@@ -74,7 +74,7 @@ def _files() -> Iterator[tuple[str, str]]:
         "module": _module(figures),
     }
     yield "docs/performance.svg", _plot(groups)
-    for name in ("README.md", "docs/performance.md"):
+    for name in ("README.md", "docs/performance.md", "tests/bench/README.md"):
         text = (ROOT / name).read_text()
         for title, block in blocks.items():
             pattern = rf"(<!-- figures: {title} -->\n).*?(<!-- end -->)"

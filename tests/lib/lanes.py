@@ -9,13 +9,14 @@ import threading
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
-from itertools import chain
+from itertools import chain, takewhile
 from typing import TYPE_CHECKING
 
 from children import end_all
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
+    from concurrent.futures import Future
     from typing import TextIO
 
 
@@ -36,10 +37,13 @@ class _Output(io.TextIOBase):
         return self.real.isatty()
 
 
-def beside(waiting: list[str], working: list[str], run_part: Callable[[str], None]) -> None:
-    """Runs the mostly idle suites (`waiting`) in one thread, and the CPU-bound ones (`working`) in another at a lower
-    priority. When the first thread runs out of suites, it takes more from the end of `working`."""
-    output, left = _Output(), deque(working)
+def beside(stages: list[tuple[list[str], list[str]]], background: list[str], run_part: Callable[[str], None]) -> None:
+    """Runs one stage after the other, and the `background` suites in the processor time that they leave.
+
+    A stage has mostly idle suites, which run in one thread, and CPU-bound ones, which run in another at a lower priority.
+    When the first thread runs out of suites, it takes more from the end of the second list.
+    """
+    output, stopped = _Output(), threading.Event()
 
     def rest(take: Callable[[], str]) -> Iterator[str]:
         with suppress(IndexError):
@@ -49,22 +53,30 @@ def beside(waiting: list[str], working: list[str], run_part: Callable[[str], Non
     def lane(names: Iterable[str], niceness: int) -> None:
         # Child processes inherit the thread's priority.
         os.nice(niceness)
-        for name in names:
+        for name in takewhile(lambda _: not stopped.is_set(), names):
             output.own.buffer = text = io.StringIO()
             run_part(name)
             output.real.write(text.getvalue())
             output.real.flush()
 
-    pool = ThreadPoolExecutor(2)
+    def start(names: Iterable[str], niceness: int) -> Future[None]:
+        # Each lane needs a new thread, because a thread can't raise its priority again.
+        pool = ThreadPoolExecutor(1)
+        future = pool.submit(lane, names, niceness)
+        pool.shutdown(wait=False)
+        return future
+
     sys.stdout = output
-    lanes = pool.submit(lane, chain(waiting, rest(left.pop)), 0), pool.submit(lane, rest(left.popleft), 10)
     try:
-        for done in as_completed(lanes):
-            done.result()
+        lowest = start(background, 19)
+        for waiting, working in stages:
+            left = deque(working)
+            for done in as_completed([start(chain(waiting, rest(left.pop)), 0), start(rest(left.popleft), 10)]):
+                done.result()
+        lowest.result()
     except BaseException:
-        left.clear()
+        stopped.set()
         end_all()
         raise
     finally:
-        pool.shutdown(wait=False)
         sys.stdout = output.real

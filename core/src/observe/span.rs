@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::config::Origin;
 use crate::error::Code;
 use crate::http::{FailureKind, Method, Response};
+use crate::uri::is_safe_to_show;
 
 /// An operation, or an attempt to send one of its requests.
 #[derive(Clone, Debug)]
@@ -122,12 +123,10 @@ impl Span<'_> {
 }
 
 impl Operation<'_> {
-    /// Returns the URI that the operation was called with, if any.
+    /// Returns the URI that the operation was called with, if it looks like one.
     #[must_use]
     pub fn expose_uri(&self) -> Option<&str> {
-        // Anything else may be a value that was passed in the URI's place.
-        let is_ours = ["openbao+", "hashicorp+"].iter().any(|scheme| self.uri.starts_with(scheme));
-        is_ours.then_some(self.uri)
+        is_safe_to_show(self.uri).then_some(self.uri)
     }
 }
 

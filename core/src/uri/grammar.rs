@@ -86,6 +86,13 @@ pub(super) fn has_password(names: &str) -> bool {
     rest.is_some_and(|(_, rest)| rest.contains('@'))
 }
 
+/// Returns `false` if `text` isn't one of our URIs, and may be a value that was passed in a URI's place.
+pub(crate) fn is_safe_to_show(text: &str) -> bool {
+    let is_ours = |scheme: &str| scheme.starts_with("openbao+") || scheme.starts_with("hashicorp+");
+    text.len() <= MAX_LENGTH
+        && text.split_once("://").is_some_and(|(scheme, names)| is_ours(scheme) && !has_password(names))
+}
+
 pub(super) fn password_error() -> Error {
     let reason = "it contains a user and a password; the client's settings hold the credential, not the URI";
     Error::new(Code::InvalidUri).because(reason)

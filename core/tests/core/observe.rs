@@ -254,7 +254,9 @@ fn paths_appear_only_on_request_and_without_values() {
     let spans = Spans { includes_paths: true, ..Spans::default() };
     client.observe(spans.clone()).unwrap();
     world.run(client.read(URI)).unwrap();
-    world.run(client.write("canary-in-the-wrong-place", URI)).unwrap_err();
+    for mistake in ["canary-in-the-wrong-place", "openbao+kv2://user:canary@secret/app"] {
+        world.run(client.write(mistake, URI)).unwrap_err();
+    }
     world.run(client.send(&ApiRequest::new("GET", "plugin/check").query("code", "canary"))).unwrap();
     let attributes = spans.all().into_iter().flat_map(|span| span.attributes);
     let paths: Vec<_> = attributes.filter(|it| it.contains('/') || it.contains("canary")).collect();
@@ -308,7 +310,7 @@ fn traceparent_follows_the_w3c_grammar() {
     }
     for invalid in [
         String::new(),
-        HEADER[..54].to_owned(),
+        HEADER.replace("-01", "-1"),
         HEADER.to_uppercase(),
         format!("{HEADER}-more"),
         format!("{HEADER}, {HEADER}"),
