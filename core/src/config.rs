@@ -61,6 +61,7 @@ pub use self::proxy::Proxy;
 use self::table::SETTINGS;
 pub use self::warning::{Warning, WarningCode};
 use crate::error::Result;
+use crate::secret::json_object;
 use crate::uri::tenant::{TenantGuard, TenantPrefix};
 use crate::uri::{ParseOptions, Provider};
 
@@ -347,7 +348,8 @@ impl Settings {
             ("client_certificate", client.into()),
             ("warnings", self.warnings.iter().map(|warning| warning.code().as_str()).collect::<Value>()),
         ];
-        SETTINGS.iter().filter_map(|setting| Some((setting.name, setting.get?(self)))).chain(derived).collect()
+        json_object(SETTINGS.iter().filter_map(|setting| Some((setting.name, setting.get?(self)))).chain(derived))
+            .into()
     }
 }
 

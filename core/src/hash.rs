@@ -1,6 +1,13 @@
 //! FNV-1a: a fast hash that is stable across processes and machines. Collisions are easy to construct, so nothing may
 //! rely on collision resistance.
 
+use std::hash::{BuildHasherDefault, DefaultHasher};
+
+/// A map with a fixed hash key, because core has no randomness of its own. Don't use it for keys that a stranger chooses.
+pub(crate) type HashMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<DefaultHasher>>;
+/// The set that corresponds to [`HashMap`].
+pub(crate) type HashSet<T> = hashbrown::HashSet<T, BuildHasherDefault<DefaultHasher>>;
+
 /// The hash of the empty string (the FNV offset basis).
 pub(crate) const EMPTY: u64 = 0xcbf2_9ce4_8422_2325;
 

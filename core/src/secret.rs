@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Number, Value};
 use zeroize::Zeroize;
 
-pub(crate) use self::json::{JsonError, read_json, to_body};
+pub(crate) use self::json::{JsonError, json_object, read_json, to_body};
 pub use self::json::{from_json, to_json};
 pub use self::redacted::Redacted;
 use crate::error::{Code, Error, Result};

@@ -2,12 +2,12 @@
 //!
 //! Both return the same flat object, with the fields that [`EngineAction::response_fields`] lists.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::{Call, Parser, Replay, ServerResponse, secrets_api};
 use crate::error::Result;
 use crate::http::Method;
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 use crate::uri::{Engine, EngineUri};
 
 /// What to do with a role or key. It is public for the Secrets API, and isn't part of the stable API.
@@ -152,7 +152,6 @@ impl EngineAction {
             let nested = document.pointer_mut(&field).map(Value::take);
             nested.or_else(|| document.get_mut(name).map(Value::take)).unwrap_or_default()
         };
-        let fields: Map<_, _> = self.response_fields().iter().map(|name| ((*name).to_owned(), take(name))).collect();
-        Value::Object(fields).into()
+        json_object(self.response_fields().iter().map(|name| (*name, take(name)))).into()
     }
 }

@@ -13,6 +13,7 @@ use super::time::timestamp;
 use super::{Call, MAX_SECONDS, Replay, RequestSpec, ServerResponse, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::http::Method;
+use crate::secret::json_object;
 
 /// OpenBao's limits for `custom_metadata`: the number of keys, and the size of each key and value.
 const MAX_KEYS: usize = 64;
@@ -358,7 +359,7 @@ impl MetadataChange {
     pub(crate) fn onto(&self, held: &BTreeMap<String, String>) -> Self {
         let Some(custom) = &self.custom else { return self.clone() };
         let kept = held.iter().filter(|(key, _)| !custom.contains_key(*key));
-        let mut all: Map<_, _> = kept.map(|(key, value)| (key.clone(), value.as_str().into())).collect();
+        let mut all = json_object(kept.map(|(key, value)| (key, value.as_str())));
         all.extend(custom.clone().into_iter().filter(|(_, value)| !value.is_null()));
         Self { custom: Some(all), ..self.clone() }
     }

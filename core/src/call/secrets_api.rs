@@ -16,7 +16,7 @@ use super::object::Object;
 use super::{Call, Parser, Replay, RequestSpec, ServerResponse};
 use crate::error::{Code, Error, Result};
 use crate::http::{Header, Method};
-use crate::secret::{Secret, SecretValue};
+use crate::secret::{Secret, SecretValue, json_object};
 pub(crate) use errors::error_of;
 
 /// The path prefix of all Secrets API endpoints. OpenBao's is `/v1/`.
@@ -62,7 +62,7 @@ pub(super) fn change<T>(
     fields: Vec<(&str, Value)>,
     parser: Parser<T>,
 ) -> Result<Call<T>> {
-    let (target, body) = ([SECRETS, endpoint].concat(), SecretValue::from(Value::from_iter(fields)));
+    let (target, body) = ([SECRETS, endpoint].concat(), SecretValue::from(json_object(fields)));
     Ok(Call::with_body(Method::Post, target, replay, &body, parser)?.expensive())
 }
 

@@ -6,13 +6,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use base64ct::{Base64, Encoding};
 use hmac::{Hmac, KeyInit, Mac};
 use secrecy::{ExposeSecret, SecretString};
-use serde_json::Value;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use crate::host::Host;
 use crate::http::{Failure, FailureKind};
-use crate::secret::{SecretValue, to_json};
+use crate::secret::{SecretValue, json_object, to_json};
 
 const BODY: &str = "Action=GetCallerIdentity&Version=2011-06-15";
 const CONTENT_TYPE: &str = "application/x-www-form-urlencoded; charset=utf-8";
@@ -106,15 +105,14 @@ impl AwsLogin {
             format!("{ALGORITHM} Credential={id}/{scope}, SignedHeaders={names}, Signature={signature}");
         headers.push(("Authorization", &authorization));
 
-        let headers = SecretValue::from(Value::from_iter(headers.iter().map(|(name, value)| (*name, vec![*value]))));
+        let headers = SecretValue::from(json_object(headers.iter().map(|(name, value)| (*name, vec![*value]))));
         let fields = [
             ("iam_http_request_method", "POST".to_owned()),
             ("iam_request_url", Base64::encode_string(format!("https://{host}/").as_bytes())),
             ("iam_request_body", Base64::encode_string(BODY.as_bytes())),
             ("iam_request_headers", Base64::encode_string(&to_json(headers.expose()).ok()?)),
         ];
-        let body =
-            SecretValue::from(Value::from_iter(fields.into_iter().chain(self.role.clone().map(|it| ("role", it)))));
+        let body = SecretValue::from(json_object(fields.into_iter().chain(self.role.clone().map(|it| ("role", it)))));
         Some(str::from_utf8(&to_json(body.expose()).ok()?).ok()?.into())
     }
 }

@@ -12,7 +12,7 @@ use super::read::require_data;
 use crate::call::kv2::{Address, VersionState};
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 use crate::uri::{SecretUri, excerpt};
 
 /// The result of a write, patch or rotation.
@@ -116,7 +116,7 @@ pub(super) fn require_existing(uri: &SecretUri, held: VersionState) -> Result<Ve
 /// Returns `{fragment: value}` if the URI names a key, and otherwise the value itself.
 pub(super) fn under_fragment(uri: &SecretUri, mut value: SecretValue) -> SecretValue {
     match uri.fragment() {
-        Some(fragment) => Value::from_iter([(fragment, value.take())]).into(),
+        Some(fragment) => json_object([(fragment, value.take())]).into(),
         None => value,
     }
 }

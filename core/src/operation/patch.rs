@@ -17,7 +17,7 @@ use crate::call::kv2::{self, Address, VersionState, Written};
 use crate::config::Origin;
 use crate::error::{Code, Error, Reason, Result};
 use crate::host::Host;
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 
 /// Returns `true` if the error means that the token, the server or a proxy doesn't allow PATCH. The request wasn't
 /// applied in that case, or the error would be [`Code::Indeterminate`].
@@ -154,7 +154,7 @@ fn change(written: Written) -> Change {
 fn merge(held: &Value, changes: &Value) -> Value {
     let Value::Object(changes) = changes else { return changes.clone() };
     let unchanged = held.as_object().into_iter().flatten().filter(|(name, _)| !changes.contains_key(*name));
-    let mut all: Map<_, _> = unchanged.map(|(name, value)| (name.clone(), value.clone())).collect();
+    let mut all = json_object(unchanged.map(|(name, value)| (name, value.clone())));
     for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
         let there = held.get(name).unwrap_or(&Value::Null);
         all.insert(name.clone(), if change.is_array() { without_nulls(change) } else { merge(there, change) });
@@ -184,7 +184,7 @@ fn without_nulls(value: &Value) -> Value {
         Value::Array(items) => Value::Array(items.iter().map(without_nulls).collect()),
         Value::Object(map) => {
             let kept = map.iter().filter(|(_, value)| !value.is_null());
-            kept.map(|(name, value)| (name.clone(), without_nulls(value))).collect()
+            json_object(kept.map(|(name, value)| (name, without_nulls(value)))).into()
         }
         _ => value.clone(),
     }

@@ -43,7 +43,8 @@ impl<H: Host> Client<H> {
                 return Err(Error::new(Code::InvalidValue).about("uris").because(reason));
             }
             let plans: Vec<_> = uris.iter().map(|uri| self.plan_read(uri.as_ref())).collect();
-            let mut secrets: BTreeMap<_, _> = plans.iter().flatten().map(|(_, request)| (request, None)).collect();
+            let mut secrets = BTreeMap::<&SecretUri, Option<Result<Secret>>>::new();
+            secrets.extend(plans.iter().flatten().map(|(_, request)| (request, None)));
             let reads: Vec<_> = secrets.keys().map(|request| self.read_parsed(request, ReadOptions::new())).collect();
             let results = join_all(reads).await;
             secrets.values_mut().zip(results).for_each(|(slot, result)| *slot = Some(result));

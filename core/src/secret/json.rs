@@ -105,3 +105,15 @@ impl Write for SizedWriter {
         Ok(())
     }
 }
+
+/// Builds a JSON object. `collect` would first copy the fields into a vector and sort it, with a separate sort function
+/// for each caller.
+pub(crate) fn json_object<K: Into<String>, V: Into<serde_json::Value>>(
+    fields: impl IntoIterator<Item = (K, V)>,
+) -> serde_json::Map<String, serde_json::Value> {
+    let mut object = serde_json::Map::new();
+    for (name, value) in fields {
+        object.insert(name.into(), value.into());
+    }
+    object
+}

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use event_listener::{Event, EventListener};
 
+use crate::hash::HashMap;
 use crate::rules::Rules;
 use crate::secret::SecretValue;
 use crate::uri::{EngineUri, SecretUri};
@@ -96,7 +97,7 @@ impl Entry {
 #[derive(Debug, Default)]
 pub(crate) struct KeptEntries {
     /// Each entry and its number of handles.
-    open: BTreeMap<String, (Arc<Entry>, usize)>,
+    open: HashMap<String, (Arc<Entry>, usize)>,
     orphans: OrphanBudgets,
 }
 

@@ -3,12 +3,12 @@
 //! OpenBao revokes a lease when the token that created it expires, but `lease_duration` doesn't show that. Renewing the
 //! lease with a newer token doesn't change its parent, and no endpoint returns the parent, so it is remembered here.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::call::auth::TokenInfo;
+use crate::hash::{HashMap, HashSet};
 use crate::secret::SecretValue;
 
 /// The maximum number of tracked leases. Any more are treated like leases from another process.
@@ -64,9 +64,9 @@ struct Lease {
 /// The parent tokens of the leases that this client created.
 #[derive(Debug, Default)]
 pub(crate) struct Leases {
-    by_id: BTreeMap<String, Lease>,
+    by_id: HashMap<String, Lease>,
     /// The PKI roles whose certificates have turned out to have a lease.
-    leasing_roles: BTreeSet<String>,
+    leasing_roles: HashSet<String>,
     /// When to try again to extend a token that couldn't be extended.
     refresh_from: Duration,
 }

@@ -11,7 +11,7 @@ use super::{Credential, Source, TokenFunction};
 #[cfg(doc)]
 use crate::error::Code;
 use crate::error::Result;
-use crate::secret::{SecretValue, to_json};
+use crate::secret::{SecretValue, json_object, to_json};
 use crate::uri::path::{ApiPath, Mount};
 
 /// What a login function returns. See [`Credential::login_from`].
@@ -29,7 +29,7 @@ impl LoginRequest {
 
     /// Returns the form in which a host hands it over: see [`Credential::host_login`].
     fn into_json(mut self) -> Result<SecretString> {
-        let request = SecretValue::from(Value::from_iter([("path", self.path.into()), ("body", self.body.take())]));
+        let request = SecretValue::from(json_object([("path", Value::from(self.path)), ("body", self.body.take())]));
         Ok(String::from_utf8_lossy(&to_json(request.expose())?).as_ref().into())
     }
 }

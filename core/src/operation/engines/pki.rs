@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
 use super::parse;
 use crate::call::engine::EngineAction;
@@ -10,7 +10,7 @@ use crate::call::{Call, whole_seconds};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::{Client, Operation};
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 use crate::uri::{Engine, EngineUri};
 
 /// The names and lifetime of a certificate to issue.
@@ -57,7 +57,7 @@ impl CertificateRequest {
     /// Returns the request's fields. OpenBao takes each list as one comma-separated string.
     pub(in crate::operation) fn body(&self) -> Result<SecretValue> {
         let invalid = |name, reason| Err(Error::new(Code::InvalidValue).about(name).because(reason));
-        let mut body = Map::from_iter([("common_name".to_owned(), self.common_name.as_str().into())]);
+        let mut body = json_object([("common_name", self.common_name.as_str())]);
         for (name, list) in [("alt_names", &self.alt_names), ("ip_sans", &self.ip_sans), ("uri_sans", &self.uri_sans)] {
             if list.iter().any(|entry| entry.is_empty() || entry.contains(',')) {
                 return invalid(name, "an entry is empty or contains a comma: pass each name separately");

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use base64ct::{Base64, Encoding};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::parse;
@@ -18,7 +18,7 @@ use crate::call::object::Object;
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::operation::Client;
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 use crate::uri::{Engine, EngineUri};
 
 pub use batch::MAX_BATCH;
@@ -225,7 +225,7 @@ fn invalid(subject: &'static str, reason: impl Into<Cow<'static, str>>) -> Error
 }
 
 fn item(fields: impl IntoIterator<Item = (&'static str, String)>) -> SecretValue {
-    Value::Object(Map::from_iter(fields.into_iter().map(|(name, value)| (name.to_owned(), value.into())))).into()
+    json_object(fields).into()
 }
 
 fn plaintext_item(plaintext: &[u8]) -> SecretValue {

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::Task;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::observe::Caller;
 use crate::operation::{Certificate, Leased, ReadOptions};
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 use crate::session::kept::Source;
 use crate::session::kept::upkeep::{Job, Lease, Outcome};
 use crate::uri::EngineUri;
@@ -128,5 +126,5 @@ fn certificate_value(mut certificate: Certificate) -> SecretValue {
         ("serial_number", certificate.serial_number.into()),
         ("expiration", certificate.expiration.into()),
     ];
-    Value::from_iter(fields).into()
+    json_object(fields).into()
 }

@@ -2,9 +2,8 @@
 
 use zeroize::Zeroizing;
 
-use std::collections::BTreeSet;
-
 use crate::error::{Code, Error, Result};
+use crate::hash::HashSet;
 use crate::host::{Host, fill_random};
 use crate::secret::SecretValue;
 
@@ -65,8 +64,8 @@ impl Generator {
     /// output.
     pub fn alphabet(mut self, characters: &str) -> Result<Self> {
         let alphabet: Vec<char> = characters.chars().collect();
-        let distinct: BTreeSet<_> = alphabet.iter().collect();
-        if distinct.len() != alphabet.len() || alphabet.len() < 2 {
+        let mut seen = HashSet::default();
+        if !alphabet.iter().all(|character| seen.insert(u32::from(*character))) || alphabet.len() < 2 {
             return Err(Self::invalid("its alphabet needs at least two characters and no duplicates"));
         }
         self.alphabet = alphabet;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::call::Observation;
-use crate::secret::{Secret, SecretValue};
+use crate::secret::{Secret, SecretValue, json_object};
 
 /// A whole secret. Single keys are extracted on read.
 pub(crate) struct CachedSecret {
@@ -53,7 +53,7 @@ impl CachedSecret {
     pub fn show(&self, key: Option<&str>) -> Option<Secret> {
         let value = match (&self.data, key) {
             (Data::Keys(keys), None) => {
-                Value::Object(keys.iter().map(|(key, value)| (String::from(&**key), value.expose().clone())).collect())
+                Value::Object(json_object(keys.iter().map(|(key, value)| (&**key, value.expose().clone()))))
             }
             (Data::Keys(keys), Some(key)) => {
                 let place = keys.binary_search_by(|(known, _)| (**known).cmp(key)).ok()?;

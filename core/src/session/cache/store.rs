@@ -3,7 +3,6 @@
 //! One table maps a key to its record number, and another maps a path to all its records. Eviction uses the CLOCK
 //! algorithm: a hand cycles through the records, skips those used since its last pass, and evicts the next one.
 
-use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +11,7 @@ use hashbrown::HashTable;
 
 use super::cached_secret::CachedSecret;
 use super::partition::Partition;
+use crate::hash::HashSet;
 use crate::shared_request::{Requester, SharedRequest};
 
 /// A cache key: mount and path, pinned version (0 for the newest) and partition.
@@ -54,7 +54,7 @@ pub(super) struct Entry {
 struct PathRecords {
     hash: u64,
     path: Arc<str>,
-    records: BTreeSet<u32>,
+    records: HashSet<u32>,
 }
 
 #[derive(Debug, Default)]
@@ -138,7 +138,7 @@ impl Store {
             }
             None => {
                 let path: Arc<str> = key.path.into();
-                let known = PathRecords { hash: path_hash, path: path.clone(), records: BTreeSet::from([number]) };
+                let known = PathRecords { hash: path_hash, path: path.clone(), records: HashSet::from_iter([number]) };
                 self.paths.insert_unique(path_hash, known, |known| known.hash);
                 path
             }

@@ -1,9 +1,9 @@
 //! Limits orphans: credentials that OpenBao may have created, but whose response never arrived.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use crate::hash::HashMap;
 use crate::session::token_bucket::TokenBucket;
 
 /// At most 17 in any minute.
@@ -21,7 +21,7 @@ impl OrphanBudget {
 
 /// The budget of each credential. It outlives the handles, so that retrying a failed `keep` doesn't reset it.
 #[derive(Debug, Default)]
-pub(super) struct OrphanBudgets(BTreeMap<String, OrphanBudget>);
+pub(super) struct OrphanBudgets(HashMap<String, OrphanBudget>);
 
 impl OrphanBudgets {
     pub fn of(&mut self, key: &str, now: Duration) -> OrphanBudget {

@@ -11,7 +11,7 @@ use crate::error::{Code, Error, Result};
 use crate::host::Host;
 use crate::http::Response;
 use crate::operation::engines::parse;
-use crate::secret::{SecretValue, from_json};
+use crate::secret::{SecretValue, from_json, json_object};
 
 /// The maximum number of items in a batch.
 pub const MAX_BATCH: usize = 100_000;
@@ -134,7 +134,7 @@ impl<H: Host> Transit<'_, H> {
             // By default, one bad item turns the whole response into an error.
             fields.push(("partial_failure_response_code", Value::from(200)));
         }
-        let mut body = Value::from_iter(fields).into();
+        let mut body = json_object(fields).into();
         self.add_options(action, &mut body, |option| !option.is_per_item);
         body
     }
