@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use baokit_core::{CertificateRequest, Code, Error, Host, Kept, Result};
+use baokit_core::{Code, Error, Host, Kept};
 use baokit_wasm_host::{FetchHost, Promise, js_error, spawn};
 use wasm_bindgen::prelude::*;
 
-use crate::client::{Client, Core};
+use crate::client::Client;
 use crate::engines::certificate_request;
 use crate::results::js_result;
 use crate::shapes::{Uri, time};
@@ -20,23 +20,18 @@ impl Client {
         let (client, uri) = (self.clone(), uri.text()?);
         let request = common_name.map(|name| certificate_request(name, Some(&options))).transpose()?;
         self.run(options, |core| async move {
-            let mut kept = open(&core, &uri, request.as_ref()).await.map_err(js_error)?;
-            // Other callers share the handle, so return one that doesn't have this call's timeout.
-            if !std::ptr::eq(&*core, client.core()) {
-                kept = open(client.core(), &uri, request.as_ref()).await.map_err(js_error)?;
-            }
+            let kept = match request {
+                Some(request) => core.keep_certificate(uri, &request).await,
+                None => core.keep(uri).await,
+            };
+            let mut kept = kept.map_err(js_error)?;
+            // Other callers share the handle, so it must not have this call's timeout.
+            kept.reset_timeout();
             if core.host().wakes_across_tasks() {
                 spawn(kept.upkeep());
             }
             Ok(RawKept { client, kept: Rc::new(kept) }.into())
         })
-    }
-}
-
-async fn open(core: &Core, uri: &str, request: Option<&CertificateRequest>) -> Result<Kept<FetchHost>> {
-    match request {
-        Some(request) => core.keep_certificate(uri, request).await,
-        None => core.keep(uri).await,
     }
 }
 

@@ -94,6 +94,13 @@ impl<H: Host + Clone> Kept<H> {
         self.task.entry.with(|state| self.if_closed(&state.upkeep).unwrap_or_else(|| state.upkeep.current(now)))
     }
 
+    /// Makes this handle's calls use the configured timeout instead of that of the call that created it. It is public
+    /// for the npm package, and isn't part of the stable API.
+    #[doc(hidden)]
+    pub fn reset_timeout(&mut self) {
+        self.task.client.timeout = self.task.client.settings.deadline();
+    }
+
     /// Waits for a valid value with a later [generation](KeptValue::generation) than `seen`. Pass 0 for the current
     /// one. It keeps waiting through outages, and it is safe to drop the future.
     ///
