@@ -36,7 +36,7 @@ impl<H: Host + Clone> Client<H> {
     /// Those of [`Client::lease`] or [`Client::read`].
     pub async fn keep(&self, uri: impl AsRef<str>) -> Result<Kept<H>> {
         let uri = uri.as_ref();
-        self.observed("keep", uri, async {
+        let work = async {
             let source = match Engine::split(uri) {
                 None => Source::Secret(self.admit(uri)?.uri().clone()),
                 Some((Engine::Pki, _)) => {
@@ -45,8 +45,8 @@ impl<H: Host + Clone> Client<H> {
                 Some(_) => Source::Database(self.admit_leased(uri)?),
             };
             self.keep_from(source).await
-        })
-        .await
+        };
+        self.span("keep", uri).run(work).await
     }
 
     /// Like [`Client::keep`], but for a certificate from a PKI role such as `openbao+pki://pki/web`. It is replaced,
@@ -56,10 +56,9 @@ impl<H: Host + Clone> Client<H> {
     /// Those of [`Client::issue`].
     pub async fn keep_certificate(&self, uri: impl AsRef<str>, request: &CertificateRequest) -> Result<Kept<H>> {
         let uri = uri.as_ref();
-        self.observed("keep", uri, async {
-            self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri)?, request.body()?)).await
-        })
-        .await
+        let work =
+            async { self.keep_from(Source::Certificate(self.admit_engine(Engine::Pki, uri)?, request.body()?)).await };
+        self.span("keep", uri).run(work).await
     }
 
     async fn keep_from(&self, source: Source) -> Result<Kept<H>> {
@@ -95,6 +94,13 @@ impl<H: Host + Clone> Kept<H> {
         self.task.entry.with(|state| self.if_closed(&state.upkeep).unwrap_or_else(|| state.upkeep.current(now)))
     }
 
+    /// Makes this handle's calls use the configured timeout instead of that of the call that created it. It is public
+    /// for the npm package, and isn't part of the stable API.
+    #[doc(hidden)]
+    pub fn reset_timeout(&mut self) {
+        self.task.client.timeout = self.task.client.settings.deadline();
+    }
+
     /// Waits for a valid value with a later [generation](KeptValue::generation) than `seen`. Pass 0 for the current
     /// one. It keeps waiting through outages, and it is safe to drop the future.
     ///
@@ -116,7 +122,7 @@ impl<H: Host + Clone> Kept<H> {
     pub async fn refresh(&self) -> Result<Arc<KeptValue>> {
         let since = self.task.now();
         let replacement = self.wait(Role::Caller, self.task.deadline(), |upkeep, now| upkeep.replacement(since, now));
-        self.task.client.observed("keep.refresh", &self.task.entry.source.uri(), replacement).await
+        self.task.client.span("keep.refresh", &self.task.entry.source.uri()).run(replacement).await
     }
 
     /// Waits for a valid value. If [`Kept::upkeep`] isn't running, as on Workers, it first does the work that is due.

@@ -5,6 +5,8 @@
 use std::borrow::Cow;
 use std::num::NonZeroU64;
 
+use memchr::memchr2;
+
 use super::names::Context;
 use super::{MAX_LENGTH, MAX_VERSION, Provider, SecretPrefix, SecretUri, end_of_mount, names};
 use crate::error::{Code, Error, Result};
@@ -84,6 +86,13 @@ pub(super) fn has_password(names: &str) -> bool {
     rest.is_some_and(|(_, rest)| rest.contains('@'))
 }
 
+/// Returns `false` if `text` isn't one of our URIs, and may be a value that was passed in a URI's place.
+pub(crate) fn is_safe_to_show(text: &str) -> bool {
+    let is_ours = |scheme: &str| scheme.starts_with("openbao+") || scheme.starts_with("hashicorp+");
+    text.len() <= MAX_LENGTH
+        && text.split_once("://").is_some_and(|(scheme, names)| is_ours(scheme) && !has_password(names))
+}
+
 pub(super) fn password_error() -> Error {
     let reason = "it contains a user and a password; the client's settings hold the credential, not the URI";
     Error::new(Code::InvalidUri).because(reason)
@@ -133,7 +142,8 @@ impl<'a> Parts<'a> {
         check_length(text.len())?;
         let text = if legacy { text.trim_ascii() } else { text };
         let (provider, rest) = Provider::split(text)?;
-        let (names, tail) = split_before(rest, |byte| matches!(byte, b'#' | b'?'));
+        let end = memchr2(b'#', b'?', rest.as_bytes());
+        let (names, tail) = end.and_then(|end| rest.split_at_checked(end)).unwrap_or((rest, ""));
         let (fragment, query) = if let Some(tail) = tail.strip_prefix('#') {
             let (fragment, query) = split_before(tail, |byte| byte == b'?');
             (Some(fragment), query.strip_prefix('?'))

@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
-
 use super::Task;
 use crate::error::{Code, Error, Result};
 use crate::host::{Host, Notice};
 use crate::observe::Caller;
 use crate::operation::{Certificate, Leased, ReadOptions};
-use crate::secret::SecretValue;
+use crate::secret::{SecretValue, json_object};
 use crate::session::kept::Source;
 use crate::session::kept::upkeep::{Job, Lease, Outcome};
 use crate::uri::EngineUri;
@@ -32,7 +30,7 @@ impl<H: Host + Clone> Task<H> {
             Job::Renew(_) => "keep.renew",
             Job::Revoke(_) => "keep.revoke",
         };
-        let result = client.observed_for(caller, name, &uri, self.execute(job, deadline)).await;
+        let result = client.span_for(caller, name, &uri).run(self.execute(job, deadline)).await;
         let (now, mut jitter) = (self.client.host.now(), [0]);
         self.client.host.random(&mut jitter);
         let first_error = self.entry.with(|state| state.upkeep.finish(number, result, now, u8::from_ne_bytes(jitter)));
@@ -128,5 +126,5 @@ fn certificate_value(mut certificate: Certificate) -> SecretValue {
         ("serial_number", certificate.serial_number.into()),
         ("expiration", certificate.expiration.into()),
     ];
-    Value::from_iter(fields).into()
+    json_object(fields).into()
 }
