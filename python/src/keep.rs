@@ -1,8 +1,7 @@
 //! `Kept` and `AsyncKept`: credentials that stay valid, and the iterators of their changes.
 
-use std::future::{poll_fn, ready};
+use std::future::ready;
 use std::path::absolute;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -40,17 +39,13 @@ impl ProcessKept {
         runtime: &Handle,
         causes: Causes,
     ) -> Result<Self> {
-        let mut open = pin!(async {
-            match &certificate {
-                Some(request) => client.keep_certificate(&uri, request).await,
-                None => client.keep(&uri).await,
-            }
-        });
-        let kept = poll_fn(|context| {
-            let _runtime = runtime.enter();
-            open.as_mut().poll(context)
-        });
-        Ok(Self { process: std::process::id(), kept: kept.await?, causes })
+        let core: &baokit_core::Client<_> = &client;
+        let kept = match &certificate {
+            Some(request) => core.keep_certificate(&uri, request).await?,
+            None => core.keep(&uri).await?,
+        };
+        let _runtime = runtime.enter();
+        Ok(Self { process: std::process::id(), kept: baokit::Kept::start(kept)?, causes })
     }
 
     fn get(&self, py: Python<'_>) -> PyResult<&baokit::Kept> {

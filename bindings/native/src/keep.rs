@@ -64,7 +64,9 @@ struct Shared {
 }
 
 impl Kept {
-    fn start(kept: baokit_core::Kept<NativeHost>) -> Result<Self> {
+    /// Starts the upkeep of `kept` on the current runtime. It is public for the Python binding.
+    #[doc(hidden)]
+    pub fn start(kept: baokit_core::Kept<NativeHost>) -> Result<Self> {
         runtime("keep")?.spawn(kept.upkeep());
         Ok(Self(Arc::new(Shared { core: kept, files: Mutex::default() })))
     }
