@@ -201,7 +201,7 @@ async fn completed_or_cancelled_request_logs_one_event() {
     );
 
     let silent = MockServer::start(Behaviour::Silence).await;
-    let client = builder(&silent.url).deadline(Duration::from_millis(300)).build().unwrap();
+    let client = builder(&silent.url).deadline(Duration::from_secs(2)).build().unwrap();
     client.read(URI).await.unwrap_err();
     assert_eq!(lines(&silent).len(), silent.seen().len());
     assert!(

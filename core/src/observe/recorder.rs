@@ -1,7 +1,7 @@
 //! Counts operations and attempts, and reports them to the observer.
 
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -69,6 +69,10 @@ impl Recorder {
         }
     }
 }
+
+// An observer's panics are caught, so it must not cost the client these traits.
+impl RefUnwindSafe for Recorder {}
+impl UnwindSafe for Recorder {}
 
 impl fmt::Debug for Recorder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -111,7 +111,7 @@ impl Span<'_> {
             }
             Kind::Attempt(Attempt { method, node, resend_count, target }) => {
                 add("http.request.method", Some(text(method.as_str())));
-                add("server.address", Some(text(node.socket().unwrap_or(node.host()))));
+                add("server.address", Some(text(node.socket().unwrap_or(node.host().trim_matches(['[', ']'])))));
                 add("server.port", node.socket().is_none().then_some(Number(node.port().into())));
                 add("http.request.resend_count", (*resend_count > 0).then_some(Number(*resend_count)));
                 // The query of a raw request may hold a value.

@@ -267,6 +267,15 @@ fn paths_appear_only_on_request_and_without_values() {
 }
 
 #[test]
+fn ipv6_address_has_no_brackets() {
+    let world = World::new(|_| scenario::secret(1));
+    let client = world.client(World::settings(1).urls(["http://[::1]:1"]));
+    let spans = Spans::of(&client);
+    world.run(client.read(URI)).unwrap();
+    assert_eq!(spans.all()[1].attributes[1], "server.address=::1");
+}
+
+#[test]
 fn request_id_comes_only_from_the_start_of_a_response() {
     let id = "0e7a3f6c-1b2d-4c5e-8f90-a1b2c3d4e5f6";
     for (body, is_found) in [

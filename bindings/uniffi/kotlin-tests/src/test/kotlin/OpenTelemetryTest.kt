@@ -42,8 +42,14 @@ object ObservedApplication {
                 Thread.sleep(Long.MAX_VALUE)
             }
         }
-        val kept = client.keep(ROLE)
-        thread(isDaemon = true) { kept.close() }
+        thread(isDaemon = true) {
+            // The caller revokes the lease itself if the upkeep hasn't started yet.
+            for (attempt in 1..30) {
+                val kept = runBlocking { client.keep(ROLE) }
+                Thread.sleep(100L * attempt)
+                kept.close()
+            }
+        }
         isCalled.await()
         println("${upkeep?.name} ${upkeep?.isDaemon}")
     }
