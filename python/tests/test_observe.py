@@ -59,7 +59,7 @@ def test_observer_receives_operations_and_attempts(client: Client) -> None:
     (attempt, response, _), *_, (operation, outcome, _) = recorder.take(len(recorder.callers))
     assert operation == Span(operation.id, None, "baokit.read", "operation", False, {"baokit.operation": "read"})
     assert (attempt.parent, attempt.name, attempt.kind) == (operation.id, "GET", "attempt")
-    assert (response.error, response.attributes["http.response.status_code"]) == ("404", 404)
+    assert (response.error, response.attributes["http.response.status_code"]) == (None, 404)
     assert outcome.error == "SECRET_NOT_FOUND" and 0 < response.duration <= outcome.duration < LIMIT
 
 

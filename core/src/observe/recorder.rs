@@ -188,7 +188,9 @@ impl<'a, H: Host> ActiveAttempt<'a, H> {
             Some(Err(failure)) => (None, Some(failure.kind())),
             None => (None, Some(FailureKind::Timeout)),
         };
-        let (scope, is_served) = (SCOPE.get(), response.is_some_and(|response| response.status() < 500));
+        // A standby redirects if it can't forward to the leader.
+        let is_served = response.is_some_and(|response| !matches!(response.status(), 307 | 500..));
+        let scope = SCOPE.get();
         SCOPE.set(Scope { needs_failover: !is_served, ..scope });
         self.report(Outcome {
             response,

@@ -11,7 +11,7 @@ use std::thread::LocalKey;
 use pin_project_lite::pin_project;
 
 use super::{ActiveOperation, TraceParent};
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
 use crate::host::Host;
 
 /// The state that an operation shares with its attempts.
@@ -20,12 +20,14 @@ pub(super) struct Scope {
     /// The operation's span, if an observer knows it.
     pub span: Option<u64>,
     pub cache_hits: u32,
+    /// A failure that the operation returns inside a successful result.
+    pub code: Option<Code>,
     /// Whether a node has failed an attempt, and none has served one since.
     pub needs_failover: bool,
 }
 
 impl Scope {
-    pub const NONE: Self = Self { span: None, cache_hits: 0, needs_failover: false };
+    pub const NONE: Self = Self { span: None, cache_hits: 0, code: None, needs_failover: false };
 }
 
 thread_local! {
@@ -37,6 +39,11 @@ thread_local! {
 pub(crate) fn count_cache_hit() {
     let scope = SCOPE.get();
     SCOPE.set(Scope { cache_hits: scope.cache_hits.saturating_add(1), ..scope });
+}
+
+/// Records that the current operation has failed with `code`, although it returns `Ok`.
+pub(crate) fn count_as_failed(code: Code) {
+    SCOPE.set(Scope { code: Some(code), ..SCOPE.get() });
 }
 
 /// Moves a value into a thread-local, and back on drop.
@@ -79,7 +86,8 @@ impl<H: Host, T, F: Future<Output = Result<T>>> Future for Observed<'_, '_, H, F
         let entered = Entered::new(&SCOPE, &mut this.operation.scope);
         let result = ready!(this.work.poll(context));
         drop(entered);
-        this.operation.end(result.as_ref().err().map(Error::code));
+        let code = result.as_ref().err().map(Error::code).or(this.operation.scope.code);
+        this.operation.end(code);
         Poll::Ready(result)
     }
 }

@@ -68,7 +68,8 @@ pub struct Outcome<'a> {
     pub cache_hits: u32,
     /// Why an attempt got no response.
     pub failure: Option<FailureKind>,
-    /// Whether a node served this attempt after another attempt of the operation got no response or a server error.
+    /// Whether a node served this attempt after another attempt of the operation got no response, a redirect or a
+    /// server error.
     pub is_failover: bool,
     pub(crate) response: Option<&'a Response>,
 }
@@ -156,13 +157,15 @@ impl Outcome<'_> {
     }
 
     /// Returns the value of `error.type` if the span failed: `CANCELLED`, an operation's error code, or an attempt's
-    /// status or kind of failure.
+    /// status or kind of failure. A 404 is no failure, because the first write of a secret expects one.
     #[must_use]
     pub fn error_type(&self) -> Option<Cow<'static, str>> {
         match (self.operation_error(), self.failure) {
             (Some(error), _) => Some(error.into()),
             (None, Some(failure)) => Some(failure_name(failure).into()),
-            (None, None) => self.status().filter(|status| *status >= 400).map(|status| status.to_string().into()),
+            (None, None) => {
+                self.status().filter(|status| *status >= 400 && *status != 404).map(|status| status.to_string().into())
+            }
         }
     }
 

@@ -10,7 +10,8 @@ pub struct Stats {
     pub operations: Vec<OperationStats>,
     /// The number of HTTP requests, including retries and logins.
     pub attempts: u64,
-    /// How often a node served a request after another attempt of its operation got no response or a server error.
+    /// How often a node served a request after another attempt of its operation got no response, a redirect or a
+    /// server error.
     pub failovers: u64,
     /// The number of reads that the cache served.
     pub cache_hits: u64,

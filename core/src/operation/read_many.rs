@@ -8,6 +8,7 @@ use super::read::no_such_key;
 use super::{Client, ReadOptions, kv1};
 use crate::error::{Code, Error, Result};
 use crate::host::Host;
+use crate::observe::count_as_failed;
 use crate::secret::Secret;
 use crate::uri::SecretUri;
 
@@ -58,6 +59,11 @@ impl<H: Host> Client<H> {
             let mut results: Vec<_> = plans.iter().map(result).collect();
             if plans.iter().any(Result::is_err) {
                 Box::pin(self.read_many_kv1(uris, &mut results)).await;
+            }
+            // A missing secret may be optional.
+            let mut codes = results.iter().filter_map(|result| Some(result.as_ref().err()?.code()));
+            if let Some(code) = codes.find(|code| code.http_status() != 404) {
+                count_as_failed(code);
             }
             Ok(results)
         };

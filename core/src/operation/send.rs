@@ -3,9 +3,10 @@
 use super::Client;
 use super::sys::{Sys, verify_download};
 use crate::call::{Bearer, Call, RequestSpec, ServerResponse};
-use crate::error::{RawResponse, Result};
+use crate::error::{Code, RawResponse, Result};
 use crate::host::Host;
 use crate::http::{ApiRequest, Method, Response};
+use crate::observe::count_as_failed;
 use crate::secret::SecretValue;
 
 /// The node that must receive a request.
@@ -63,9 +64,9 @@ impl<H: Host> Client<H> {
     /// ```
     ///
     /// # Errors
-    /// [`Code::IllegalSegment`](crate::Code::IllegalSegment) if a server or proxy could interpret the path differently;
-    /// [`Code::NotFound`](crate::Code::NotFound), [`Code::PermissionDenied`](crate::Code::PermissionDenied) or
-    /// [`Code::RequestRejected`](crate::Code::RequestRejected), depending on OpenBao's response.
+    /// [`Code::IllegalSegment`] if a server or proxy could interpret the path differently;
+    /// [`Code::NotFound`], [`Code::PermissionDenied`] or
+    /// [`Code::RequestRejected`], depending on OpenBao's response.
     pub async fn request(&self, method: &str, path: &str, body: Option<&SecretValue>) -> Result<SecretValue> {
         let work = async {
             let mut request = ApiRequest::new(method, path);
@@ -84,7 +85,7 @@ impl<H: Host> Client<H> {
     /// attempt that may have been executed.
     ///
     /// # Errors
-    /// Those of [`Client::request`], and [`Code::InvalidValue`](crate::Code::InvalidValue) for a header that can't be
+    /// Those of [`Client::request`], and [`Code::InvalidValue`] for a header that can't be
     /// sent.
     pub async fn send(&self, request: &ApiRequest) -> Result<Response> {
         let work = async {
@@ -92,7 +93,12 @@ impl<H: Host> Client<H> {
             let read = if is_checked {
                 ServerResponse::checked
             } else {
-                |_: &RequestSpec, answer: ServerResponse| Ok(answer.response)
+                |_: &RequestSpec, answer: ServerResponse| {
+                    if answer.response.status() == 403 {
+                        count_as_failed(Code::PermissionDenied);
+                    }
+                    Ok(answer.response)
+                }
             };
             let call = request.call(read)?;
             let path = call.spec.path().to_owned();
@@ -104,6 +110,7 @@ impl<H: Host> Client<H> {
                 }
                 // Return the last response of a request whose retries ran out, unless the error came from the login.
                 Err(error) if !is_checked && error.subject() == Some(path.as_str()) => {
+                    count_as_failed(error.code());
                     error.into_response().map(RawResponse::into_http)
                 }
                 answer => answer,

@@ -43,6 +43,8 @@ struct Token {
     uses_left: Option<u64>,
     /// Whether the next request must renew or replace it, regardless of its lease.
     is_due: bool,
+    /// When it expires according to `keep_token_alive`, which learns that before the lease is known. Only for `stats`.
+    reported_expiry: Option<Duration>,
 }
 
 /// A token's lifetime, on the monotonic clock.
@@ -156,7 +158,14 @@ impl Tokens {
 
     fn put(&mut self, proof: Proof, lease: Option<Lease>, uses_left: Option<u64>) {
         self.generations += 1;
-        self.token = Some(Token { proof, generation: Generation(self.generations), lease, uses_left, is_due: false });
+        self.token = Some(Token {
+            proof,
+            generation: Generation(self.generations),
+            lease,
+            uses_left,
+            is_due: false,
+            reported_expiry: None,
+        });
         self.dead = None;
     }
 
@@ -226,8 +235,15 @@ impl Tokens {
 
     /// Returns how long the token remains usable, which is zero if it was rejected and has no replacement yet.
     pub fn ttl(&self, now: Duration) -> Option<Duration> {
-        let is_lost = self.token.is_none() && self.generations > 0;
-        self.usable_until().map(|(_, until)| until.saturating_sub(now)).or(is_lost.then_some(Duration::ZERO))
+        let Some(token) = &self.token else { return (self.generations > 0).then_some(Duration::ZERO) };
+        token.lease.map(|lease| lease.use_until).or(token.reported_expiry).map(|until| until.saturating_sub(now))
+    }
+
+    /// Records the expiry time that a lookup of the token reported.
+    pub fn note_expiry(&mut self, expiry: Option<Duration>) {
+        if let Some(token) = &mut self.token {
+            token.reported_expiry = expiry;
+        }
     }
 
     /// Returns `true` unless the token `generation` was evicted or replaced.

@@ -150,7 +150,7 @@ fn scenario_gives_a_span_for_each_operation_and_attempt() {
         })
         .await;
     });
-    let expected = "read(login(POST!connect POST) GET) read read!SECRET_NOT_FOUND(GET!404) keep(keep.fetch(GET GET)) \
+    let expected = "read(login(POST!connect POST) GET) read read!SECRET_NOT_FOUND(GET) keep(keep.fetch(GET GET)) \
                     &keep.renew(GET POST) &keep.revoke(POST!403 POST!connect POST)";
     assert_eq!(spans.tree(None), expected);
     assert_eq!(calls(&client)[..3], ["1 login ok", "2 read ok", "1 read SECRET_NOT_FOUND"]);
@@ -196,6 +196,45 @@ fn failed_login_fails_its_span() {
     let spans = Spans::of(&client);
     world.run(client.read(URI)).unwrap_err();
     assert_eq!(spans.tree(None), "read!AUTHENTICATION_FAILED(login!AUTHENTICATION_FAILED(POST!400))");
+}
+
+#[test]
+fn failures_inside_a_result_are_counted_unless_a_secret_is_missing() {
+    for (status, code) in [(403, "PERMISSION_DENIED"), (503, "SERVER_SEALED"), (404, "ok")] {
+        let reply = move || match status {
+            403 => scenario::permission_denied(),
+            404 => scenario::nothing(),
+            _ => scenario::errors(status, "Vault is sealed"),
+        };
+        let (world, client) = World::new(move |_| reply()).and_client(1);
+        let request = ApiRequest::new("GET", "secret/data/app").as_received();
+        assert_eq!(world.run(client.send(&request)).unwrap().status(), status);
+        world.run(client.read_many(&[URI])).unwrap()[0].as_ref().unwrap_err();
+        assert_eq!(calls(&client), [format!("1 send {code}"), format!("1 read_many {code}")]);
+    }
+}
+
+#[test]
+fn election_behind_one_address_is_one_failover() {
+    let world = World::new(|seen| match seen.target.as_str() {
+        _ if seen.at > 3 * SECOND => scenario::secret(1),
+        target if seen.closes => scenario::redirect(&format!("http://127.0.0.1:1{target}")),
+        _ => scenario::errors(503, "no leader"),
+    });
+    let (world, client) = world.and_client(1);
+    world.run(client.read(URI)).unwrap();
+    assert_eq!((client.stats().attempts > 3, client.stats().failovers), (true, 1));
+}
+
+#[test]
+fn supplied_token_has_a_ttl_once_it_is_kept_alive() {
+    let token = r#"{"data":{"accessor":"a","policies":["app"],"ttl":3600,"renewable":true,"num_uses":0}}"#;
+    let (world, client) = World::new(move |_| scenario::json(200, token)).and_client(1);
+    world.run(join(client.keep_token_alive(), async {
+        world.sleep(SECOND).await;
+        assert!((3500..3600).contains(&client.stats().token_ttl.unwrap()));
+        client.close();
+    }));
 }
 
 #[test]

@@ -270,7 +270,8 @@ class Stats(NamedTuple):
     """The number of HTTP requests, including retries and logins."""
 
     failovers: int
-    """How often a node served a request after another attempt of its operation got no response or a server error."""
+    """How often a node served a request after another attempt of its operation got no response, a redirect or a
+    server error."""
 
     cache_hits: int
     """The number of reads that the cache served."""

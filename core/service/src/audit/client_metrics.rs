@@ -41,7 +41,7 @@ const FAMILIES: [Family; 7] = [
     Family {
         name: "baokit_failovers_total",
         kind: "counter",
-        help: "Requests that a node served after another attempt got no response or a server error",
+        help: "Requests that a node served after another attempt had failed",
         samples: |stats| vec![sample(String::new(), stats.failovers)],
     },
     Family {

@@ -37,7 +37,9 @@ impl<H: Host> Client<H> {
             let pause = match result {
                 Ok(token) => {
                     is_failing = false;
-                    token.remaining(now).map_or(MAX_PAUSE, |remaining| remaining / 2)
+                    let remaining = token.remaining(now);
+                    self.shared.with(|session| session.tokens.note_expiry(remaining.map(|it| now.saturating_add(it))));
+                    remaining.map_or(MAX_PAUSE, |remaining| remaining / 2)
                 }
                 Err(error) if error.code() == Code::ClientClosed => return,
                 Err(error) => {

@@ -35,13 +35,14 @@ final class ObserverTests: XCTestCase {
             _ = try await assertFails("SECRET_NOT_FOUND") { try await client.read(uri: uniqueUri()) }
         }
 
-        let attempt = try XCTUnwrap(recorder.ended.items.first { $0.outcome.error == "404" })
+        let status = "http.response.status_code"
+        let attempt = try XCTUnwrap(recorder.ended.items.first { $0.outcome.attributes[status] == .integer(value: 404) })
         let read = try XCTUnwrap(recorder.ended.items.last)
         XCTAssertEqual(recorder.callers.items.first, "test")
         XCTAssertEqual([read.span.name, read.outcome.error], ["baokit.read", "SECRET_NOT_FOUND"])
         XCTAssertEqual(read.span.attributes, ["baokit.operation": .text(value: "read")])
         XCTAssertEqual(attempt.span.parent, read.span.id)
-        XCTAssertEqual(attempt.outcome.attributes["http.response.status_code"], .integer(value: 404))
+        XCTAssertNil(attempt.outcome.error)
         XCTAssertEqual(headers.items.last { $0.name == "traceparent" }?.value, traceparent)
 
         let stats = client.stats()
