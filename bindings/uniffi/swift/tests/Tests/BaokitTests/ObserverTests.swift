@@ -35,9 +35,9 @@ final class ObserverTests: XCTestCase {
             _ = try await assertFails("SECRET_NOT_FOUND") { try await client.read(uri: uniqueUri()) }
         }
 
-        let status = "http.response.status_code"
-        let attempt = try XCTUnwrap(recorder.ended.items.first { $0.outcome.attributes[status] == .integer(value: 404) })
-        let read = try XCTUnwrap(recorder.ended.items.last)
+        let (status, ended) = ("http.response.status_code", recorder.ended.items)
+        let attempt = try XCTUnwrap(ended.first { $0.outcome.attributes[status] == .integer(value: 404) })
+        let read = try XCTUnwrap(ended.last)
         XCTAssertEqual(recorder.callers.items.first, "test")
         XCTAssertEqual([read.span.name, read.outcome.error], ["baokit.read", "SECRET_NOT_FOUND"])
         XCTAssertEqual(read.span.attributes, ["baokit.operation": .text(value: "read")])
