@@ -185,7 +185,9 @@ class OpenTelemetryTest {
             "${attributes.byName().let { it["baokit.uri"] ?: it["url.path"] } ?: name}".substringAfterLast('/')
         }
         val ours = spans.values.filter { it.name == "baokit.read" || "/data/" in "${it.attributes.byName()["url.path"]}" }
-        assertEquals(mapOf("baokit.read" to reads, "GET" to reads), ours.groupingBy { it.name }.eachCount())
+        assertEquals(reads, ours.count { it.name == "baokit.read" })
+        // A read has several attempts if one times out on a busy machine.
+        assertEquals(reads, ours.filter { it.name == "GET" }.distinctBy { it.parentSpanId }.size)
         for (span in ours) {
             assertEquals(secret(span.spanId), secret(span.parentSpanId))
             assertEquals(span.name == "GET", spans.getValue(span.parentSpanId).name == "baokit.read")
