@@ -337,5 +337,6 @@ asyncio.run(main())
 """
     env = {**os.environ, "LD_PRELOAD": str(tmp_path / "hang.so")}
     done = subprocess.run([sys.executable, "-c", program], env=env, capture_output=True, text=True, timeout=LIMIT)
-    assert (done.returncode, done.stderr) == (0, "")
+    # On a busy machine, the hanging client has time to warn that it is retrying.
+    assert (done.returncode, [line for line in done.stderr.splitlines() if "hangs.invalid" not in line]) == (0, [])
     assert done.stdout.split() == [f"value-{name}" for name in range(COUNT)]

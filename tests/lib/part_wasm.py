@@ -55,6 +55,11 @@ def package(part):
         return _built[0] if _built else None
 
 
+def npm_build(part):
+    """builds the npm package ahead of the suites that use it"""
+    part.verdict("the npm package", not package(part) and "it wasn't built")
+
+
 def all_runtimes(part):
     """like wasm, in every runtime and bundler"""
     wasm(part, every_runtime=True)
