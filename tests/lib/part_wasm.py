@@ -44,7 +44,7 @@ def build(part, *arguments):
     tools.rust_target("wasm32-unknown-unknown")
     install = ["npm", "ci", "--prefix", FACE, "--ignore-scripts", "--no-audit", "--no-fund"]
     builder = built.programs("baokit-wasm-build") / "baokit-wasm-build"
-    return part.check("npm ci", install) and part.check("baokit-wasm-build", [builder, *arguments])
+    return part.check("npm ci", install) and part.check("baokit-wasm-build", [builder, *arguments], timeout=2 * built.LIMIT)
 
 
 def package(part):
