@@ -109,8 +109,9 @@
         <version>3.5.4</version>
         <configuration>
           <!-- A fixed, pre-touched heap and only the first JIT tier, so that resident memory reflects the native
-               library's usage. -->
-          <argLine>-Xms96m -Xmx96m -Xmn16m -XX:+AlwaysPreTouch -XX:TieredStopAtLevel=1</argLine>
+               library's usage. A fixed number of compiler threads, because the JVM otherwise keeps opening its cgroup's
+               files, which look like leaked descriptors. -->
+          <argLine>-Xms96m -Xmx96m -Xmn16m -XX:+AlwaysPreTouch -XX:TieredStopAtLevel=1 -XX:-UseDynamicNumberOfCompilerThreads</argLine>
           <!-- Otherwise malloc's per-thread caches and arenas take 50,000 calls to fill, which looks like a leak. -->
           <environmentVariables>
             <GLIBC_TUNABLES>glibc.malloc.tcache_count=0:glibc.malloc.arena_max=1</GLIBC_TUNABLES>
