@@ -27,12 +27,14 @@ export function call(work) {
  * @template T @param {() => T | Promise<T>} work
  */
 export async function operate(work) {
-  // Capture the stack now: the caller is no longer on it when the response arrives.
-  const site = new Error();
+  let site;
   try {
-    return await work();
+    const result = work();
+    // Capturing a stack is slow, so only a call that suspends does it: the caller is gone when the response arrives.
+    if (typeof (/** @type {any} */ (result)?.then) === "function") site = new Error();
+    return site ? await result : result;
   } catch (error) {
-    throw withCallerStack(error, site);
+    throw withCallerStack(error, site ?? new Error());
   }
 }
 

@@ -19,6 +19,7 @@ import {
 import { withSteps } from "./steps.js";
 import { sys } from "./sys-methods.js";
 import { Plaintext, transit } from "./transit.js";
+import { selectTransport } from "./transport.js";
 import { Client as RawClient, Notation, describeSettings, escape as escaped, parse } from "./wasm/baokit.js";
 
 export { ApiResponse, BaokitError, Kept, Plaintext, Secret, SecretValue, Versions };
@@ -48,14 +49,14 @@ export class Client {
   #kept = new Map();
 
   constructor(options = {}) {
-    const { [OURS]: env, fetch, revokeOnClose, dpopKey, login, jwt, awsCredentials, ...settings } = object(options, "options", SETTING);
+    const { [OURS]: env, fetch, transport, revokeOnClose, dpopKey, login, jwt, awsCredentials, ...settings } = object(options, "options", SETTING);
     this.#revokes = optional(boolean)(revokeOnClose, "revokeOnClose", SETTING);
-    if (fetch !== undefined && typeof fetch !== "function") wrong("fetch", "a function", SETTING, fetch);
+    const sender = selectTransport(fetch, transport);
     const token = typeof settings.token === "function" ? settings.token : undefined;
     const { provider, urls, allowedMounts, ...others } = checked(token ? { ...settings, token: undefined } : settings);
     const key = dpopKey && new DpopKey(dpopKey);
     const supplier = fromFunction({ token, login, jwt, awsCredentials }) ?? fromAwsVariables(lookup(env ?? globalThis.process?.env ?? {}));
-    this.#raw = call(() => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), fetch, supplier, key));
+    this.#raw = call(() => new RawClient(provider, texts(others), urls, allowedMounts, env && lookup(env), sender, supplier, key));
   }
 
   static viaSecretsApi(url, token, options = {}) {

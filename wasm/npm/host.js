@@ -3,7 +3,8 @@
 // The module has no loop of its own: `run` polls its tasks, and each `Effect` wakes the task that
 // waits for it.
 
-import { exchange, isNode, isWorker, name } from "./exchange.js";
+import { isNode, isWorker, sendWithFetch } from "./exchange.js";
+import { name } from "./failure.js";
 
 export { monotonic } from "./clock.js";
 export { isForeign, isPage } from "./exchange.js";
@@ -103,9 +104,6 @@ export function obtain(token) {
   });
 }
 
-/** Node's `fetch` accepts only its own signals, and test environments such as jsdom replace the global class. */
-const NodeAbortController = isNode && globalThis.process.getBuiltinModule?.("node:util").transferableAbortController().constructor;
-
 /** The key of an observer's function for `wrapTracedRequests`. It isn't public, and works across copies of the package. */
 export const AROUND_REQUEST = Symbol.for("baokit.aroundRequest");
 let aroundTraced = (start) => start();
@@ -115,19 +113,42 @@ export function wrapTracedRequests(around) {
   aroundTraced = around;
 }
 
-/** Sends a request. Headers are `[name, value]` pairs. The outcome is `{ status, headers, body }` or `{ failure, reason }`. */
-export function send(fetch, method, url, target, headers, body, limit) {
+/**
+ * Sends a request to `address`, whose path and query are `target`. `transport` is a `NodeTransport`, a `fetch` function, or
+ * undefined for the global one. exchange.js describes the request and its outcome.
+ */
+export function send(transport, method, address, target, headers, body, limit) {
+  const has = (wanted) => headers.some(([name]) => name === wanted);
   // Audit logs would otherwise show Node's default, `node`.
-  if (isNode && !fetch && !headers.some(([name]) => name === "user-agent")) headers.push(["user-agent", "baokit"]);
-  const controller = new ((!fetch && NodeAbortController) || AbortController)();
-  // `body` is the module's own memory.
-  const init = { method, headers, body: body?.slice(), signal: controller.signal };
+  if (isNode && typeof transport !== "function" && !has("user-agent")) headers.push(["user-agent", "baokit"]);
+  // Drop the body of a GET or HEAD request: `fetch` rejects it, and OpenBao ignores it. Copy any other out of the module's memory.
+  const content = method === "GET" || method === "HEAD" ? undefined : body?.slice();
   return new Effect((settle) => {
-    const odd = () => settle({ failure: "after-send", reason: "fetch gave no reason" });
-    const start = () => exchange(fetch ?? globalThis.fetch, url, target, init, limit);
-    (headers.some(([name]) => name === "traceparent") ? aroundTraced(start) : start()).then(settle, odd);
-    return () => controller.abort();
+    const url = parseUnchanged(address, target);
+    if (!url) return settle({ failure: "before-send", reason: "the runtime's URL parser changes this path" });
+    const request = { method, url, headers, body: content, limit };
+    const start = () => (typeof transport === "object" ? transport.send(request, settle) : sendWithFetch(transport, request, settle));
+    return has("traceparent") ? aroundTraced(start) : start();
   });
+}
+
+/** Parses a URL. Returns `undefined` if that fails or changes its path, which would address a different secret. */
+function parseUnchanged(address, target) {
+  try {
+    const url = new URL(address);
+    return url.href === url.origin + target ? url : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Copies a response's body into the module's memory, without joining its chunks first. */
+export function copyBody({ chunks }, buffer) {
+  let at = 0;
+  for (const chunk of chunks) {
+    buffer.set(chunk, at);
+    at += chunk.length;
+  }
 }
 
 /** The tasks under way, those of all modules, by number, in the order of their beginnings. */
@@ -158,7 +179,7 @@ function beat(own) {
 
 /** Runs a task whose timers don't keep the process alive. */
 export function runInBackground(task) {
-  run(task, undefined, undefined, true).catch((error) => warn(`the background upkeep stopped: ${error}`));
+  Promise.resolve(run(task, undefined, undefined, true)).catch((error) => warn(`the background upkeep stopped: ${error}`));
 }
 
 /** Whether the next task that starts is a background task. */
@@ -174,11 +195,15 @@ export function startInBackground(start) {
   }
 }
 
-/** A promise of a task's result. Aborting the signal drops the task, and with it its request. */
+/**
+ * Returns a task's result if it succeeds without waiting, and otherwise a promise. Aborting the signal drops the task, and
+ * with it its request.
+ */
 export function run(task, signal, token, isBackground = isNextInBackground) {
   isNextInBackground = false;
   const number = (last = (last + 1) % 2 ** 32 || 1);
-  return new Promise((resolve, reject) => {
+  let result = PENDING;
+  const promise = new Promise((resolve, reject) => {
     let busy = false;
     const abort = () => {
       // A foreign fetch may abort its own caller; the task can't be dropped while it runs.
@@ -205,7 +230,6 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
       // One task may start another.
       const outer = inBackground;
       inBackground = isBackground;
-      let result;
       try {
         result = task.poll(number, PENDING);
       } catch (error) {
@@ -231,4 +255,5 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     signal?.addEventListener("abort", abort);
     step();
   });
+  return result === PENDING ? promise : result;
 }

@@ -55,10 +55,15 @@ export interface LoginFunctions {
 export interface Options extends SharedOptions, LoginFunctions {
   /** Called instead of the runtime's `fetch`. */
   fetch?: (input: string, init: RequestInit) => Promise<Response>;
+  /**
+   * `node` sends requests with `node:http` and `node:https`, which is faster than `fetch`, but bypasses its mocks and undici's
+   * dispatcher and proxy. It needs Node 20.16 or later, and can't be combined with `fetch`. Default: `fetch`, unless a TLS setting is used.
+   */
+  transport?: "node" | null;
 }
 
 /** The options of `Client.viaSecretsApi`. */
-export interface SecretsApiOptions extends Pick<Options, "timeout" | "maxConcurrent" | "allowedMounts" | "acceptLegacy" | "fetch"> {
+export interface SecretsApiOptions extends Pick<Options, "timeout" | "maxConcurrent" | "allowedMounts" | "acceptLegacy" | "fetch" | "transport"> {
   /**
    * The key that the access tokens are bound to (DPoP, RFC 9449), for P-256. The client signs a proof for each request with it.
    * Make the pair with `extractable: false`, so that no script can copy the private key.

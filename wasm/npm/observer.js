@@ -1,6 +1,6 @@
 // Calls the application's observer for the module's spans. Nothing that it throws reaches the module.
 
-import { name } from "./exchange.js";
+import { name } from "./failure.js";
 import { AROUND_REQUEST, warn, wrapTracedRequests } from "./host.js";
 import { boolean, mistake, object, optional, wrong } from "./shapes.js";
 

@@ -1,7 +1,8 @@
 // Keeps a certificate in a PEM file. Node only: its modules are loaded on use, so that no bundle imports them.
 
 import { BaokitError } from "./error.js";
-import { isNode, name } from "./exchange.js";
+import { isNode } from "./exchange.js";
+import { name } from "./failure.js";
 import { warn } from "./host.js";
 import { string } from "./shapes.js";
 

@@ -1,4 +1,4 @@
-// Warns when TLS settings make a client bypass the proxy that the environment names.
+// Warns when the Node transport makes a client bypass the proxy that the environment names.
 
 import { warn } from "./host.js";
 
@@ -7,7 +7,7 @@ const PROXY_VARIABLES = ["HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy",
 /**
  * Logs a warning if a proxy variable is set and `NO_PROXY` doesn't exclude all nodes. The warning names the variable
  * but not its value, which may contain a password.
- * @param {string} setting The TLS setting that makes the client open its own connections.
+ * @param {string} setting `transport`, or the TLS setting that makes the client open its own connections.
  * @param {string[]} nodes The URLs of the nodes.
  */
 export function warnIfProxyIsBypassed(setting, nodes) {
@@ -16,14 +16,19 @@ export function warnIfProxyIsBypassed(setting, nodes) {
   const variable = PROXY_VARIABLES.find((name) => env[name]);
   const exclusions = (env.no_proxy || env.NO_PROXY || "").toLowerCase().split(/[\s,]+/);
   if (!variable || nodes.every((node) => isExcluded(new URL(node), exclusions))) return;
-  const advice = /^ca[A-Z]|_CA/.test(setting)
-    ? "To use a proxy with a private CA, remove the setting, put the CA file into NODE_EXTRA_CA_CERTS, and call undici's " +
-      "setGlobalDispatcher(new EnvHttpProxyAgent())."
-    : "To use a proxy, move the setting into the requestTls option of undici's ProxyAgent, and pass that to setGlobalDispatcher().";
   warn(
     `PROXY_BYPASSED: ${variable} is set, but with ${setting} baokit connects directly and bypasses the global dispatcher. ` +
-      `${advice} To connect directly without this warning, add the nodes to NO_PROXY`,
+      `${advice(setting)} To connect directly without this warning, add the nodes to NO_PROXY`,
   );
+}
+
+/** Returns how to use the proxy. @param {string} setting */
+function advice(setting) {
+  if (setting === "transport") return "To use a proxy, remove the option, and call undici's setGlobalDispatcher(new EnvHttpProxyAgent()).";
+  return /^ca[A-Z]|_CA/.test(setting)
+    ? "To use a proxy with a private CA, remove the setting, put the CA file into NODE_EXTRA_CA_CERTS, and call undici's " +
+        "setGlobalDispatcher(new EnvHttpProxyAgent())."
+    : "To use a proxy, move the setting into the requestTls option of undici's ProxyAgent, and pass that to setGlobalDispatcher().";
 }
 
 /**

@@ -26,6 +26,8 @@ export interface ServiceOptions extends LoginFunctions {
   token?: () => string | Promise<string>;
   /** Called instead of the runtime's `fetch`, for OpenBao, the issuer and the PDP. */
   fetch?: (input: string, init: RequestInit) => Promise<Response>;
+  /** `node` sends these requests with `node:http` and `node:https` instead of `fetch`, like the option of a `Client`. */
+  transport?: "node" | null;
 }
 
 /** The Secrets API. `export default new SecretsApi()` serves it on Workers, Deno and Bun. */

@@ -6,6 +6,7 @@ import { BaokitError } from "./error.js";
 import { warn } from "./host.js";
 import { fromAwsVariables, fromFunction } from "./login.js";
 import { SETTING, SecretValue, address, object, wrong } from "./shapes.js";
+import { selectTransport } from "./transport.js";
 import { Upload } from "./upload.js";
 import { Service, bodyLimits } from "./wasm/service.js";
 
@@ -27,8 +28,8 @@ export class SecretsApi {
 
   /** @param {ServiceOptions} options */
   constructor(options = {}) {
-    const { fetch, token, login, jwt, awsCredentials, audit, ...others } = object(options, "options", SETTING);
-    for (const [name, value] of Object.entries({ fetch, token, audit })) {
+    const { fetch, transport, token, login, jwt, awsCredentials, audit, ...others } = object(options, "options", SETTING);
+    for (const [name, value] of Object.entries({ token, audit })) {
       if (value !== undefined && typeof value !== "function") wrong(name, "a function", SETTING);
     }
     const [unknown] = Object.keys(others);
@@ -38,7 +39,7 @@ export class SecretsApi {
       if (!audit) return console.log(event);
       Promise.resolve(audit(JSON.parse(event))).catch((error) => warn(`an audit event was lost: ${error}`));
     };
-    this.#options = { fetch, supplier: fromFunction({ token, login, jwt, awsCredentials }), record };
+    this.#options = { sender: selectTransport(fetch, transport), supplier: fromFunction({ token, login, jwt, awsCredentials }), record };
   }
 
   /**
@@ -81,12 +82,12 @@ export class SecretsApi {
     const { text } = lookup(env);
     // Reuse the service for a copy of the environment, so that it still detects replayed DPoP proofs.
     if (!this.#newest || [...this.#settings].some(([key, value]) => text(key) !== value)) {
-      const { fetch, supplier, record } = this.#options;
+      const { sender, supplier, record } = this.#options;
       const settings = new Map();
       /** @param {string} key */
       const note = (key) => settings.set(key, text(key)).get(key);
       const noted = { text: note };
-      this.#newest = new Service(noted, variableNames(env), fetch, supplier ?? fromAwsVariables(noted), { record, answer, stream, verifier });
+      this.#newest = new Service(noted, variableNames(env), sender, supplier ?? fromAwsVariables(noted), { record, answer, stream, verifier });
       this.#settings = settings;
     }
     this.#services.set(env, this.#newest);

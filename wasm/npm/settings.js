@@ -14,7 +14,7 @@ function number(value, name, code) {
 const CHECKS = { boolean, number, string, strings };
 
 /** All option names, including those that only JavaScript has. */
-const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "dpopKey", "login", "jwt", "awsCredentials"];
+const NAMES = [...Object.keys(SETTING_TYPES), "fetch", "transport", "dpopKey", "login", "jwt", "awsCredentials"];
 
 /** @param {string} name */
 const snakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);

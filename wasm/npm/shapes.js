@@ -17,6 +17,15 @@ export const [VALUE, SETTING, URI] = ["INVALID_VALUE", "INVALID_SETTING", "INVAL
 
 export const table = (keys, values) => Object.fromEntries(keys.map((key, at) => [key, values[at]]));
 
+/** Splits `count` strings that were joined with newlines. Returns `undefined` if one of them contained a newline itself. */
+export function lines(text, count) {
+  const items = text.split("\n");
+  return items.length === count ? items : undefined;
+}
+
+export const fulfilled = (value) => ({ status: "fulfilled", value });
+export const rejected = (reason) => ({ status: "rejected", reason });
+
 /** Builds a result. One with `customMetadata` is a `Versions`, which keeps that field out of logs. */
 export function record(names, values) {
   const { customMetadata, ...fields } = table(names, values);

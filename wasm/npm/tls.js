@@ -1,16 +1,12 @@
-// TLS settings that the runtime's `fetch` doesn't support: a private CA, a client certificate or a custom server name.
-// Node only. Files are reloaded when they change.
+// Creates a Node transport with the TLS settings that `fetch` doesn't support: a private CA, a client certificate or a
+// custom server name. Files are reloaded when they change.
 
-import { isNode, name } from "./exchange.js";
+import { name } from "./failure.js";
 import { warn } from "./host.js";
-
-/** @import { Fetch, Header, Reply } from "./exchange.js" */
-
-/** Closes idle connections after 4 seconds, like `fetch`. Many servers close them after 5, which could race with a write. */
-const KEEP_ALIVE = { keepAlive: true, timeout: 4000 };
+import { NodeTransport, createAgent, loadBuiltin } from "./node-transport.js";
 
 /**
- * Returns a `fetch` function over `node:https` with these settings, or `undefined` outside Node. `ca`, `certificate`
+ * Returns a Node transport with these settings, or `undefined` outside Node. `ca`, `certificate`
  * and `key` are PEM text or file paths; `ca` may also be a folder. If one is unusable, returns which and why, such as
  * `{ part: "key", reason: "ENOENT" }`.
  *
@@ -19,12 +15,11 @@ const KEEP_ALIVE = { keepAlive: true, timeout: 4000 };
  * @param {string | undefined} key
  * @param {string | undefined} servername
  * @param {boolean} rejectUnauthorized
- * @returns {Fetch | { part: string, reason: string } | undefined}
+ * @returns {NodeTransport | { part: string, reason: string } | undefined}
  */
 export function connected(ca, certificate, key, servername, rejectUnauthorized) {
-  const load = /** @type {any} */ (globalThis).process?.getBuiltinModule;
-  if (!isNode || !load) return undefined;
-  const [fs, http, https, tls] = ["fs", "http", "https", "tls"].map((module) => load(`node:${module}`));
+  if (!loadBuiltin) return undefined;
+  const [fs, http, https, tls] = ["node:fs", "node:http", "node:https", "node:tls"].map(loadBuiltin);
   const isText = (/** @type {string} */ text) => text.includes("-----BEGIN ");
   const stat = (/** @type {string} */ file) => fs.statSync(file, { throwIfNoEntry: false });
   const inside = (/** @type {string} */ folder) => fs.readdirSync(folder).map((/** @type {string} */ file) => `${folder}/${file}`);
@@ -95,41 +90,22 @@ export function connected(ca, certificate, key, servername, rejectUnauthorized) 
   const connect = () => {
     // Disable session resumption if files are used: a resumed session skips certificate verification, so it would
     // outlive a CA that was removed.
-    const agent = new https.Agent({ ...KEEP_ALIVE, servername, rejectUnauthorized, ...(seen && { maxCachedSessions: 0 }) });
+    const agent = createAgent(https, { servername, rejectUnauthorized, ...(seen && { maxCachedSessions: 0 }) });
     const { createConnection } = agent;
     agent.createConnection = (/** @type {object} */ options, /** @type {unknown[]} */ ...rest) =>
       createConnection.call(agent, { ...options, secureContext: current() }, ...rest);
     return agent;
   };
   let agent = connect();
-  const plainAgent = new http.Agent(KEEP_ALIVE);
-  return (url, { method, headers, body, signal }) =>
-    new Promise((resolve, reject) => {
-      const now = combinedStamp(own);
-      if (now !== clientStamp) {
-        // Use a new agent: open connections keep the old client certificate, and logins fail once it has expired.
-        clientStamp = now;
-        agent = connect();
-      }
-      const [module, ours] = url.startsWith("https:") ? [https, agent] : [http, plainAgent];
-      const request = module.request(url, { method, headers: { "user-agent": "baokit", ...Object.fromEntries(headers) }, agent: ours });
-      signal.addEventListener("abort", () => request.destroy());
-      request.on("error", reject).on("response", (/** @type {any} */ message) => resolve({ url, ...reply(message, method) }));
-      request.end(body);
-    });
-}
-
-/**
- * Converts an `http.IncomingMessage`. The body isn't a real `ReadableStream`, which is slow to create.
- * @param {any} message @param {string} method
- * @returns {Reply}
- */
-export function reply(message, method) {
-  /** @type {[string, string[]][]} */
-  const fields = Object.entries(message.headersDistinct);
-  const headers = fields.flatMap(([name, values]) => values.map((value) => /** @type {Header} */ ([name, value])));
-  if (method === "HEAD") return { status: message.resume().statusCode, headers, body: null };
-  const chunks = message[Symbol.asyncIterator]();
-  const reader = { read: () => chunks.next(), cancel: async () => void message.destroy() };
-  return { status: message.statusCode, headers, body: { getReader: () => reader } };
+  const plainAgent = createAgent(http);
+  return new NodeTransport((options) => {
+    if (options.protocol === "http:") return http.request({ ...options, agent: plainAgent });
+    const now = combinedStamp(own);
+    if (now !== clientStamp) {
+      // Use a new agent: open connections keep the old client certificate, and logins fail once it has expired.
+      clientStamp = now;
+      agent = connect();
+    }
+    return https.request({ ...options, agent });
+  });
 }

@@ -29,7 +29,7 @@ impl Client {
         &self.0
     }
 
-    /// Starts an operation immediately, and returns its promise. Applies the options `signal` and `timeout`, which all
+    /// Starts an operation immediately, like [`start`]. Applies the options `signal` and `timeout`, which all
     /// operations accept.
     pub(crate) fn run<F: Future<Output = Promise> + 'static>(
         &self,
@@ -59,7 +59,7 @@ impl Client {
         urls: Option<Vec<String>>,
         mounts: Option<Vec<String>>,
         env: Option<Lookup>,
-        fetch: JsValue,
+        transport: JsValue,
         supplier: &Supplier,
         dpop_key: Option<DpopKey>,
     ) -> Result<Client, JsValue> {
@@ -68,9 +68,8 @@ impl Client {
         for warning in settings.warnings() {
             warn_of_setting(&format!("{}: {}", warning.code().as_str(), warning.text()));
         }
-        let host =
-            FetchHost::new(fetch, supplier, &settings)?.with_dpop_key(dpop_key).with_connection_settings(&settings)?;
-        let core = Rc::new(Core::new(host, settings));
+        let host = FetchHost::new(transport, supplier, &settings)?.with_dpop_key(dpop_key);
+        let core = Rc::new(Core::new(host.with_connection_settings(&settings)?, settings));
         if core.settings().keeps_token_alive() {
             keep_token_alive(core.clone())?;
         }

@@ -15,6 +15,10 @@ extern "C" {
     /// Builds the object for a struct.
     #[wasm_bindgen(js_name = record)]
     fn new_record(names: Vec<JsValue>, values: Vec<JsValue>) -> JsValue;
+    /// Splits `text` into `count` lines. Returns undefined if it has another number of lines.
+    fn lines(text: &str, count: usize) -> JsValue;
+    fn fulfilled(value: JsValue) -> JsValue;
+    fn rejected(reason: JsValue) -> JsValue;
 }
 
 /// Converts the result of an operation.
@@ -35,6 +39,14 @@ pub(crate) fn record(fields: &[(&str, &dyn ToJs)]) -> Result<JsValue, JsValue> {
 /// Converts a result, or one of its fields, into a JavaScript value.
 pub(crate) trait ToJs {
     fn to_js(&self) -> Result<JsValue, JsValue>;
+
+    /// Converts a whole list, if the type has a faster way than converting each item.
+    fn list_to_js(_: &[Self]) -> Option<JsValue>
+    where
+        Self: Sized,
+    {
+        None
+    }
 }
 
 include!(concat!(env!("OUT_DIR"), "/results.rs"));
@@ -53,7 +65,6 @@ macro_rules! to_js {
 to_js! {
     () => |()| JsValue::UNDEFINED;
     bool, u8, u32, &str => |it| (*it).into();
-    String => |it| it.into();
     JsValue => |it| it.clone();
     // Use a JavaScript number rather than a bigint. It is exact up to 2^53.
     u64, i64 => |it| (*it as f64).into();
@@ -63,13 +74,23 @@ to_js! {
     Secret => |it| secret(Ok(it.clone()))?;
 }
 
+impl ToJs for String {
+    fn to_js(&self) -> Result<JsValue, JsValue> {
+        Ok(self.into())
+    }
+
+    fn list_to_js(items: &[Self]) -> Option<JsValue> {
+        Some(lines(&items.join("\n"), items.len())).filter(|list| !list.is_undefined())
+    }
+}
+
 /// One item of a batch, in the form that `Promise.allSettled` uses. A bare error would be truthy, like a valid signature.
 impl<T: ToJs> ToJs for Result<T> {
     fn to_js(&self) -> Result<JsValue, JsValue> {
-        match self {
-            Ok(value) => record(&[("status", &"fulfilled"), ("value", value)]),
-            Err(error) => record(&[("status", &"rejected"), ("reason", &js_error(error.clone()))]),
-        }
+        Ok(match self {
+            Ok(value) => fulfilled(value.to_js()?),
+            Err(error) => rejected(js_error(error.clone())),
+        })
     }
 }
 
@@ -87,6 +108,9 @@ impl<T: ToJs> ToJs for Arc<T> {
 
 impl<T: ToJs> ToJs for Vec<T> {
     fn to_js(&self) -> Result<JsValue, JsValue> {
+        if let Some(list) = T::list_to_js(self) {
+            return Ok(list);
+        }
         let mut items = Vec::new();
         for item in self {
             items.push(item.to_js()?);

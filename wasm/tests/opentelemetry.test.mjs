@@ -163,8 +163,7 @@ test("with the undici and http instrumentations, the server gets only the attemp
   }
   // The instrumentation patches the module when it is required.
   require("node:http");
-  // A TLS setting makes the client use `node:http` and `node:https` instead of `fetch`.
-  for (const options of [{}, { tlsServerName: "bao" }]) {
+  for (const options of [{}, { transport: "node" }]) {
     for (const client of [connect({ url, fetch: undefined, ...options }), instrumented(telemetry, {}, { url, fetch: undefined, ...options })]) {
       await client.request("GET", "sys/mounts");
       assert.deepEqual(received.pop(), [traceparent(telemetry.started.at(-1))]);

@@ -54,6 +54,11 @@ export const version = reference instanceof SecretPointer ? undefined : referenc
 
 // @ts-expect-error: there is no such option.
 new Client({ tokn: "root" });
+new Client({ transport: "node" });
+new SecretsApi({ transport: "node" });
+Client.viaSecretsApi("https://api.example", () => "token", { transport: "node" });
+// @ts-expect-error: there is no such transport.
+new Client({ transport: "http" });
 // @ts-expect-error: a URI is a text.
 void client.read(7);
 // @ts-expect-error: secrets are made by reading them.

@@ -1,4 +1,4 @@
-//! The JavaScript host: sends single requests with `fetch`, and provides clocks and randomness.
+//! The JavaScript host: sends single requests with `fetch` or `node:http`, and provides clocks and randomness.
 //!
 //! The platform calls themselves are plain JavaScript in `npm/host.js`.
 
@@ -32,7 +32,7 @@ extern "C" {
 
     /// Sends a request, and reads a response of at most `limit` bytes.
     fn send(
-        fetch: &JsValue,
+        transport: &JsValue,
         method: &str,
         url: &str,
         target: &str,
@@ -40,6 +40,9 @@ extern "C" {
         body: Option<&[u8]>,
         limit: usize,
     ) -> Effect;
+    /// Copies a response's body into `buffer`, which has its length.
+    #[wasm_bindgen(catch, js_name = copyBody)]
+    fn copy_body(outcome: &Outcome, buffer: &mut [u8]) -> Result<(), JsValue>;
     /// Returns `true` in a web page or web worker.
     #[wasm_bindgen(js_name = isPage)]
     fn is_page() -> bool;
@@ -81,7 +84,8 @@ extern "C" {
 /// A [`Host`] that performs one client's I/O through the JavaScript platform.
 #[derive(Clone)]
 pub struct FetchHost {
-    fetch: JsValue,
+    /// A `fetch` function, a Node transport, or undefined for the global `fetch`.
+    transport: JsValue,
     /// The function that supplies the credential, or undefined.
     token: JsValue,
     dpop_key: Option<DpopKey>,
@@ -89,9 +93,10 @@ pub struct FetchHost {
 }
 
 impl FetchHost {
-    /// Creates a host. `fetch` replaces the global `fetch`, and may be undefined.
-    pub fn new(fetch: JsValue, supplier: &Supplier, settings: &Settings) -> Result<Self, JsValue> {
-        Ok(Self { fetch, token: supplier.function(settings).map_err(js_error)?, dpop_key: None, is_page: is_page() })
+    /// Creates a host. `transport` is a `fetch` function, a Node transport, or undefined for the global `fetch`.
+    pub fn new(transport: JsValue, supplier: &Supplier, settings: &Settings) -> Result<Self, JsValue> {
+        let token = supplier.function(settings).map_err(js_error)?;
+        Ok(Self { transport, token, dpop_key: None, is_page: is_page() })
     }
 
     /// Returns the function that supplies the credential, or undefined.
@@ -108,7 +113,7 @@ impl FetchHost {
 
     /// Applies the connection settings. Fails if the runtime doesn't support one of them.
     pub fn with_connection_settings(self, settings: &Settings) -> Result<Self, JsValue> {
-        Ok(Self { fetch: connect(settings, self.fetch)?, ..self })
+        Ok(Self { transport: connect(settings, self.transport)?, ..self })
     }
 
     /// Sends the request with this body, and reads a response of at most `limit` bytes.
@@ -116,7 +121,7 @@ impl FetchHost {
         let (method, url) = (request.method(), request.url());
         let target = [request.node().prefix(), request.target()].concat();
         let headers = request.headers().iter().map(|header| Header::new(header.name(), header.expose())).collect();
-        response(&outcome_of(send(&self.fetch, method.as_str(), &url, &target, headers, body, limit)).await)
+        response(&outcome_of(send(&self.transport, method.as_str(), &url, &target, headers, body, limit)).await)
     }
 
     /// Uploads or downloads a snapshot. This host buffers it in memory instead of streaming it.
@@ -246,7 +251,7 @@ fn response(outcome: &Outcome) -> Result<Response, Failure> {
         };
         return Err(Failure::new(kind, outcome.reason()));
     }
-    let response = Response::new(outcome.status(), Zeroizing::new(outcome.body()));
-    let headers = outcome.headers().into_iter().map(Header::into_parts);
-    Ok(headers.fold(response, |response, (name, value)| response.header(&name, value.as_bytes())))
+    let mut body = Zeroizing::new(vec![0; outcome.length()]);
+    copy_body(outcome, &mut body).map_err(|_| Failure::new(FailureKind::Body, "it has a chunk that isn't bytes"))?;
+    Ok(Response::new(outcome.status(), body).with_header_lines(outcome.headers()))
 }

@@ -21,7 +21,7 @@ extern "C" {
 
 #[wasm_bindgen(raw_module = "../tls.js")]
 extern "C" {
-    /// Returns a `fetch` function with these TLS settings, a [`Refusal`], or undefined if the runtime isn't Node.
+    /// Returns a Node transport with these TLS settings, a [`Refusal`], or undefined if the runtime isn't Node.
     fn connected(
         ca: Option<&str>,
         certificate: Option<&str>,
@@ -33,8 +33,9 @@ extern "C" {
     /// The TLS setting that can't be used (`ca`, `cert` or `key`), and why.
     type Refusal;
 
+    /// Returns `None` for a transport.
     #[wasm_bindgen(method, getter)]
-    fn part(this: &Refusal) -> String;
+    fn part(this: &Refusal) -> Option<String>;
     #[wasm_bindgen(method, getter)]
     fn reason(this: &Refusal) -> String;
 }
@@ -90,29 +91,39 @@ fn read_environment(provider: Option<String>, env: Option<&Lookup>) -> Result<Se
     SettingsBuilder::from_environment(provider.as_deref(), |key| env.map_or(Ok(None), |env| env.text(key)))
 }
 
-/// Returns the `fetch` function for a client: `fetch` itself (undefined selects the runtime's), or one based on
-/// `node:https` if TLS settings require it in Node. Any other connection setting that `fetch` can't apply is an error
-/// that names the setting. TLS settings are ignored if no node uses `https`.
-pub(crate) fn connect(settings: &Settings, fetch: JsValue) -> Result<JsValue, JsValue> {
+/// Returns the transport for a client: `transport` itself, or a Node transport if TLS settings require it and the
+/// application gave no `fetch`. Any other connection setting is an error that names the setting. TLS settings are
+/// ignored if no node uses `https`.
+pub(crate) fn connect(settings: &Settings, transport: JsValue) -> Result<JsValue, JsValue> {
     let (tls, nodes) = (settings.tls(), settings.nodes());
-    let Some(mut setting) = settings.connection_setting() else { return Ok(fetch) };
-    let mut tls_fetch = JsValue::UNDEFINED;
-    if fetch.is_undefined() && settings.proxy().is_none() && nodes.iter().all(|node| node.socket().is_none()) {
+    let warn_of_proxy = |setting: &str| {
+        warn_if_proxy_is_bypassed(&camel_case(setting), nodes.iter().map(|node| node.as_str().to_owned()).collect());
+    };
+    let is_node = !transport.is_undefined() && !transport.is_function();
+    let Some(mut setting) = settings.connection_setting() else {
+        if is_node {
+            warn_of_proxy("transport");
+        }
+        return Ok(transport);
+    };
+    let mut with_tls = JsValue::UNDEFINED;
+    if !transport.is_function() && settings.proxy().is_none() && nodes.iter().all(|node| node.socket().is_none()) {
         let client = tls.client();
         let (certificate, key) = (client.map(|it| text(&it.certificate)), client.map(|it| text(&it.key)));
-        tls_fetch = connected(tls.own_ca().map(text), certificate, key, tls.server_name(), tls.verify());
+        with_tls = connected(tls.own_ca().map(text), certificate, key, tls.server_name(), tls.verify());
     }
-    if tls_fetch.is_function() {
-        warn_if_proxy_is_bypassed(&camel_case(setting), nodes.iter().map(|node| node.as_str().to_owned()).collect());
-        return Ok(tls_fetch);
-    }
-    let mut reason = "fetch can't use this setting: remove it".to_owned();
-    if !tls_fetch.is_undefined() {
-        let refusal = Refusal::from(tls_fetch);
-        setting = match refusal.part().as_str() {
-            "ca" => tls.ca_setting(),
-            "cert" => tls.client_settings().0,
-            _ => tls.client_settings().1,
+    let sender = if is_node { "the Node transport" } else { "fetch" };
+    let mut reason = format!("{sender} can't use this setting: remove it");
+    if !with_tls.is_undefined() {
+        let refusal: &Refusal = with_tls.unchecked_ref();
+        setting = match refusal.part().as_deref() {
+            None => {
+                warn_of_proxy(setting);
+                return Ok(with_tls);
+            }
+            Some("ca") => tls.ca_setting(),
+            Some("cert") => tls.client_settings().0,
+            Some(_) => tls.client_settings().1,
         };
         reason = format!("it can't be used: {}", refusal.reason());
     }

@@ -11,8 +11,6 @@ use std::task::{Context, Poll, Wake};
 
 use wasm_bindgen::prelude::*;
 
-use crate::values::Header;
-
 /// The value that an operation returns to JavaScript, or the exception that it throws.
 pub type Promise = Result<JsValue, JsValue>;
 
@@ -21,7 +19,7 @@ extern "C" {
     /// Schedules the task with this number to be polled.
     fn wake(task: u32);
 
-    /// Starts a task immediately and returns its promise. Aborting `signal` cancels the task.
+    /// Starts a task immediately, and returns its result or a promise of it. Aborting `signal` cancels the task.
     fn run(task: RawTask, signal: JsValue, token: &JsValue) -> JsValue;
 
     /// Starts a task whose timers don't keep the process alive.
@@ -39,16 +37,18 @@ extern "C" {
     #[wasm_bindgen(method)]
     fn end(this: &Effect);
 
-    /// The result of an effect: `{ status, headers, body }` for a request, `{ value }` for a function call, `{}` for a
-    /// timer, or `{ failure, reason }` if it failed.
+    /// The result of an effect: `{ status, headers, chunks, length }` for a request, `{ value }` for a function call,
+    /// `{}` for a timer, or `{ failure, reason }` if it failed.
     pub type Outcome;
 
     #[wasm_bindgen(method, getter)]
     pub fn status(this: &Outcome) -> u16;
+    /// One `name:value` line per header, with the name in lower case.
     #[wasm_bindgen(method, getter)]
-    pub fn headers(this: &Outcome) -> Vec<Header>;
+    pub fn headers(this: &Outcome) -> String;
+    /// The length of the body.
     #[wasm_bindgen(method, getter)]
-    pub fn body(this: &Outcome) -> Vec<u8>;
+    pub fn length(this: &Outcome) -> usize;
     #[wasm_bindgen(method, getter)]
     pub fn value(this: &Outcome) -> JsValue;
     #[wasm_bindgen(method, getter)]
@@ -74,7 +74,7 @@ impl Wake for TaskWaker {
 #[wasm_bindgen]
 pub struct RawTask(Pin<Box<dyn Future<Output = Promise>>>);
 
-/// Starts an operation, and returns its promise.
+/// Starts an operation. Returns its result if it succeeds without waiting, and otherwise its promise.
 ///
 /// `token` is the function that supplies the credential, or undefined. If it throws, the exception becomes the `cause` of the
 /// operation's error.

@@ -59,13 +59,13 @@ impl Service {
     pub fn new(
         env: &Lookup,
         names: Vec<String>,
-        fetch: JsValue,
+        transport: JsValue,
         supplier: &Supplier,
         platform: Platform,
     ) -> Result<Service, JsValue> {
         misspelled(names, &[]).iter().for_each(|warning| warn(warning));
         let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), Some(supplier))?;
-        let host = FetchHost::new(fetch, supplier, &client)?;
+        let host = FetchHost::new(transport, supplier, &client)?;
         let enforced = settings::read(env)?;
         let warnings = client.warnings().iter().map(|it| format!("{}: {}", it.code().as_str(), it.text()));
         for warning in warnings.chain(enforced.warnings().into_iter().map(str::to_owned)) {

@@ -4,12 +4,12 @@ import { Agent } from "node:https";
 import { Client } from "baokit";
 import vault from "node-vault";
 
-const { VAULT_ADDR, VAULT_TOKEN, NODE_EXTRA_CA_CERTS } = process.env;
+const { VAULT_ADDR, VAULT_TOKEN } = process.env;
 
-function withBaokit(env) {
-  const client = Client.fromEnv(env);
-  const caching = Client.fromEnv(env, { cacheTtl: 3600 });
-  const queuing = Client.fromEnv(env, { maxConcurrent: 50 });
+function withBaokit(options) {
+  const client = Client.fromEnv(process.env, options);
+  const caching = Client.fromEnv(process.env, { ...options, cacheTtl: 3600 });
+  const queuing = Client.fromEnv(process.env, { ...options, maxConcurrent: 50 });
   const kv2 = client.kv2("secret");
   const uri = (path) => `openbao+kv2://secret/${path}#token`;
   return {
@@ -46,9 +46,8 @@ function withNodeVault() {
 }
 
 export const CLIENTS = {
-  baokit: () => withBaokit(process.env),
-  // With a CA setting, baokit uses node:https instead of fetch.
-  "baokit on node:https": () => withBaokit({ ...process.env, OPENBAO_CACERT: NODE_EXTRA_CA_CERTS }),
+  baokit: () => withBaokit({}),
+  "baokit on node:https": () => withBaokit({ transport: "node" }),
   fetch: withFetch,
   "node-vault": withNodeVault,
 };

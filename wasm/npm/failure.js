@@ -1,0 +1,76 @@
+// Classifies a failed request by how far it got, for both transports.
+
+/** @typedef {{ failure: string, reason: string }} Failure */
+
+// Connection failures: by system call, and by error code for runtimes that don't report the call.
+const CONNECTING = new Set(["connect", "getaddrinfo"]);
+const NOT_CONNECTED = new Set(["UND_ERR_CONNECT_TIMEOUT", "ConnectionRefused", "FailedToOpenSocket"]);
+// Deno has no error codes, so match its HTTP library's message.
+const NOT_CONNECTED_TEXT = /client error \(Connect\)/;
+// TLS handshake failures: certificates rejected locally (Node's codes, which are OpenSSL's names) or by a server alert,
+// and other errors that only occur in a handshake. Any other TLS error, such as a corrupt record or a plaintext
+// response, may occur after the server has read the request.
+const HANDSHAKE = new Set([
+  "ERR_TLS_CERT_ALTNAME_INVALID", "ERR_TLS_CERT_ALTNAME_FORMAT", "ERR_TLS_HANDSHAKE_TIMEOUT",
+  "CERT_CHAIN_TOO_LONG", "CERT_HAS_EXPIRED", "CERT_NOT_YET_VALID", "CERT_REJECTED", "CERT_REVOKED",
+  "CERT_SIGNATURE_FAILURE", "CERT_UNTRUSTED", "DEPTH_ZERO_SELF_SIGNED_CERT", "ERROR_IN_CERT_NOT_AFTER_FIELD",
+  "ERROR_IN_CERT_NOT_BEFORE_FIELD", "HOSTNAME_MISMATCH", "INVALID_CA", "INVALID_PURPOSE", "PATH_LENGTH_EXCEEDED",
+  "SELF_SIGNED_CERT_IN_CHAIN", "UNABLE_TO_DECODE_ISSUER_PUBLIC_KEY", "UNABLE_TO_DECRYPT_CERT_SIGNATURE",
+  "UNABLE_TO_GET_CRL", "UNABLE_TO_GET_ISSUER_CERT", "UNABLE_TO_GET_ISSUER_CERT_LOCALLY",
+  "UNABLE_TO_VERIFY_LEAF_SIGNATURE", "UNKNOWN_CERTIFICATE_VERIFICATION_ERROR",
+  "ERR_SSL_CERTIFICATE_VERIFY_FAILED", "ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED", "ERR_SSL_TLSV1_ALERT_UNKNOWN_CA",
+  "ERR_SSL_TLSV1_ALERT_ACCESS_DENIED", "ERR_SSL_SSLV3_ALERT_BAD_CERTIFICATE",
+  "ERR_SSL_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE", "ERR_SSL_SSLV3_ALERT_CERTIFICATE_REVOKED",
+  "ERR_SSL_SSLV3_ALERT_CERTIFICATE_EXPIRED", "ERR_SSL_SSLV3_ALERT_CERTIFICATE_UNKNOWN",
+  "ERR_SSL_SSL/TLS_ALERT_UNKNOWN_CA", "ERR_SSL_SSL/TLS_ALERT_BAD_CERTIFICATE",
+  "ERR_SSL_SSL/TLS_ALERT_UNSUPPORTED_CERTIFICATE", "ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_REVOKED",
+  "ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_EXPIRED", "ERR_SSL_SSL/TLS_ALERT_CERTIFICATE_UNKNOWN",
+  "ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE", "ERR_SSL_SSL/TLS_ALERT_HANDSHAKE_FAILURE",
+  "ERR_SSL_TLSV1_ALERT_PROTOCOL_VERSION", "ERR_SSL_TLSV1_UNRECOGNIZED_NAME", "ERR_SSL_NO_SHARED_CIPHER",
+  "ERR_SSL_UNSUPPORTED_PROTOCOL", "ERR_SSL_NO_PROTOCOLS_AVAILABLE", "ERR_SSL_TLSV1_ALERT_NO_APPLICATION_PROTOCOL",
+]);
+
+/**
+ * Classifies a failed request by how far it got. If in doubt, it counts as sent.
+ * @param {unknown} error @returns {Failure}
+ */
+export function classify(error) {
+  const chain = causes(error);
+  const reason = name(chain[chain.length - 1]);
+  if (chain.some((cause) => HANDSHAKE.has(cause?.code))) return { failure: "tls", reason };
+  const unconnected = (/** @type {any} */ cause) =>
+    CONNECTING.has(cause?.syscall) || NOT_CONNECTED.has(cause?.code) || NOT_CONNECTED_TEXT.test(cause?.message);
+  if (chain.some(unconnected)) return { failure: "connect", reason };
+  // The Fetch standard blocks the ports of some other protocols, such as 25 and 6000. Node gives no code for that.
+  if (chain.some((cause) => cause?.message === "bad port")) return { failure: "connect", reason: "fetch blocks this port" };
+  // Node's parser errors for a response that isn't HTTP. The newest Node gives no code.
+  if (reason.startsWith("HPE_") || reason === "HTTPParserError") return { failure: "not-http", reason };
+  const isPlain = reason === "ERR_SSL_WRONG_VERSION_NUMBER" || reason === "ERR_SSL_PACKET_LENGTH_TOO_LONG";
+  return { failure: "after-send", reason: isPlain ? `${reason}: if the port doesn't use TLS, use http://` : reason };
+}
+
+/** Describes a failure while the response's body was read. @param {unknown} error @returns {Failure} */
+export const bodyFailure = (error) => ({ failure: "body", reason: name(causes(error).pop()) });
+
+/** @param {number} limit @returns {Failure} */
+export const tooLarge = (limit) => ({ failure: "too-large", reason: `the response is larger than ${limit} bytes` });
+
+/**
+ * Returns the error and its chain of causes. Node wraps system errors in a `cause`, and also in an `AggregateError` if
+ * it tried several addresses.
+ * @param {any} error
+ */
+function causes(error) {
+  const chain = [error];
+  for (let next = error; chain.length < 8; chain.push(next)) {
+    next = next?.cause ?? next?.errors?.[0];
+    if (!next) break;
+  }
+  return chain;
+}
+
+/** Returns the error's code or class name, but never its message, which may quote a header. @param {any} error */
+export function name(error, otherwise = "fetch gave no reason") {
+  const text = String(error?.code ?? error?.name ?? "");
+  return /^[A-Za-z0-9_]{1,64}$/.test(text) ? text : otherwise;
+}

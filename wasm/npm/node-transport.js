@@ -1,0 +1,136 @@
+// Sends requests with `node:http` and `node:https`. Their plain events cost much less than the streams and abort signal of `fetch`.
+
+import { isNode, mustPollSockets, pollSockets } from "./exchange.js";
+import { bodyFailure, classify, tooLarge } from "./failure.js";
+
+/** @import { Outcome, Request } from "./exchange.js" */
+
+/** Loads a module of Node. It is undefined in other runtimes, and before Node 20.16. @type {((name: string) => any) | undefined} */
+export const loadBuiltin = isNode ? /** @type {any} */ (globalThis).process.getBuiltinModule : undefined;
+
+/** The transport of one client. */
+export class NodeTransport {
+  #open;
+
+  /** @param {(options: { protocol: string }) => any} open Chooses the agent, and creates the `http.ClientRequest`. */
+  constructor(open) {
+    this.#open = open;
+  }
+
+  /**
+   * Sends a request, and passes its outcome to `settle`. Returns a function that cancels it.
+   * @param {Request} request @param {(outcome: Outcome) => void} settle Ignores all but its first call.
+   */
+  send(request, settle) {
+    /** @type {any} */
+    let outgoing;
+    let isCancelled = false;
+    const start = () => {
+      if (isCancelled) return;
+      try {
+        outgoing = this.#open(requestOptions(request));
+        // Once the response has begun, it reports the failures that affect it.
+        let hasResponse = false;
+        outgoing.on("error", (/** @type {unknown} */ error) => hasResponse || settle(classify(withTlsCode(error))));
+        outgoing.on("response", (/** @type {any} */ message) => {
+          hasResponse = true;
+          read(message, request, settle);
+        });
+        outgoing.end(request.body);
+      } catch (error) {
+        settle(classify(error));
+      }
+    };
+    if (mustPollSockets()) pollSockets().then(start);
+    else start();
+    return () => {
+      isCancelled = true;
+      outgoing?.destroy();
+    };
+  }
+}
+
+/**
+ * Gives a TLS error the code that it has with `fetch`. If a write was pending, Node reports `EPROTO`, with OpenSSL's reason in the message.
+ * @param {any} error
+ */
+function withTlsCode(error) {
+  const reason = error?.code === "EPROTO" && /:SSL routines:[^:]*:([^:]+)/.exec(error.message)?.[1];
+  return reason ? { code: `ERR_SSL_${reason.toUpperCase().replaceAll(" ", "_")}` } : error;
+}
+
+/** @param {Request} request */
+function requestOptions({ method, url, headers: pairs, body }) {
+  /** @type {Record<string, string | string[]>} */
+  const headers = Object.create(null);
+  for (const [name, value] of pairs) headers[name] = name in headers ? [headers[name], value].flat() : value;
+  // Node would send the body of a DELETE request without a length.
+  if (body) headers["content-length"] = String(body.length);
+  const { protocol, hostname, port, pathname, search } = url;
+  const host = hostname.startsWith("[") ? hostname.slice(1, -1) : hostname;
+  return { protocol, host, port, method, path: pathname + search, headers };
+}
+
+/**
+ * Reads an `http.IncomingMessage`, and closes its connection if the body exceeds the limit.
+ * @param {any} message @param {Request} request @param {(outcome: Outcome) => void} settle
+ */
+function read(message, { method, limit }, settle) {
+  const { statusCode: status, rawHeaders, socket } = message;
+  let headers = "";
+  let announced = 0;
+  let keepAlive = "";
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const [name, value] = [rawHeaders[at].toLowerCase(), rawHeaders[at + 1]];
+    if (name === "content-length" && method !== "HEAD") announced = Number(value);
+    if (name === "keep-alive") keepAlive = value;
+    headers += `${name}:${value}\n`;
+  }
+  // Mocks may have no socket.
+  if (socket) idleTimes.set(socket, idleTime(keepAlive));
+  const reject = () => {
+    settle(tooLarge(limit));
+    message.destroy();
+  };
+  message.on("error", (/** @type {unknown} */ error) => settle(bodyFailure(error)));
+  if (announced > limit) return reject();
+  /** @type {Uint8Array[]} */
+  const chunks = [];
+  let length = 0;
+  message.on("data", (/** @type {Uint8Array} */ chunk) => {
+    length += chunk.length;
+    if (length > limit) reject();
+    else chunks.push(chunk);
+  });
+  message.on("end", () => settle({ status, headers, chunks, length }));
+}
+
+/** How long each connection may stay idle, in milliseconds. @type {WeakMap<object, number>} */
+const idleTimes = new WeakMap();
+
+/**
+ * Returns how long a connection may stay idle. It must close before the server closes it, which could race with a
+ * write. As with `fetch`, that is shortly before the announced timeout, or else after 4 seconds: many servers wait 5.
+ * @param {string} keepAlive The response's `Keep-Alive` header.
+ */
+function idleTime(keepAlive) {
+  const seconds = /timeout=(\d+)/.exec(keepAlive)?.[1];
+  return seconds ? Math.min(Number(seconds) - 1, 600) * 1000 : 4000;
+}
+
+/**
+ * Creates an agent that keeps connections for their `idleTime`. The client's `maxConcurrent` limits their number.
+ * @param {any} module `node:http` or `node:https`. @param {object} [options]
+ */
+export function createAgent(module, options) {
+  const agent = new module.Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY, ...options });
+  agent.keepSocketAlive = (/** @type {any} */ socket) => {
+    const time = idleTimes.get(socket) ?? 0;
+    if (time <= 0) return false;
+    socket.setKeepAlive(true, 1000).unref();
+    // The agent closes an idle connection when this expires. Activity restarts it.
+    if (socket.timeout !== time) socket.setTimeout(time);
+    return true;
+  };
+  return agent;
+}

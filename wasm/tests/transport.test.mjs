@@ -1,0 +1,137 @@
+// Tests the option `transport`, and that both transports behave alike. tls.test.mjs and connections.test.mjs cover TLS.
+
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { Client } from "baokit";
+import { SecretsApi } from "baokit/service";
+import { freePort } from "./servers.mjs";
+
+const URI = "openbao+kv2://secret/app#token";
+const JSON_TYPE = { "content-type": "application/json" };
+const secret = (token) => JSON.stringify({ data: { data: { token }, metadata: { version: 1, created_time: "2026-01-01T00:00:00Z" } } });
+const connect = (url, options) => new Client({ url, token: "root", allowedMounts: ["secret"], transport: "node", ...options });
+const post = (client, options) => client.request("POST", "sys/tools/hash", {}, options);
+
+/** Starts a server that records its requests, and never closes an idle connection. */
+async function serve(t, respond) {
+  const requests = [];
+  const server = createServer(async (request, response) => {
+    const { method, url, headersDistinct: headers, socket } = request;
+    const closed = new Promise((resolve) => socket.once("close", resolve));
+    requests.push({ method, url, headers, socket, closed, body: (await request.toArray()).join("") });
+    respond(response);
+  });
+  server.keepAliveTimeout = 0;
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${server.address().port}`, requests };
+}
+
+for (const transport of [undefined, "node"]) {
+  const name = transport ?? "fetch";
+
+  test(`${name} passes on the request and the response`, async (t) => {
+    const { url, requests } = await serve(t, (response) => response.writeHead(409, { "X-Note": ["a:1", "b"] }).end("text"));
+    const options = { query: { a: "b c" }, headers: { "X-Own": "1" }, body: { key: "ü" }, checked: false };
+    const response = await connect(`${url}/prefix`, { transport }).send("DELETE", "own/path", options);
+    assert.deepEqual([response.status, response.headers.get("x-note"), Buffer.from(response.exposeBytes()).toString()], [409, "a:1, b", "text"]);
+    const [{ method, url: target, headers, body }, ...others] = requests;
+    assert.deepEqual([method, target, body, others], ["DELETE", "/prefix/v1/own/path?a=b%20c", '{"key":"ü"}', []]);
+    assert.deepEqual([headers["x-own"], headers["x-vault-token"], headers["user-agent"]], [["1"], ["root"], ["baokit"]]);
+  });
+
+  test(`${name} reads a secret that arrives in many chunks`, async (t) => {
+    const token = Array.from({ length: 100_000 }, (_, index) => `${index}€`).join("");
+    const { url } = await serve(t, (response) => response.writeHead(200, JSON_TYPE).end(secret(token)));
+    assert((await connect(url, { transport }).read(URI)).exposeString() === token);
+  });
+
+  test(`${name} doesn't resend a write whose connection breaks`, async (t) => {
+    const truncate = (response) => response.writeHead(200, { "content-length": 9 }).write("{", () => response.destroy());
+    for (const respond of [(response) => response.destroy(), truncate]) {
+      const { url, requests } = await serve(t, respond);
+      await assert.rejects(post(connect(url, { transport })), { code: "INDETERMINATE" });
+      assert.equal(requests.length, 1);
+    }
+  });
+
+  test(`${name} closes the connection of an oversized response or an aborted call`, async (t) => {
+    const large = await serve(t, (response) => response.writeHead(200, { "content-length": 2 ** 31 }).write("{"));
+    await assert.rejects(connect(large.url, { transport }).read(URI), { code: "ANSWER_TOO_LARGE" });
+    const controller = new AbortController();
+    const silent = await serve(t, () => controller.abort());
+    await assert.rejects(post(connect(silent.url, { transport }), { signal: controller.signal }), { name: "AbortError" });
+    await Promise.all([large, silent].map(({ requests }) => requests[0].closed));
+  });
+}
+
+test("node reports a refused connection as unsent, and names the wrong protocol", async (t) => {
+  const { url } = await serve(t, (response) => response.socket.end("no HTTP\r\n\r\n"));
+  await Promise.all([
+    assert.rejects(post(connect(`http://127.0.0.1:${await freePort()}`, { timeout: 2 })), { code: "SERVER_UNREACHABLE", message: /ECONNREFUSED/ }),
+    assert.rejects(post(connect(url)), { message: /use https:\/\// }),
+    assert.rejects(post(connect(url.replace("http", "https"))), { message: /use http:\/\// }),
+  ]);
+});
+
+test("node sends nothing for a call that is aborted before its connection is checked", async (t) => {
+  const { url, requests } = await serve(t, (response) => response.writeHead(200, JSON_TYPE).end("{}"));
+  const [client, controller] = [connect(url), new AbortController()];
+  // Blocks the event loop.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  const aborted = post(client, { signal: controller.signal });
+  controller.abort();
+  await assert.rejects(aborted, { name: "AbortError" });
+  await client.request("GET", "sys/mounts");
+  assert.deepEqual(requests.map(({ method }) => method), ["GET"]);
+});
+
+test("node reuses a connection, and closes it before the announced timeout", async (t) => {
+  let seconds = 600;
+  const { url, requests } = await serve(t, (response) => response.writeHead(200, { ...JSON_TYPE, "keep-alive": `timeout=${seconds}` }).end("{}"));
+  const client = connect(url);
+  for (seconds of [600, 1, 2]) await post(client);
+  assert.deepEqual(requests.map(({ socket }) => socket === requests[0].socket), [true, true, false]);
+  await requests[2].closed;
+});
+
+test("node bypasses the global fetch, also in the Secrets API", async (t) => {
+  const { url } = await serve(t, (response) => response.writeHead(200, JSON_TYPE).end(secret("value")));
+  const { mock } = t.mock.method(globalThis, "fetch");
+  const env = { OPENBAO_URL: url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev" };
+  const api = new SecretsApi({ transport: "node", audit() {} });
+  const secrets = [await Client.fromEnv(env, { transport: "node" }).read(URI), await api.read(URI, new Request("http://localhost/"), env)];
+  assert.deepEqual([...secrets.map((value) => value.exposeString()), mock.callCount()], ["value", "value", 0]);
+});
+
+test("a wrong transport, or a setting that it can't apply, is an error", () => {
+  const cases = [
+    [{ transport: "http" }, /transport must be "node"/],
+    [{ fetch }, /doesn't call the option fetch/],
+    [{ transprt: "node" }, /did you mean transport/],
+    [{ proxy: "http://127.0.0.1:1" }, /proxy.*the Node transport can't use/],
+    [{ caPath: "/none.pem" }, /caPath.*ENOENT/],
+  ];
+  for (const [options, message] of cases) assert.throws(() => connect("https://127.0.0.1:1", options), { code: "INVALID_SETTING", message });
+  connect("http://127.0.0.1:1", { transport: null, fetch }).close();
+});
+
+test("node warns once if it bypasses a proxy", (t) => {
+  const { mock } = t.mock.method(console, "warn", () => {});
+  const original = process.env;
+  t.after(() => (process.env = original));
+  process.env = { HTTPS_PROXY: "http://127.0.0.1:1" };
+  for (const options of [{}, { tlsServerName: "bao" }]) connect("https://127.0.0.1:1", options).close();
+  process.env.NO_PROXY = "127.0.0.1";
+  connect("https://127.0.0.1:1").close();
+  assert.deepEqual(mock.calls.map(({ arguments: [text] }) => text.match(/PROXY_BYPASSED: .*? with (\w+)/)[1]), ["transport", "tlsServerName"]);
+});
+
+test("a list keeps empty strings and newlines", async () => {
+  for (const policies of [[], [""], ["", "ü", ""], ["a\nb", "c"]]) {
+    const fetch = async () => Response.json({ data: { accessor: "a", policies, renewable: false, ttl: 0, creation_ttl: 0, num_uses: 0 } });
+    assert.deepEqual((await connect("http://127.0.0.1:1", { transport: undefined, fetch }).lookupSelf()).policies, policies);
+  }
+});
