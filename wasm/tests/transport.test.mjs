@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import { test } from "node:test";
 import { Client } from "baokit";
 import { SecretsApi } from "baokit/service";
-import { freePort } from "./servers.mjs";
+import { devServer, freePort } from "./servers.mjs";
 
 const URI = "openbao+kv2://secret/app#token";
 const JSON_TYPE = { "content-type": "application/json" };
@@ -98,8 +98,10 @@ test("node reuses a connection, and closes it before the announced timeout", asy
 });
 
 test("node bypasses the global fetch, also in the Secrets API", async (t) => {
-  const { url } = await serve(t, (response) => response.writeHead(200, JSON_TYPE).end(secret("value")));
+  const { url, stop } = await devServer();
+  t.after(stop);
   const { mock } = t.mock.method(globalThis, "fetch");
+  await connect(url).write(URI, "value");
   const env = { OPENBAO_URL: url, OPENBAO_TOKEN: "root", TENANT_ALLOWED_MOUNTS: "secret", ENVIRONMENT: "dev" };
   const api = new SecretsApi({ transport: "node", audit() {} });
   const secrets = [await Client.fromEnv(env, { transport: "node" }).read(URI), await api.read(URI, new Request("http://localhost/"), env)];
