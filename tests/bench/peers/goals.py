@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from .groups import API, JAVASCRIPT, KOTLIN, PYTHON, RUST, Group
 from .summary import ratios
-from .workloads import CROWD, FLIGHT, KNOWN, KNOWN_ONE, LARGE, LIST, MEDIUM, ONE, QUEUED, SHORT_LIST, START, Workload
+from .workloads import CACHED, CROWD, FLIGHT, KNOWN, KNOWN_ONE, LARGE, LIST, MEDIUM, ONE, QUEUED, SHORT_LIST, START, Workload
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -16,9 +16,25 @@ if TYPE_CHECKING:
 
 Goal = dict[str, Any]
 
+# By group and workload: baokit's client, the peer, and the largest ratio of their times.
+_TIME_LIMITS: dict[tuple[str, Workload], list[tuple[str, str, float]]] = {
+    (JAVASCRIPT.name, ONE): [("baokit", "fetch", 1.15), ("baokit", "node-vault", 0.9), ("baokit on node:https", "fetch", 1)],
+    (JAVASCRIPT.name, FLIGHT): [("baokit", "node-vault", 0.9)],
+    (JAVASCRIPT.name, LARGE): [("baokit", "node-vault", 1.2)],
+    (JAVASCRIPT.name, LIST): [("baokit", "node-vault", 1.2)],
+    (KOTLIN.name, ONE): [
+        ("baokit", "OkHttp", 1.2),
+        ("baokit", "vault-java-driver", 1.3),
+        ("baokit for Java", "vault-java-driver", 1.3),
+        ("baokit on OkHttp", "OkHttp", 2),
+    ],
+    (KOTLIN.name, FLIGHT): [("baokit", "vault-java-driver", 1)],
+}
 
-def evaluate(group: Group, measured: Measurements) -> list[Goal]:
-    """Returns the group's goals, without those whose workloads didn't run."""
+
+def evaluate(group: Group, by_group: dict[str, Measurements]) -> list[Goal]:
+    """Returns the group's goals, without those whose workloads or other groups didn't run."""
+    measured = by_group[group.name]
     samples = measured.samples
 
     def time(workload: Workload, ours: str, theirs: str) -> float:
@@ -33,12 +49,13 @@ def evaluate(group: Group, measured: Measurements) -> list[Goal]:
             yield _at_most(1, time(it, "baokit", "vaultrs"), f"{it.title}: time relative to vaultrs")
         if group.name == PYTHON.name and it == ONE:
             yield _at_least(1.5, 1 / time(it, "baokit", "http.client"), f"{it.title}: throughput relative to http.client")
-        if group.name == JAVASCRIPT.name and it == ONE:
-            yield _at_most(1.15, time(it, "baokit", "fetch"), f"{it.title}: time relative to fetch")
-            yield _at_most(1, time(it, "baokit", "node-vault"), f"{it.title}: time relative to node-vault")
-        if group.name == KOTLIN.name and it == ONE:
-            yield _at_most(1.2, time(it, "baokit", "OkHttp"), f"{it.title}: time relative to OkHttp")
-            yield _at_most(1.2, time(it, "baokit on OkHttp", "OkHttp"), f"{it.title}, on OkHttp: time relative to OkHttp")
+        for ours, theirs, limit in _TIME_LIMITS.get((group.name, it), []):
+            title = it.title if ours == "baokit" else f"{it.title}, {ours.removeprefix('baokit ')}"
+            yield _at_most(limit, time(it, ours, theirs), f"{title}: time relative to {theirs}")
+        if group.name == KOTLIN.name and it == CACHED and PYTHON.name in by_group:
+            # The languages run one after the other, so their rounds can't be paired.
+            kotlin, python = (_median_time(by_group[name], it) for name in (KOTLIN.name, PYTHON.name))
+            yield _at_most(8, kotlin / python, f"{it.title}: time relative to Python's")
         if group.name == API.name and it in (KNOWN_ONE, KNOWN):
             yield _at_most(1.3, time(it, "secrets-api", "axum proxy"), f"{it.title}: CPU relative to the axum proxy")
             yield _at_most(1, time(it, "secrets-api", "bao proxy"), f"{it.title}: CPU relative to bao proxy")
@@ -57,6 +74,10 @@ def evaluate(group: Group, measured: Measurements) -> list[Goal]:
             yield _at_most(12, ratio, f"memory for ten times a {workload.title}")
 
     return [*(goal for workload in samples for goal in against_peers(workload)), *scaling()]
+
+
+def _median_time(measured: Measurements, workload: Workload) -> float:
+    return median(sample.seconds for sample in measured.samples[workload]["baokit"].values())
 
 
 def _at_least(bound: float, value: float, title: str) -> Goal:

@@ -62,12 +62,13 @@ class Group(NamedTuple):
     turn: float = 0.05
     # The clients that skip 1,000 in flight.
     no_crowd: Sequence[str] = ()
+    # The clients that also skip 1,000 queued reads.
+    no_queue: Sequence[str] = ()
 
     def runners(self, workload: Workload) -> list[str]:
         """Returns the clients that run a workload."""
-        if workload == CROWD:
-            return [client for client in self.clients if client not in self.no_crowd]
-        return [client for client in self.clients if workload.is_compared or is_baokit(client)]
+        skipped = {CROWD: self.no_crowd, QUEUED: self.no_queue}.get(workload, ())
+        return [client for client in self.clients if client not in skipped and (workload.is_compared or is_baokit(client))]
 
 
 def is_baokit(client: str) -> bool:
@@ -125,6 +126,7 @@ def _kotlin(stub: Stub, _: ExitStack) -> Setup:
 
     starts = {
         "baokit": java("StartBaokitKt", OPENBAO_CACERT=stub.ca),
+        "baokit for Java": java("StartBaokitForJavaKt", OPENBAO_CACERT=stub.ca),
         "baokit on OkHttp": java("StartBaokitOnOkHttpKt"),
         "OkHttp": java("StartOkHttpKt"),
         "vault-java-driver": java("StartJavaDriverKt"),
@@ -175,7 +177,7 @@ def _wait_for(address: str) -> None:
 _SEQUENTIAL = [workload for workload in workloads.CLIENT if workload not in (FLIGHT, CROWD, QUEUED)]
 _ASYNC = [ONE, FLIGHT, CROWD, QUEUED, WRITE, LARGE, LIST, START]
 _NODE = ["baokit", "baokit on node:https", "fetch", "node-vault"]
-_JVM = ["baokit", "baokit on OkHttp", "OkHttp", "vault-java-driver"]
+_JVM = ["baokit", "baokit for Java", "baokit on OkHttp", "OkHttp", "vault-java-driver"]
 
 RUST = Group("rust", "Rust", ["baokit", "reqwest", "vaultrs", "openbao"], workloads.CLIENT, builds.rust, _rust)
 PYTHON = Group("python", "Python", ["baokit", "http.client", "hvac"], _SEQUENTIAL, builds.python, _python)
@@ -185,6 +187,9 @@ JAVASCRIPT = Group(
     "javascript", "JavaScript", _NODE, workloads.CLIENT, builds.javascript, _javascript, warm_up=20, turn=0.1, no_crowd=_NODE[1:2]
 )
 # The other JVM clients need a thread per request, and a thousand threads on one core would measure the scheduler.
-KOTLIN = Group("kotlin", "Kotlin", _JVM, workloads.CLIENT, builds.kotlin, _kotlin, warm_up=60, turn=0.1, no_crowd=_JVM[1:])
+KOTLIN = Group(
+    "kotlin", "Kotlin", _JVM, workloads.CLIENT, builds.kotlin, _kotlin,
+    warm_up=60, turn=0.1, no_crowd=_JVM[1:], no_queue=["baokit for Java"],
+)
 API = Group("api", "Secrets API", ["secrets-api", "axum proxy", "bao proxy"], workloads.API, builds.api, _api)
 ALL = [RUST, PYTHON, ASYNCIO, JAVASCRIPT, KOTLIN, API]

@@ -32,11 +32,13 @@ def run(names: list[str], *, build: bool = True, is_smoke_test: bool = False) ->
         for step in dict.fromkeys([*(group.build for group in selected), builds.fixture]):
             step()
     figures: dict[str, Any] = {"machine": _machine(), "groups": {}}
+    measured: dict[str, rounds.Measurements] = {}
     with tempfile.TemporaryDirectory() as folder, groups.stub_server(Path(folder)) as stub:
         for group in selected:
             began = time.monotonic()
-            measured = rounds.measure(group, stub, is_smoke_test=is_smoke_test)
-            figures["groups"][group.title] = {"workloads": summary.cells(measured), "goals": goals.evaluate(group, measured)}
+            measured[group.name] = rounds.measure(group, stub, is_smoke_test=is_smoke_test)
+            cells = summary.cells(measured[group.name])
+            figures["groups"][group.title] = {"workloads": cells, "goals": goals.evaluate(group, measured)}
             _print(f"{group.title} ({time.monotonic() - began:.0f} s)", figures["groups"][group.title])
     return figures
 

@@ -7,6 +7,7 @@ import okhttp3.ConnectionPool
 import okhttp3.OkHttpClient
 import okhttp3.Request
 import okhttp3.RequestBody.Companion.toRequestBody
+import org.baokit.BlockingClient
 import org.baokit.Client
 import org.baokit.OkHttpTransport
 import org.baokit.Transport
@@ -26,9 +27,15 @@ interface Peer {
     suspend fun list(path: String): List<String>
 }
 
+interface BatchPeer : Peer {
+    /** Returns the secrets' tokens. */
+    suspend fun readMany(paths: List<String>): List<String>
+}
+
 fun connect(name: String, operation: String): Peer = when (name) {
-    "baokit" -> Baokit(System.getenv("CA_FILE"), transport = null, operation)
-    "baokit on OkHttp" -> Baokit(caPath = null, OkHttpTransport(okHttp()), operation)
+    "baokit" -> Baokit(baokit(operation))
+    "baokit for Java" -> BlockingBaokit(BlockingClient(baokit(operation)))
+    "baokit on OkHttp" -> Baokit(baokit(operation, OkHttpTransport(okHttp())))
     "OkHttp" -> ByHand()
     "vault-java-driver" -> JavaDriver()
     else -> error("unknown client $name")
@@ -36,16 +43,17 @@ fun connect(name: String, operation: String): Peer = when (name) {
 
 private fun okHttp() = OkHttpClient.Builder().connectionPool(ConnectionPool(1000, 10, TimeUnit.MINUTES)).build()
 
-class Baokit(caPath: String?, transport: Transport?, operation: String) : Peer {
-    private val client = Client(
-        url = url,
-        token = vaultToken,
-        allowedMounts = listOf("secret"),
-        maxConcurrent = if (operation == "queued") 50u else 1000u,
-        caPath = caPath,
-        transport = transport,
-        cacheTtl = 3600.0.takeIf { operation == "cached" },
-    )
+private fun baokit(operation: String, transport: Transport? = null) = Client(
+    url = url,
+    token = vaultToken,
+    allowedMounts = listOf("secret"),
+    maxConcurrent = if (operation == "queued") 50u else 1000u,
+    caPath = System.getenv("CA_FILE").takeIf { transport == null },
+    transport = transport,
+    cacheTtl = 3600.0.takeIf { operation == "cached" },
+)
+
+class Baokit(private val client: Client) : BatchPeer {
     private val kv2 = client.kv2("secret")
 
     override suspend fun read(path: String) = client.read("openbao+kv2://secret/$path#token").use { it.exposeString() }
@@ -54,10 +62,24 @@ class Baokit(caPath: String?, transport: Transport?, operation: String) : Peer {
 
     override suspend fun list(path: String) = client.list("openbao+kv2://secret/$path/").names
 
-    suspend fun readMany(paths: List<String>) =
+    override suspend fun readMany(paths: List<String>) =
         client.readMany(paths.map { "openbao+kv2://secret/$it#token" }).map { result ->
             result.getOrThrow().use { it.exposeString() }
         }
+}
+
+/** The calls that Java makes. */
+private class BlockingBaokit(private val client: BlockingClient) : BatchPeer {
+    private val kv2 = client.kv2("secret")
+
+    override suspend fun read(path: String) = client.read("openbao+kv2://secret/$path#token").use { it.exposeString() }
+
+    override suspend fun write(path: String) = kv2.write(path, mapOf("user" to "app", "token" to path)).version
+
+    override suspend fun list(path: String) = client.list("openbao+kv2://secret/$path/").names
+
+    override suspend fun readMany(paths: List<String>) =
+        client.readMany(paths.map { "openbao+kv2://secret/$it#token" }).map { result -> result.get().use { it.exposeString() } }
 }
 
 private class ByHand : Peer {

@@ -17,7 +17,7 @@ private fun checked(path: String, token: String): Long {
 
 private suspend fun run(client: Peer, operation: String, paths: List<String>, repeats: Int): Long = coroutineScope {
     if (operation == "many") {
-        return@coroutineScope (1..repeats).sumOf { paths.zip((client as Baokit).readMany(paths), ::checked).sum() }
+        return@coroutineScope (1..repeats).sumOf { paths.zip((client as BatchPeer).readMany(paths), ::checked).sum() }
     }
     val lanes = paths.map { path ->
         async(if (client is Baokit) Dispatchers.Default else threadPerLane) {
