@@ -81,7 +81,10 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(app) => transport::send(app.as_ref(), &request).await,
             #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => Compat::new(host.send(request)).await,
+            Io::Rust(host) => {
+                let host = host.clone();
+                crate::runtime::spawn(async move { host.send(request).await }).await
+            }
         }
     }
 
@@ -110,12 +113,15 @@ impl Host for FfiHost {
         Err(failure.with_advice("use AWS's SDK in a JWT function or a login function"))
     }
 
+    // Also with an application's transport, because futures-timer wakes its thread whenever a timer is set or dropped.
+    #[cfg(feature = "rust-transport")]
     async fn sleep(&self, duration: Duration) {
-        match &self.io {
-            Io::App(_) => futures_timer::Delay::new(duration).await,
-            #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => Compat::new(host.sleep(duration)).await,
-        }
+        Compat::new(async { tokio::time::sleep(duration).await }).await;
+    }
+
+    #[cfg(not(feature = "rust-transport"))]
+    async fn sleep(&self, duration: Duration) {
+        futures_timer::Delay::new(duration).await;
     }
 
     async fn dpop_key(&self) -> Result<Option<String>, Failure> {

@@ -42,6 +42,6 @@ final class BlockingClass {
                 function.name(),
                 String.join(", ", declarations),
                 result.type(),
-                function.isSuspend() ? "runBlocking { " + result.code() + " }" : result.code());
+                function.isSuspend() ? "blocking { " + result.code() + " }" : result.code());
     }
 }

@@ -12,7 +12,6 @@ final class Generator {
 
             package org.baokit
 
-            import kotlinx.coroutines.runBlocking
             import java.util.concurrent.TimeUnit
             import java.util.function.Consumer
             import kotlin.time.Duration

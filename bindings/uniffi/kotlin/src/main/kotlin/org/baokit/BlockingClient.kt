@@ -38,7 +38,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Reads like the other overloads. With [strong], the leader proves that the result is current. See [Client.read]. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun read(uri: String, minVersion: Long, strong: Boolean): Secret =
-        runBlocking { client.read(uri, version(minVersion), timeout, strong) }
+        blocking { client.read(uri, version(minVersion), timeout, strong) }
 
     /** Reads several secrets or keys concurrently, with one request per secret. Returns one result per URI, in order. */
     @Throws(BaokitException::class, InterruptedException::class)
@@ -47,18 +47,18 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Writes a new version. With a fragment, [value] replaces that key; without one, it is the whole secret, a map. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun write(uri: String, value: Any?): Results.Change =
-        runBlocking { Results.Change(client.write(uri, value, timeout)) }
+        blocking { Results.Change(client.write(uri, value, timeout)) }
 
     /** Merges [changes] into the latest version. Null removes a key. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun patch(uri: String, changes: Any?): Results.Change =
-        runBlocking { Results.Change(client.patch(uri, changes, timeout)) }
+        blocking { Results.Change(client.patch(uri, changes, timeout)) }
 
     /** Replaces a value, or fails with `CAS_CONFLICT` after a concurrent write. With [mustExist], it doesn't create a key. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun rotate(uri: String, value: Any?, mustExist: Boolean = false): Results.Change =
-        runBlocking { Results.Change(client.rotate(uri, value, mustExist, timeout)) }
+        blocking { Results.Change(client.rotate(uri, value, mustExist, timeout)) }
 
     /** Prepares a rotation to [value], or to 32 random letters and digits. [operationId] resumes an earlier one. */
     @JvmOverloads
@@ -69,61 +69,61 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
     /** Executes a rotation. It creates exactly one new version, however often it is interrupted and resumed. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun rotateWith(uri: String, rotation: Rotation): Results.Rotated =
-        runBlocking { Results.Rotated(client.rotateWith(uri, rotation, timeout)) }
+        blocking { Results.Rotated(client.rotateWith(uri, rotation, timeout)) }
 
     /** Executes a rotation that also changes an external system. See [Client.rotateApplied]. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun rotateApplied(uri: String, rotation: Rotation, steps: BlockingRotationSteps): Results.Rotated =
-        runBlocking { Results.Rotated(client.rotateApplied(uri, rotation, suspending(steps), timeout)) }
+        blocking { Results.Rotated(client.rotateApplied(uri, rotation, suspending(steps), timeout)) }
 
     /** Soft-deletes the latest version, or the one selected by `?version=`. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun delete(uri: String): Unit = runBlocking { client.delete(uri, timeout) }
+    public fun delete(uri: String): Unit = blocking { client.delete(uri, timeout) }
 
     /** Restores soft-deleted versions. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun undelete(uri: String, vararg versions: Long): Unit =
-        runBlocking { client.undelete(uri, versions.map(::version), timeout) }
+        blocking { client.undelete(uri, versions.map(::version), timeout) }
 
     /** Permanently destroys the data of the given versions. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun destroy(uri: String, vararg versions: Long): Unit =
-        runBlocking { client.destroy(uri, versions.map(::version), timeout) }
+        blocking { client.destroy(uri, versions.map(::version), timeout) }
 
     /** Lists the versions of a secret, oldest first, without their data. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun versions(uri: String): Results.Versions =
-        runBlocking { Results.Versions(client.versions(uri, timeout)) }
+        blocking { Results.Versions(client.versions(uri, timeout)) }
 
     /** Reads the versions and the settings of a secret. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun metadata(uri: String): Results.Metadata =
-        runBlocking { Results.Metadata(client.metadata(uri, timeout)) }
+        blocking { Results.Metadata(client.metadata(uri, timeout)) }
 
     /** Sets the `owner` key of a secret's `custom_metadata`. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun setOwner(uri: String, owner: String): Unit = runBlocking { client.setOwner(uri, owner, timeout) }
+    public fun setOwner(uri: String, owner: String): Unit = blocking { client.setOwner(uri, owner, timeout) }
 
     /** Lists the names in a folder, such as `openbao+kv2://secret/app/`. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun list(prefix: String): Names = runBlocking { client.list(prefix, timeout) }
+    public fun list(prefix: String): Names = blocking { client.list(prefix, timeout) }
 
     /** Finds the secrets under [prefix] whose path or owner contains [text], ignoring case. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun search(prefix: String, text: String): Results.Search =
-        runBlocking { Results.Search(client.search(prefix, text, timeout)) }
+        blocking { Results.Search(client.search(prefix, text, timeout)) }
 
     /** Copies the latest version, or [allVersions]. Without [overwrite], fails with `CAS_CONFLICT` if [toUri] was ever written. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun copy(fromUri: String, toUri: String, overwrite: Boolean = false, allVersions: Boolean = false): Results.Copied =
-        runBlocking { Results.Copied(client.copy(fromUri, toUri, overwrite, allVersions, timeout)) }
+        blocking { Results.Copied(client.copy(fromUri, toUri, overwrite, allVersions, timeout)) }
 
     /** Copies like [copy], then soft-deletes the copied versions. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun move(fromUri: String, toUri: String, overwrite: Boolean = false, allVersions: Boolean = false): Results.Copied =
-        runBlocking { Results.Copied(client.move(fromUri, toUri, overwrite, allVersions, timeout)) }
+        blocking { Results.Copied(client.move(fromUri, toUri, overwrite, allVersions, timeout)) }
 
     /** Passes the latest version and then each change to [listener], until the thread is interrupted. No deadline applies. */
     @Throws(BaokitException::class, InterruptedException::class)
@@ -133,7 +133,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
 
     /** Obtains a database credential or a KVv2 secret, and keeps it valid in the background. See [Client.keep]. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun keep(uri: String): BlockingKept = runBlocking { BlockingKept(client.keep(uri, timeout)) }
+    public fun keep(uri: String): BlockingKept = blocking { BlockingKept(client.keep(uri, timeout)) }
 
     /** Issues a certificate like [issue], and replaces it in the background at two thirds of its lifetime. */
     @JvmOverloads
@@ -146,21 +146,21 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
         uriSans: List<String> = emptyList(),
         ttlSeconds: Long? = null,
     ): BlockingKept =
-        runBlocking { BlockingKept(client.keep(uri, commonName, altNames, ipSans, uriSans, ttlSeconds?.seconds, timeout)) }
+        blocking { BlockingKept(client.keep(uri, commonName, altNames, ipSans, uriSans, ttlSeconds?.seconds, timeout)) }
 
     /** Creates a database user, or reads a static role. [keep] also renews and replaces it. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun lease(uri: String): Results.Leased = runBlocking { Results.Leased(client.lease(uri, timeout)) }
+    public fun lease(uri: String): Results.Leased = blocking { Results.Leased(client.lease(uri, timeout)) }
 
     /** Renews a lease of the role [uri] for [incrementSeconds] from now, by default the role's TTL. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun renewLease(uri: String, leaseId: String, incrementSeconds: Long? = null): Results.Lease =
-        runBlocking { Results.Lease(client.renewLease(uri, leaseId, incrementSeconds?.seconds, timeout)) }
+        blocking { Results.Lease(client.renewLease(uri, leaseId, incrementSeconds?.seconds, timeout)) }
 
     /** Revokes a lease of the role [uri], which drops its database user. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun revokeLease(uri: String, leaseId: String): Unit = runBlocking { client.revokeLease(uri, leaseId, timeout) }
+    public fun revokeLease(uri: String, leaseId: String): Unit = blocking { client.revokeLease(uri, leaseId, timeout) }
 
     /** Issues a certificate with a new private key from a PKI role. */
     @JvmOverloads
@@ -172,7 +172,7 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
         ipSans: List<String> = emptyList(),
         uriSans: List<String> = emptyList(),
         ttlSeconds: Long? = null,
-    ): Results.Certificate = runBlocking {
+    ): Results.Certificate = blocking {
         Results.Certificate(client.issue(uri, commonName, altNames, ipSans, uriSans, ttlSeconds?.seconds, timeout))
     }
 
@@ -202,17 +202,17 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
 
     /** Consumes a wrapping token, such as that of an [approval][BaokitException.approval], and returns the wrapped response. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun unwrap(token: SecretValue): SecretValue = runBlocking { client.sys().use { it.unwrap(token, timeout) } }
+    public fun unwrap(token: SecretValue): SecretValue = blocking { client.sys().use { it.unwrap(token, timeout) } }
 
     /** Sends a request to any endpoint and returns the JSON response. */
     @JvmOverloads
     @Throws(BaokitException::class, InterruptedException::class)
     public fun request(method: String, path: String, body: Any? = null): SecretValue =
-        runBlocking { client.request(method, path, body, timeout) }
+        blocking { client.request(method, path, body, timeout) }
 
     /** Sends any request, with the failover, retries, deadline and redaction of the other calls. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun send(request: ApiRequest): ApiResponse = runBlocking { request.sendWith(client, timeout) }
+    public fun send(request: ApiRequest): ApiResponse = blocking { request.sendWith(client, timeout) }
 
     /** Returns the KVv2 engine at [mount]. It takes paths instead of URIs, and the allowed mounts don't limit it. */
     public fun kv2(mount: String): BlockingKv2 = BlockingKv2(client.kv2(mount), timeout)
@@ -222,20 +222,20 @@ public class BlockingClient private constructor(@get:JvmSynthetic internal val c
 
     /** Looks up the client's own token. This takes one use from a token with limited uses. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun lookupSelf(): Results.TokenInfo = runBlocking { Results.TokenInfo(client.lookupSelf(timeout)) }
+    public fun lookupSelf(): Results.TokenInfo = blocking { Results.TokenInfo(client.lookupSelf(timeout)) }
 
     /** Renews the client's own token for the TTL that OpenBao chooses. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun renewSelf(): Results.Renewal = runBlocking { Results.Renewal(client.renewSelf(null, timeout)) }
+    public fun renewSelf(): Results.Renewal = blocking { Results.Renewal(client.renewSelf(null, timeout)) }
 
     /** Renews the client's own token for [incrementSeconds] from now. */
     @Throws(BaokitException::class, InterruptedException::class)
     public fun renewSelf(incrementSeconds: Long): Results.Renewal =
-        runBlocking { Results.Renewal(client.renewSelf(unsigned(incrementSeconds, "INVALID_VALUE"), timeout)) }
+        blocking { Results.Renewal(client.renewSelf(unsigned(incrementSeconds, "INVALID_VALUE"), timeout)) }
 
     /** Revokes the client's own token, and closes the client. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun revokeSelf(): Unit = runBlocking { client.revokeSelf(timeout) }
+    public fun revokeSelf(): Unit = blocking { client.revokeSelf(timeout) }
 
     /** Reports the operations and attempts of this client and its views to [observer] from now on. See [Client.observe]. */
     @Throws(BaokitException::class)

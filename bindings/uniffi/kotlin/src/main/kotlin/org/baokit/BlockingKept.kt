@@ -21,7 +21,7 @@ public class BlockingKept internal constructor(internal val kept: Kept) : AutoCl
 
     /** Reports that the value was rejected, and waits for a new one. See [Kept.refresh]. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun refresh(): Results.KeptValue = runBlocking { Results.KeptValue(kept.refresh()) }
+    public fun refresh(): Results.KeptValue = blocking { Results.KeptValue(kept.refresh()) }
 
     /** Returns a view whose calls throw only unchecked exceptions. Closing either closes both. */
     public fun unchecked(): UncheckedKept = UncheckedKept(this)

@@ -2,7 +2,6 @@
 
 package org.baokit
 
-import kotlinx.coroutines.runBlocking
 import kotlin.time.Duration
 
 /** A [Transit] whose calls block. Each batch method returns one result per item, in order. */
@@ -12,39 +11,39 @@ public class BlockingTransit internal constructor(private val key: Transit, priv
 
     /** Encrypts with the latest version of the key. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun encrypt(plaintext: ByteArray): String = runBlocking { key.encrypt(plaintext, timeout) }
+    public fun encrypt(plaintext: ByteArray): String = blocking { key.encrypt(plaintext, timeout) }
 
     /** Decrypts a ciphertext. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun decrypt(ciphertext: String): Plaintext = runBlocking { key.decrypt(ciphertext, timeout) }
+    public fun decrypt(ciphertext: String): Plaintext = blocking { key.decrypt(ciphertext, timeout) }
 
     /** Re-encrypts a ciphertext with the latest version of the key, without revealing the plaintext. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun rewrap(ciphertext: String): String = runBlocking { key.rewrap(ciphertext, timeout) }
+    public fun rewrap(ciphertext: String): String = blocking { key.rewrap(ciphertext, timeout) }
 
     /** Signs [input]. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun sign(input: ByteArray): String = runBlocking { key.sign(input, timeout) }
+    public fun sign(input: ByteArray): String = blocking { key.sign(input, timeout) }
 
     /** Returns `true` if [signature] is valid for [input]. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun verify(input: ByteArray, signature: String): Boolean = runBlocking { key.verify(input, signature, timeout) }
+    public fun verify(input: ByteArray, signature: String): Boolean = blocking { key.verify(input, signature, timeout) }
 
     /** Computes the HMAC of [input] with the latest version of the key. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun hmac(input: ByteArray): String = runBlocking { key.hmac(input, timeout) }
+    public fun hmac(input: ByteArray): String = blocking { key.hmac(input, timeout) }
 
     /** Returns `true` if [hmac] is valid for [input], also with an earlier version of the key. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun verifyHmac(input: ByteArray, hmac: String): Boolean = runBlocking { key.verifyHmac(input, hmac, timeout) }
+    public fun verifyHmac(input: ByteArray, hmac: String): Boolean = blocking { key.verifyHmac(input, hmac, timeout) }
 
     /** Generates a data key. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun dataKey(): DataKey = runBlocking { key.dataKey(timeout) }
+    public fun dataKey(): DataKey = blocking { key.dataKey(timeout) }
 
     /** Generates a data key and returns only its ciphertext, for a process that must not see the key. */
     @Throws(BaokitException::class, InterruptedException::class)
-    public fun wrappedDataKey(): String = runBlocking { key.wrappedDataKey(timeout) }
+    public fun wrappedDataKey(): String = blocking { key.wrappedDataKey(timeout) }
 
     /** Encrypts several plaintexts. */
     @Throws(BaokitException::class, InterruptedException::class)

@@ -1,8 +1,7 @@
-// Calls the application's functions, signer and transport, and attaches their exceptions as the cause of failed calls.
+// Calls the application's functions and signer, and attaches their exceptions as the cause of failed calls.
 
 package org.baokit
 
-import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.withContext
 import org.baokit.ffi.LoginSource
@@ -24,11 +23,7 @@ internal fun loginSource(function: suspend () -> LoginRequest): LoginSource =
     }
 
 /** Runs the application's [code] unless the call was abandoned. Converts anything that it throws, even an `Error`. */
-internal suspend fun <T> callback(
-    toNative: (Throwable) -> Exception,
-    dispatcher: CoroutineDispatcher = threads,
-    code: suspend () -> T,
-): T = withContext(dispatcher) {
+internal suspend fun <T> callback(toNative: (Throwable) -> Exception, code: suspend () -> T): T = withContext(threads) {
     try {
         code()
     } catch (error: Throwable) {

@@ -8,6 +8,7 @@ import kotlinx.coroutines.flow.flow
 import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.CertificateRequest
 import org.baokit.ffi.Client as NativeClient
+import org.baokit.ffi.UriRead
 
 /** An error code, with what it means for the caller. */
 public typealias CodeInfo = org.baokit.ffi.CodeInfo
@@ -299,7 +300,7 @@ public class Client private constructor(private val native: NativeClient, privat
      * With [strong], the leader proves that the result is current, which takes a second request and a Raft write.
      */
     public suspend fun read(uri: String, minVersion: ULong? = null, timeout: Duration? = null, strong: Boolean = false): Secret =
-        Secret(native.read(uriText(uri), minVersion, timeout, strong))
+        Secret(native.readDetailed(UriRead(uriText(uri), minVersion, timeout, strong)))
 
     /** Binary compatibility with applications compiled before `strong` was added. */
     @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)

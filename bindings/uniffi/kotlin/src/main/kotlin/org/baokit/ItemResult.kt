@@ -2,7 +2,6 @@
 
 package org.baokit
 
-import kotlinx.coroutines.runBlocking
 import org.baokit.ffi.BoolItem
 import org.baokit.ffi.PlaintextItem
 import org.baokit.ffi.SecretItem
@@ -24,7 +23,7 @@ public class ItemResult<T> internal constructor(private val result: Result<T>) {
 }
 
 internal fun <T> blockingBatch(call: suspend () -> List<Result<T>>): List<ItemResult<T>> =
-    runBlocking { call().map { ItemResult(it) } }
+    blocking { call().map { ItemResult(it) } }
 
 internal fun StringItem.toResult(): Result<String> = when (this) {
     is StringItem.Success -> Result.success(value)

@@ -2,6 +2,7 @@
 
 package org.baokit
 
+import org.baokit.ffi.PathRead
 import kotlin.time.Duration
 import org.baokit.ffi.Kv2 as NativeKv2
 
@@ -20,7 +21,7 @@ public class Kv2 internal constructor(private val native: NativeKv2) {
         minVersion: ULong? = null,
         timeout: Duration? = null,
         strong: Boolean = false,
-    ): Secret = Secret(native.read(pathText(path), version, minVersion, timeout, strong))
+    ): Secret = Secret(native.readDetailed(PathRead(pathText(path), version, minVersion, timeout, strong)))
 
     /** Binary compatibility with applications compiled before `strong` was added. */
     @Deprecated(COMPILED, level = DeprecationLevel.HIDDEN)

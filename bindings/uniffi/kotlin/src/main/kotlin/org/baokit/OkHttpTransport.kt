@@ -2,6 +2,7 @@
 
 package org.baokit
 
+import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.Job
 import kotlinx.coroutines.asExecutor
 import kotlinx.coroutines.coroutineScope
@@ -49,7 +50,7 @@ public class OkHttpTransport(private val client: OkHttpClient = OkHttpClient()) 
         val origin = request.url.removeSuffix(request.target)
         val resolver = resolvers[origin]
         val attempt = Attempt(client, resolver ?: client.dns, idleConnections, request)
-        val timer = launch { attempt.failUnlessConnectedWithin(connectTimeout(request)) }
+        val timer = launch(start = CoroutineStart.UNDISPATCHED) { attempt.failUnlessConnectedWithin(connectTimeout(request)) }
         suspendCancellableCoroutine { continuation ->
             continuation.invokeOnCancellation {
                 resolvers[origin] = Resolver(client.dns, (resolver?.offset ?: 0) + if (attempt.mayBeSent) 0 else 1)

@@ -3,7 +3,9 @@
 package org.baokit
 
 import org.baokit.ffi.ApiResponse as NativeResponse
+import org.baokit.ffi.DetailedSecret
 import org.baokit.ffi.Secret as NativeSecret
+import org.baokit.ffi.SecretDetails
 import org.baokit.ffi.SecretValue as NativeSecretValue
 import org.baokit.ffi.wrongType
 
@@ -11,8 +13,10 @@ import org.baokit.ffi.wrongType
  * A secret: the whole map, or one value if the URI had a fragment. Only the `expose` functions return it; printing shows
  * `[redacted]`. [close] wipes it.
  */
-public class Secret internal constructor(private val native: NativeSecret) : AutoCloseable {
-    private val details = native.details()
+public class Secret internal constructor(private val native: NativeSecret, details: SecretDetails) : AutoCloseable {
+    internal constructor(native: NativeSecret) : this(native, native.details())
+
+    internal constructor(read: DetailedSecret) : this(read.secret, read.details)
 
     /** The version, counted from 1. */
     public val version: ULong = details.version

@@ -2,11 +2,20 @@
 
 package org.baokit
 
+import kotlinx.coroutines.CoroutineStart
+import kotlinx.coroutines.DelicateCoroutinesApi
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.GlobalScope
+import kotlinx.coroutines.Job
+import kotlinx.coroutines.isActive
+import kotlinx.coroutines.launch
+import org.baokit.ffi.Reply
+import org.baokit.ffi.RequestSender
+import org.baokit.ffi.senderTransport
 import org.baokit.ffi.threads
 import java.io.IOException
+import java.util.concurrent.ConcurrentHashMap
 import org.baokit.ffi.Transport as NativeTransport
-import org.baokit.ffi.TransportException as NativeFailure
 
 /** A request for a [Transport]. Printing it shows neither the headers nor the body. */
 public typealias HttpRequest = org.baokit.ffi.HttpRequest
@@ -43,16 +52,43 @@ public class TransportFailure(public val kind: FailureKind, message: String, cau
 /** Adapts [given] for the native library. Returns null to select the Rust transport. */
 internal fun nativeTransport(given: Transport?): NativeTransport? {
     val transport = given ?: if (org.baokit.ffi.hasRustTransport()) return null else OkHttpTransport()
-    // `OkHttpTransport.send` never blocks. Running it without a dispatcher saves several thread switches per request.
-    val dispatcher = if (transport is OkHttpTransport) Dispatchers.Unconfined else threads
-    return object : NativeTransport {
-        override suspend fun send(request: HttpRequest): HttpResponse = callback(::nativeFailure, dispatcher) {
-            transport.send(request).apply { headers.forEach { wellFormed("${it.name}:${it.value}", "INVALID_VALUE") } }
+    return senderTransport(TransportSender(transport))
+}
+
+/** Runs each request of [transport] in a coroutine. */
+private class TransportSender(private val transport: Transport) : RequestSender {
+    private val running = ConcurrentHashMap<ULong, Job>()
+
+    @OptIn(DelicateCoroutinesApi::class)
+    override fun start(id: ULong, request: HttpRequest, reply: Reply) {
+        // `OkHttpTransport.send` never blocks. Running it without a dispatcher saves several thread switches per request.
+        val (dispatcher, start) = when (transport) {
+            is OkHttpTransport -> Dispatchers.Unconfined to CoroutineStart.UNDISPATCHED
+            else -> threads to CoroutineStart.DEFAULT
         }
+        val job = GlobalScope.launch(dispatcher, start) {
+            try {
+                reply.respond(transport.send(request).checked())
+            } catch (error: Throwable) {
+                if (isActive) reply.failWith(error)
+            }
+        }
+        running[id] = job
+        job.invokeOnCompletion {
+            running.remove(id)
+            reply.close()
+        }
+    }
+
+    override fun cancel(id: ULong) {
+        running[id]?.cancel()
     }
 }
 
-private fun nativeFailure(error: Throwable): NativeFailure = when (error) {
-    is TransportFailure -> NativeFailure.Failed(error.kind, CallbackFailures.register(error.cause ?: error, "${error.message}"))
-    else -> NativeFailure.Failed(FailureKind.APPLICATION, CallbackFailures.register(error))
+/** Checks the headers in advance, because the generated code leaks a handle if it can't convert an argument. */
+private fun HttpResponse.checked() = apply { headers.forEach { wellFormed("${it.name}:${it.value}", "INVALID_VALUE") } }
+
+private fun Reply.failWith(error: Throwable) = when (error) {
+    is TransportFailure -> fail(error.kind, CallbackFailures.register(error.cause ?: error, "${error.message}"))
+    else -> fail(FailureKind.APPLICATION, CallbackFailures.register(error))
 }

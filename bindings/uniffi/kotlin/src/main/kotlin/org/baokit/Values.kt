@@ -40,7 +40,7 @@ private fun name(key: Any?): String {
  * never sees such a text, so [code] says what it was to be.
  */
 internal fun wellFormed(text: String, code: String): String {
-    if (!Charsets.UTF_8.newEncoder().canEncode(text)) throw BadValueException(code, "the text has half a surrogate pair, which UTF-8 can't encode")
+    if (text.any { it.isSurrogate() } && !Charsets.UTF_8.newEncoder().canEncode(text)) throw BadValueException(code, "the text has half a surrogate pair, which UTF-8 can't encode")
     return text
 }
 

@@ -1,4 +1,4 @@
-// Runs the coroutines that the native library starts: token functions, signers and transports.
+// Runs the coroutines that the native library starts: token functions, signers and rotation steps.
 
 package org.baokit.ffi
 

@@ -13,7 +13,10 @@ import kotlinx.coroutines.async
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
+import kotlinx.coroutines.future.await
+import org.baokit.BlockingCall
 import org.baokit.translate
+import java.util.concurrent.CompletableFuture
 import kotlin.coroutines.ContinuationInterceptor
 
 /** An unbounded pool of JVM threads, so that a caller that blocks one never stalls another caller. */
@@ -23,7 +26,7 @@ internal val threads: CoroutineDispatcher = Dispatchers.IO.limitedParallelism(In
 /** Keeps native threads attached to the JVM, as daemons. By default, JNA creates a `Thread` for every result that they report. */
 internal fun keepNativeThreadsAttached() {
     val initializer = CallbackThreadInitializer(true, false, "baokit-native")
-    Native.setCallbackThreadInitializer(uniffiRustFutureContinuationCallbackImpl, initializer)
+    Native.setCallbackThreadInitializer(Polls, initializer)
     Native.setCallbackThreadInitializer(uniffiCallbackInterfaceClientObserver.onStart, initializer)
     Native.setCallbackThreadInitializer(uniffiCallbackInterfaceClientObserver.onEnd, initializer)
 }
@@ -31,39 +34,61 @@ internal fun keepNativeThreadsAttached() {
 /**
  * Awaits a native call. Rethrows its errors as this library's exceptions, with the caller's stack trace.
  *
- * The generated suspend functions resolve to this overload instead of UniFFI's, because its last parameter has a more
- * specific type.
+ * The generated suspend functions resolve to this overload instead of UniFFI's, because `F` has a more specific bound.
  *
- * The result arrives on the native library's only thread, which all calls share. A caller with a dispatcher leaves that
- * thread immediately. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers would keep running on it,
- * where a blocking call deadlocks, so they resume on [threads] instead. Every call starts on its caller's thread, so that an
- * observer finds the caller's current span.
+ * Every call starts on its caller's thread, so that an observer finds the caller's current span. One that needn't wait, such
+ * as a cached read, also returns there without suspending.
  */
-internal suspend fun <T, F> uniffiRustCallAsync(
+internal suspend fun <T, F : Any, E : Exception> uniffiRustCallAsync(
     rustFuture: Long,
     pollFunc: (Long, UniffiRustFutureContinuationCallback, Long) -> Unit,
     completeFunc: (Long, UniffiRustCallStatus) -> F,
     freeFunc: (Long) -> Unit,
     liftFunc: (F) -> T,
-    errorHandler: BaokitException.ErrorHandler,
+    errorHandler: UniffiRustCallStatusErrorHandler<E>,
 ): T {
-    // Three type arguments select UniFFI's overload. Free the future in `finally` instead of in that overload, which
-    // never runs if the coroutine is already cancelled.
-    suspend fun call() =
-        uniffiRustCallAsync<T, F, BaokitException>(rustFuture, pollFunc, completeFunc, {}, liftFunc, errorHandler)
-    val caller = Throwable()
+    // Capturing the stack is slow, and only suspending loses it.
+    var caller: Throwable? = null
     try {
         val context = currentCoroutineContext()
-        val dispatcher = context[ContinuationInterceptor] as? CoroutineDispatcher
-        if (dispatcher?.isDispatchNeeded(context) == true) return call()
-        context.ensureActive()
-        return coroutineScope { async(threads, CoroutineStart.UNDISPATCHED) { call() }.await() }
+        do {
+            context.ensureActive()
+            val poll = CompletableFuture<Byte>()
+            pollFunc(rustFuture, Polls, Polls.pending.insert(poll))
+            if (!poll.isDone && context !== BlockingCall) {
+                caller = caller ?: Throwable()
+                poll.awaitOnJvmThread()
+            }
+        } while (poll.get() != UNIFFI_RUST_FUTURE_POLL_READY)
+        return liftFunc(withStatus(errorHandler) { completeFunc(rustFuture, it) })
     } catch (error: CancellationException) {
         throw error
     } catch (error: Exception) {
         val ours = if (error is BaokitException) error.translate() else error
-        throw ours.apply { stackTrace = caller.stackTrace }
+        caller?.let { ours.stackTrace = it.stackTrace }
+        throw ours
     } finally {
         freeFunc(rustFuture)
     }
+}
+
+/** Completes each poll: before it returns if the call is ready, and otherwise when the call is woken or freed. */
+internal object Polls : UniffiRustFutureContinuationCallback {
+    val pending = UniffiHandleMap<CompletableFuture<Byte>>()
+
+    override fun callback(data: Long, pollResult: Byte) {
+        pending.remove(data).complete(pollResult)
+    }
+}
+
+/**
+ * A poll completes on the native library's only thread, which all calls share. A caller with a dispatcher leaves that thread
+ * immediately. `suspend fun main()`, `Dispatchers.Unconfined` and Spring's controllers would keep running on it, where a blocking
+ * call deadlocks, so they resume on [threads] instead.
+ */
+private suspend fun CompletableFuture<Byte>.awaitOnJvmThread(): Byte {
+    val context = currentCoroutineContext()
+    val dispatcher = context[ContinuationInterceptor] as? CoroutineDispatcher
+    if (dispatcher?.isDispatchNeeded(context) == true) return await()
+    return coroutineScope { async(threads, CoroutineStart.UNDISPATCHED) { await() }.await() }
 }

@@ -1,0 +1,87 @@
+// Calls that return without suspending, and calls that block their thread.
+
+import kotlinx.coroutines.CancellationException
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.cancel
+import kotlinx.coroutines.launch
+import kotlinx.coroutines.runBlocking
+import org.baokit.BaokitException
+import org.baokit.BlockingClient
+import org.baokit.Client
+import org.baokit.OkHttpTransport
+import org.baokit.Secret
+import org.junit.jupiter.api.Assertions.assertEquals
+import org.junit.jupiter.api.Assertions.assertFalse
+import org.junit.jupiter.api.Assertions.assertInstanceOf
+import org.junit.jupiter.api.Assertions.assertTrue
+import org.junit.jupiter.api.Test
+import org.junit.jupiter.api.Timeout
+import org.junit.jupiter.api.assertThrows
+import java.util.concurrent.ExecutionException
+import java.util.concurrent.FutureTask
+import kotlin.coroutines.Continuation
+import kotlin.coroutines.EmptyCoroutineContext
+import kotlin.coroutines.intrinsics.startCoroutineUninterceptedOrReturn
+
+private const val URI = "openbao+kv2://secret/app/api#token"
+private val MOUNTS = listOf("secret")
+
+@Timeout(120)
+class WaitingTest {
+    @Test
+    fun `cached read returns without suspending, unless its coroutine is cancelled`() = withClient { root, url ->
+        root.write(URI, "value")
+        Client(url = url, token = "root", allowedMounts = MOUNTS, cacheTtl = 600.0).use { client ->
+            client.read(URI).close()
+            val result = suspend { client.read(URI) }.startCoroutineUninterceptedOrReturn(Continuation(EmptyCoroutineContext) {})
+            assertEquals("value", (result as Secret).use { it.exposeString() })
+
+            var error: Throwable? = null
+            runBlocking {
+                launch {
+                    cancel()
+                    error = runCatching { client.read(URI) }.exceptionOrNull()
+                }
+            }
+            assertInstanceOf(CancellationException::class.java, error)
+        }
+    }
+
+    @Test
+    fun `every kind of read returns the same metadata`() = withClient { client, _ ->
+        repeat(2) { client.write(URI, "value$it") }
+        client.setOwner(URI.substringBefore('#'), "team")
+        val secrets = listOf(client.read(URI), client.kv2("secret").read("app/api"), client.readMany(listOf(URI))[0].getOrThrow())
+        val (version, _, custom) = secrets.map { Triple(it.version, it.createdTime, it.customMetadata) }.distinct().single()
+        assertEquals(2UL to mapOf("owner" to "team"), version to custom)
+    }
+
+    @Test
+    fun `interrupt aborts a blocking read, and clears the status`() = SilentServer().use { server ->
+        BlockingClient(Client(url = server.url, token = "t", allowedMounts = MOUNTS, timeout = 600.0)).use { client ->
+            val call = FutureTask {
+                try {
+                    client.read(URI)
+                } finally {
+                    assertFalse(Thread.currentThread().isInterrupted)
+                }
+            }
+            val thread = Thread(call).apply { start() }
+            server.asked.await()
+            thread.interrupt()
+            assertTrue(assertThrows<ExecutionException> { call.get() }.cause is InterruptedException)
+            server.gone.await()
+        }
+    }
+
+    @Test
+    fun `blocking call in an unconfined coroutine fails with the caller's stack`() = withServer("dev server") { url ->
+        BlockingClient(Client(url = url, tokenFrom = { "root" }, allowedMounts = MOUNTS, transport = OkHttpTransport())).use {
+            val error = runBlocking(Dispatchers.Unconfined) { assertThrows<BaokitException> { readAbsent(it) } }
+            assertEquals("SECRET_NOT_FOUND", error.code)
+            assertTrue(error.stackTrace.any { frame -> frame.methodName == "readAbsent" }) { error.stackTraceToString() }
+        }
+    }
+
+    private fun readAbsent(client: BlockingClient) = client.read(URI)
+}
