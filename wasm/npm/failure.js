@@ -70,7 +70,7 @@ function causes(error) {
 }
 
 /** Returns the error's code or class name, but never its message, which may quote a header. @param {any} error */
-export function name(error, otherwise = "fetch gave no reason") {
+export function name(error, otherwise = "the runtime gave no reason") {
   const text = String(error?.code ?? error?.name ?? "");
-  return /^[A-Za-z0-9_]{1,64}$/.test(text) ? text : otherwise;
+  return /^[\w/]{1,64}$/.test(text) ? text : otherwise;
 }

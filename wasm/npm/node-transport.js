@@ -8,7 +8,7 @@ import { bodyFailure, classify, tooLarge } from "./failure.js";
 /** Loads a module of Node. It is undefined in other runtimes, and before Node 20.16. @type {((name: string) => any) | undefined} */
 export const loadBuiltin = isNode ? /** @type {any} */ (globalThis).process.getBuiltinModule : undefined;
 
-/** The transport of one client. */
+/** Sends requests on the connections of an agent. */
 export class NodeTransport {
   #open;
 
@@ -35,6 +35,11 @@ export class NodeTransport {
         outgoing.on("response", (/** @type {any} */ message) => {
           hasResponse = true;
           read(message, request, settle);
+        });
+        // Node emits no error for a 101 response.
+        outgoing.on("upgrade", (/** @type {unknown} */ _, /** @type {any} */ socket) => {
+          settle({ failure: "after-send", reason: "the server switched protocols" });
+          socket.destroy();
         });
         outgoing.end(request.body);
       } catch (error) {
@@ -64,6 +69,8 @@ function requestOptions({ method, url, headers: pairs, body }) {
   /** @type {Record<string, string | string[]>} */
   const headers = Object.create(null);
   for (const [name, value] of pairs) headers[name] = name in headers ? [headers[name], value].flat() : value;
+  // Without this header, a proxy may compress the response.
+  headers["accept-encoding"] ??= "identity";
   // Node would send the body of a DELETE request without a length.
   if (body) headers["content-length"] = String(body.length);
   const { protocol, hostname, port, pathname, search } = url;
@@ -105,6 +112,9 @@ function read(message, { method, limit }, settle) {
   message.on("end", () => settle({ status, headers, chunks, length }));
 }
 
+const IDLE_TIME = 4000;
+const SHARED_IDLE_TIME = 600_000;
+
 /** How long each connection may stay idle, in milliseconds. @type {WeakMap<object, number>} */
 const idleTimes = new WeakMap();
 
@@ -115,17 +125,18 @@ const idleTimes = new WeakMap();
  */
 function idleTime(keepAlive) {
   const seconds = /timeout=(\d+)/.exec(keepAlive)?.[1];
-  return seconds ? Math.min(Number(seconds) - 1, 600) * 1000 : 4000;
+  return seconds ? (Number(seconds) - 1) * 1000 : IDLE_TIME;
 }
 
 /**
  * Creates an agent that keeps connections for their `idleTime`. The client's `maxConcurrent` limits their number.
  * @param {any} module `node:http` or `node:https`. @param {object} [options]
+ * @param {number} longest Limits the idle time. The default is short, because an agent's connections outlive its client.
  */
-export function createAgent(module, options) {
+export function createAgent(module, options, longest = IDLE_TIME) {
   const agent = new module.Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY, ...options });
   agent.keepSocketAlive = (/** @type {any} */ socket) => {
-    const time = idleTimes.get(socket) ?? 0;
+    const time = Math.min(idleTimes.get(socket) ?? 0, longest);
     if (time <= 0) return false;
     socket.setKeepAlive(true, 1000).unref();
     // The agent closes an idle connection when this expires. Activity restarts it.
@@ -133,4 +144,19 @@ export function createAgent(module, options) {
     return true;
   };
   return agent;
+}
+
+/** @type {NodeTransport | undefined} */
+let shared;
+
+/** Returns the transport of all clients without TLS settings, or `undefined` outside Node. */
+export function sharedTransport() {
+  if (!shared && loadBuiltin) {
+    const [http, https] = ["node:http", "node:https"].map(loadBuiltin);
+    const [plain, secure] = [http, https].map((module) => createAgent(module, { rejectUnauthorized: true }, SHARED_IDLE_TIME));
+    shared = new NodeTransport((options) =>
+      options.protocol === "http:" ? http.request({ ...options, agent: plain }) : https.request({ ...options, agent: secure }),
+    );
+  }
+  return shared;
 }

@@ -26,7 +26,7 @@ export interface ServiceOptions extends LoginFunctions {
   token?: () => string | Promise<string>;
   /** Called instead of the runtime's `fetch`, for OpenBao, the issuer and the PDP. */
   fetch?: (input: string, init: RequestInit) => Promise<Response>;
-  /** `node` sends these requests with `node:http` and `node:https` instead of `fetch`, like the option of a `Client`. */
+  /** `node` sends OpenBao's requests with `node:http` and `node:https`, like the option of a `Client`. */
   transport?: "node" | null;
 }
 

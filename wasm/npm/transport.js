@@ -1,7 +1,7 @@
 // Selects the transport from the options `fetch` and `transport`.
 
+import { sharedTransport } from "./node-transport.js";
 import { SETTING, mistake, wrong } from "./shapes.js";
-import { connected } from "./tls.js";
 
 /**
  * Returns the application's `fetch`, a Node transport, or `undefined` for the global `fetch`. TLS settings replace the last
@@ -13,7 +13,7 @@ export function selectTransport(fetch, transport) {
   if (transport === undefined || transport === null) return fetch;
   if (transport !== "node") wrong("transport", '"node", or omitted to use fetch', SETTING);
   if (fetch) throw mistake('transport: "node" doesn\'t call the option fetch: remove one of them', SETTING);
-  const node = connected(undefined, undefined, undefined, undefined, true);
+  const node = sharedTransport();
   if (!node) throw mistake('transport: "node" needs Node 20.16 or later: remove it to use fetch', SETTING);
   return node;
 }

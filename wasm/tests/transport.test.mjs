@@ -50,7 +50,8 @@ for (const transport of [undefined, "node"]) {
 
   test(`${name} doesn't resend a write whose connection breaks`, async (t) => {
     const truncate = (response) => response.writeHead(200, { "content-length": 9 }).write("{", () => response.destroy());
-    for (const respond of [(response) => response.destroy(), truncate]) {
+    const upgrade = ({ socket }) => socket.write("HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: h2c\r\n\r\n");
+    for (const respond of [(response) => response.destroy(), truncate, upgrade]) {
       const { url, requests } = await serve(t, respond);
       await assert.rejects(post(connect(url, { transport })), { code: "INDETERMINATE" });
       assert.equal(requests.length, 1);
@@ -95,6 +96,16 @@ test("node reuses a connection, and closes it before the announced timeout", asy
   for (seconds of [600, 1, 2]) await post(client);
   assert.deepEqual(requests.map(({ socket }) => socket === requests[0].socket), [true, true, false]);
   await requests[2].closed;
+});
+
+test("node's clients share their connections, and request no compression", async (t) => {
+  const { url, requests } = await serve(t, (response) => response.writeHead(200, { ...JSON_TYPE, "keep-alive": "timeout=600" }).end("{}"));
+  for (const client of [connect(url), connect(url)]) {
+    await post(client);
+    client.close();
+  }
+  assert.equal(requests[0].socket, requests[1].socket);
+  assert.deepEqual(requests[0].headers["accept-encoding"], ["identity"]);
 });
 
 test("node bypasses the global fetch, also in the Secrets API", async (t) => {

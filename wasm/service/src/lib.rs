@@ -65,13 +65,16 @@ impl Service {
     ) -> Result<Service, JsValue> {
         misspelled(names, &[]).iter().for_each(|warning| warn(warning));
         let client = baokit_wasm_host::settings(None, &[], None, None, Some(env), Some(supplier))?;
-        let host = FetchHost::new(transport, supplier, &client)?;
+        // The Node transport is only for OpenBao: the issuer and the PDP may be behind the proxy of `fetch`.
+        let fetch = if transport.is_function() { transport.clone() } else { JsValue::UNDEFINED };
+        let host = FetchHost::new(fetch, supplier, &client)?;
         let enforced = settings::read(env)?;
         let warnings = client.warnings().iter().map(|it| format!("{}: {}", it.code().as_str(), it.text()));
         for warning in warnings.chain(enforced.warnings().into_iter().map(str::to_owned)) {
             warn(&warning);
         }
-        let client = Arc::new(Client::new(host.clone().with_connection_settings(&client)?, client));
+        let client_host = FetchHost::new(transport, supplier, &client)?.with_connection_settings(&client)?;
+        let client = Arc::new(Client::new(client_host, client));
         let shared = env.text("SECRETS_STORE")?;
         let store = AnyStore::from_lookup(&client, |_| shared.clone()).map_err(js_error)?;
         let is_open = !enforced.require_auth;
