@@ -1,15 +1,21 @@
 // Calls that return without suspending, and calls that block their thread.
 
 import kotlinx.coroutines.CancellationException
+import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.awaitCancellation
 import kotlinx.coroutines.cancel
+import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
 import org.baokit.BaokitException
 import org.baokit.BlockingClient
 import org.baokit.Client
+import org.baokit.HttpRequest
+import org.baokit.HttpResponse
 import org.baokit.OkHttpTransport
 import org.baokit.Secret
+import org.baokit.Transport
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
 import org.junit.jupiter.api.Assertions.assertInstanceOf
@@ -17,8 +23,12 @@ import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import org.junit.jupiter.api.assertThrows
+import java.util.concurrent.Callable
+import java.util.concurrent.CompletableFuture
 import java.util.concurrent.ExecutionException
+import java.util.concurrent.ForkJoinPool
 import java.util.concurrent.FutureTask
+import java.util.concurrent.atomic.AtomicInteger
 import kotlin.coroutines.Continuation
 import kotlin.coroutines.EmptyCoroutineContext
 import kotlin.coroutines.intrinsics.startCoroutineUninterceptedOrReturn
@@ -81,6 +91,49 @@ class WaitingTest {
             assertEquals("SECRET_NOT_FOUND", error.code)
             assertTrue(error.stackTrace.any { frame -> frame.methodName == "readAbsent" }) { error.stackTraceToString() }
         }
+    }
+
+    @Test
+    fun `blocking call in a fork-join pool neither runs other tasks nor adds threads`() = withClient { root, url ->
+        root.write(URI, "value")
+        val (pool, running, most) = Triple(ForkJoinPool(1), AtomicInteger(), AtomicInteger())
+        BlockingClient(Client(url = url, token = "root", allowedMounts = MOUNTS)).use { client ->
+            val read = Runnable {
+                most.accumulateAndGet(running.incrementAndGet(), ::maxOf)
+                client.read(URI).close()
+                running.decrementAndGet()
+            }
+            pool.submit(Callable { List(20) { CompletableFuture.runAsync(read, pool) } }).get().forEach { it.get() }
+        }
+        pool.shutdown()
+        assertEquals(1, most.get())
+    }
+
+    @Test
+    fun `cancelled call leaves no pending poll, and cancels its request`() = runBlocking {
+        val (sent, cancelled) = CompletableDeferred<Unit>() to CompletableDeferred<Unit>()
+        val transport = object : Transport {
+            override suspend fun send(request: HttpRequest): HttpResponse = try {
+                sent.complete(Unit)
+                awaitCancellation()
+            } finally {
+                cancelled.complete(Unit)
+            }
+        }
+        Client(url = "http://127.0.0.1:1", token = "t", allowedMounts = MOUNTS, timeout = 600.0, transport = transport).use {
+            val before = pendingPolls()
+            val call = launch { it.read(URI) }
+            sent.await()
+            call.cancelAndJoin()
+            cancelled.await()
+            assertTrue(pendingPolls() <= before)
+        }
+    }
+
+    private fun pendingPolls(): Int {
+        val polls = Class.forName("org.baokit.ffi.Polls")
+        val pending = polls.getMethod("getPending").invoke(polls.getField("INSTANCE").get(null))
+        return pending.javaClass.getMethod("getSize").invoke(pending) as Int
     }
 
     private fun readAbsent(client: BlockingClient) = client.read(URI)

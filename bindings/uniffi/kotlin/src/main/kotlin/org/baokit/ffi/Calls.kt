@@ -13,11 +13,13 @@ import kotlinx.coroutines.async
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.currentCoroutineContext
 import kotlinx.coroutines.ensureActive
-import kotlinx.coroutines.future.await
+import kotlinx.coroutines.suspendCancellableCoroutine
 import org.baokit.BlockingCall
 import org.baokit.translate
 import java.util.concurrent.CompletableFuture
+import java.util.concurrent.CountDownLatch
 import kotlin.coroutines.ContinuationInterceptor
+import kotlin.coroutines.resume
 
 /** An unbounded pool of JVM threads, so that a caller that blocks one never stalls another caller. */
 @OptIn(ExperimentalCoroutinesApi::class)
@@ -55,7 +57,9 @@ internal suspend fun <T, F : Any, E : Exception> uniffiRustCallAsync(
             context.ensureActive()
             val poll = CompletableFuture<Byte>()
             pollFunc(rustFuture, Polls, Polls.pending.insert(poll))
-            if (!poll.isDone && context !== BlockingCall) {
+            if (context === BlockingCall) {
+                poll.block()
+            } else if (!poll.isDone) {
                 caller = caller ?: Throwable()
                 poll.awaitOnJvmThread()
             }
@@ -91,4 +95,15 @@ private suspend fun CompletableFuture<Byte>.awaitOnJvmThread(): Byte {
     val dispatcher = context[ContinuationInterceptor] as? CoroutineDispatcher
     if (dispatcher?.isDispatchNeeded(context) == true) return await()
     return coroutineScope { async(threads, CoroutineStart.UNDISPATCHED) { await() }.await() }
+}
+
+private suspend fun CompletableFuture<Byte>.await(): Byte =
+    suspendCancellableCoroutine { caller -> thenAccept { caller.resume(it) } }
+
+/** Parks the thread. In a `ForkJoinPool`, `get` would run the pool's other tasks inside this call, or add threads. */
+private fun CompletableFuture<Byte>.block() {
+    if (isDone) return
+    val done = CountDownLatch(1)
+    thenRun { done.countDown() }
+    done.await()
 }
