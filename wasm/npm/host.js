@@ -182,6 +182,27 @@ export function runInBackground(task) {
   Promise.resolve(run(task, undefined, undefined, true)).catch((error) => warn(`the background upkeep stopped: ${error}`));
 }
 
+/** The tasks of each signal. They share one listener, because Node warns about more than ten. */
+const watchers = new WeakMap();
+
+/** Calls `abort` when the signal aborts. Returns a function that undoes this. */
+function onAbort(signal, abort) {
+  if (!watchers.has(signal)) {
+    const aborts = new Set();
+    const listener = () => {
+      for (const each of aborts) each();
+    };
+    watchers.set(signal, { aborts, listener });
+  }
+  const { aborts, listener } = watchers.get(signal);
+  if (!aborts.size) signal.addEventListener("abort", listener);
+  aborts.add(abort);
+  return () => {
+    aborts.delete(abort);
+    if (!aborts.size) signal.removeEventListener("abort", listener);
+  };
+}
+
 /** Whether the next task that starts is a background task. */
 let isNextInBackground = false;
 
@@ -214,7 +235,7 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     const finish = () => {
       tasks.delete(number);
       clearInterval(own.timer);
-      signal?.removeEventListener("abort", abort);
+      unwatch?.();
       try {
         task.free();
       } catch {
@@ -252,7 +273,7 @@ export function run(task, signal, token, isBackground = isNextInBackground) {
     const own = { wake: undefined, drop: () => busy || finish(), round, timer: undefined };
     if (!wakesAcrossTasks()) own.timer = setInterval(beat, BEAT, own);
     tasks.set(number, own);
-    signal?.addEventListener("abort", abort);
+    const unwatch = signal ? onAbort(signal, abort) : undefined;
     step();
   });
   return result === PENDING ? promise : result;

@@ -31,7 +31,7 @@ export class NodeTransport {
         outgoing = this.#open(requestOptions(request));
         // Once the response has begun, it reports the failures that affect it.
         let hasResponse = false;
-        outgoing.on("error", (/** @type {unknown} */ error) => hasResponse || settle(classify(withTlsCode(error))));
+        outgoing.on("error", (/** @type {unknown} */ error) => hasResponse || settle(requestFailure(error, outgoing.socket)));
         outgoing.on("response", (/** @type {any} */ message) => {
           hasResponse = true;
           read(message, request, settle);
@@ -53,6 +53,12 @@ export class NodeTransport {
       outgoing?.destroy();
     };
   }
+}
+
+/** @param {any} error @param {any} socket */
+function requestFailure(error, socket) {
+  if (error?.code === "ECONNRESET" && connecting.has(socket)) return { failure: "connect", reason: error.code };
+  return classify(withTlsCode(error));
 }
 
 /**
@@ -128,6 +134,24 @@ function idleTime(keepAlive) {
   return seconds ? (Number(seconds) - 1) * 1000 : IDLE_TIME;
 }
 
+/** Core's `CONNECT_TIMEOUT`, in milliseconds. */
+const CONNECT_TIMEOUT = 2000;
+/** Node's own timers, which fake timers don't replace. */
+const timers = loadBuiltin?.("node:timers");
+/** The sockets that are connecting or in their TLS handshake, and so have sent no request. @type {WeakSet<object>} */
+const connecting = new WeakSet();
+
+/** Limits the time to connect, so that a write can go to another node if this one is frozen. @param {any} socket */
+function watchConnect(socket) {
+  const expire = () => socket.destroy(Object.assign(new Error(), { code: "ETIMEDOUT", syscall: "connect" }));
+  const timer = timers.setTimeout(expire, CONNECT_TIMEOUT).unref();
+  connecting.add(socket);
+  return socket.once(socket.encrypted ? "secureConnect" : "connect", () => {
+    connecting.delete(socket);
+    timers.clearTimeout(timer);
+  });
+}
+
 /**
  * Creates an agent that keeps connections for their `idleTime`. The client's `maxConcurrent` limits their number.
  * @param {any} module `node:http` or `node:https`. @param {object} [options]
@@ -135,6 +159,8 @@ function idleTime(keepAlive) {
  */
 export function createAgent(module, options, longest = IDLE_TIME) {
   const agent = new module.Agent({ keepAlive: true, maxFreeSockets: Number.POSITIVE_INFINITY, ...options });
+  const { createConnection } = agent;
+  agent.createConnection = (/** @type {unknown[]} */ ...args) => watchConnect(createConnection.apply(agent, args));
   agent.keepSocketAlive = (/** @type {any} */ socket) => {
     const time = Math.min(idleTimes.get(socket) ?? 0, longest);
     if (time <= 0) return false;

@@ -1,8 +1,9 @@
 // Tests the option `transport`, and that both transports behave alike. tls.test.mjs and connections.test.mjs cover TLS.
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
+import { getEventListeners, once } from "node:events";
 import { createServer } from "node:http";
+import { createServer as createTcpServer } from "node:net";
 import { test } from "node:test";
 import { Client } from "baokit";
 import { SecretsApi } from "baokit/service";
@@ -75,6 +76,27 @@ test("node reports a refused connection as unsent, and names the wrong protocol"
     assert.rejects(post(connect(url)), { message: /use https:\/\// }),
     assert.rejects(post(connect(url.replace("http", "https"))), { message: /use http:\/\// }),
   ]);
+});
+
+test("node sends a write to the next node if a TLS handshake stalls or breaks", async (t) => {
+  for (const onData of [() => {}, (socket) => socket.end(), (socket) => socket.resetAndDestroy()]) {
+    const broken = createTcpServer((socket) => socket.on("error", () => {}).once("data", () => onData(socket)));
+    await once(broken.listen(0, "127.0.0.1"), "listening");
+    t.after(() => broken.close());
+    const { url, requests } = await serve(t, (response) => response.writeHead(200, JSON_TYPE).end("{}"));
+    await post(connect(undefined, { urls: [`https://127.0.0.1:${broken.address().port}`, url] }));
+    assert.equal(requests.filter(({ method }) => method === "POST").length, 1);
+  }
+});
+
+test("calls share one listener on their signal", async (t) => {
+  const { url } = await serve(t, () => {});
+  const [client, controller] = [connect(url), new AbortController()];
+  const calls = Array.from({ length: 32 }, () => assert.rejects(post(client, { signal: controller.signal }), { name: "AbortError" }));
+  assert.equal(getEventListeners(controller.signal, "abort").length, 1);
+  controller.abort();
+  await Promise.all(calls);
+  assert.equal(getEventListeners(controller.signal, "abort").length, 0);
 });
 
 test("node sends nothing for a call that is aborted before its connection is checked", async (t) => {

@@ -41,6 +41,12 @@ def api() -> None:
     _run(ROOT / "tests" / "openbao" / "fetch", BAO.parent.name)
 
 
+def cluster() -> None:
+    tools.haproxy()
+    _run("cargo", "build", "--locked", "-p", "ha-cluster")
+    _run(ROOT / "tests" / "openbao" / "fetch", BAO.parent.name)
+
+
 def python() -> None:
     _cargo("-p", "baokit-python")
     folder = _copy(ROOT / "python" / "python", "python")

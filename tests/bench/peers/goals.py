@@ -18,7 +18,7 @@ Goal = dict[str, Any]
 
 # By group and workload: baokit's client, the peer, and the largest ratio of their times.
 _TIME_LIMITS: dict[tuple[str, Workload], list[tuple[str, str, float]]] = {
-    (JAVASCRIPT.name, ONE): [("baokit", "fetch", 1.15), ("baokit", "node-vault", 0.9), ("baokit on node:https", "fetch", 1)],
+    (JAVASCRIPT.name, ONE): [("baokit", "fetch", 1.15), ("baokit", "node-vault", 0.9), ("baokit on node:http", "fetch", 1)],
     (JAVASCRIPT.name, FLIGHT): [("baokit", "node-vault", 0.9)],
     (JAVASCRIPT.name, LARGE): [("baokit", "node-vault", 1.2)],
     (JAVASCRIPT.name, LIST): [("baokit", "node-vault", 1.2)],

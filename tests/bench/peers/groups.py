@@ -8,10 +8,12 @@ import subprocess
 import sys
 import time
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
 import tools
 from children import CannotRun, run
+from ports import free_port
 
 from . import builds, workloads
 from .builds import SOURCE, rust_binary, target
@@ -23,9 +25,11 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-class Stub(NamedTuple):
-    process: Process
+@dataclass
+class Server:
     url: str
+    token: str
+    # It has the server's CA.
     folder: Path
 
     @property
@@ -34,9 +38,14 @@ class Stub(NamedTuple):
 
     def env(self, **more: str) -> dict[str, str]:
         """Returns the settings of baokit and of the peers. baokit's default would queue all but 50 reads."""
-        ours = {"OPENBAO_URL": self.url, "OPENBAO_TOKEN": "root", "TENANT_ALLOWED_MOUNTS": "secret"}
-        theirs = {"VAULT_ADDR": self.url, "VAULT_TOKEN": "root"}
+        ours = {"OPENBAO_URL": self.url, "OPENBAO_TOKEN": self.token, "TENANT_ALLOWED_MOUNTS": "secret"}
+        theirs = {"VAULT_ADDR": self.url, "VAULT_TOKEN": self.token}
         return ours | {"OPENBAO_MAX_CONCURRENT_OPERATIONS": "1000"} | theirs | more
+
+
+@dataclass
+class Stub(Server):
+    process: Process
 
 
 class Setup(NamedTuple):
@@ -55,7 +64,7 @@ class Group(NamedTuple):
     clients: list[str]
     workloads: list[Workload]
     build: Callable[[], None]
-    setup: Callable[[Stub, ExitStack], Setup]
+    setup: Callable[[Server, ExitStack], Setup]
     # Seconds.
     warm_up: float = 2
     # The CPU seconds of one turn. With a tracing garbage collector, the median of short turns would miss its cost.
@@ -78,77 +87,77 @@ def is_baokit(client: str) -> bool:
 @contextmanager
 def stub_server(folder: Path) -> Iterator[Stub]:
     with started(Command([rust_binary("fixture"), "stub", folder], {}), STUB_CORE) as process:
-        yield Stub(process, process.reply(), folder)
+        yield Stub(process.reply(), "root", folder, process)
 
 
-def _rust(stub: Stub, _: ExitStack) -> Setup:
+def _rust(server: Server, _: ExitStack) -> Setup:
     # This replaces the system's CAs, so that no client spends its start on loading them.
-    env = stub.env(SSL_CERT_FILE=stub.ca)
+    env = server.env(SSL_CERT_FILE=server.ca)
     starts = {client: Command([rust_binary(f"start_{client}")], env) for client in RUST.clients}
     return Setup(Command([rust_binary("driver")], env), starts, {})
 
 
-def _python_command(stub: Stub, script: str, *arguments: str) -> Command:
+def _python_command(server: Server, script: str, *arguments: str) -> Command:
     path = f"{target('peers', 'python')}:{tools.python_packages(SOURCE / 'python' / 'requirements.txt')}:{SOURCE.parent}"
     # -S skips the start-up hooks of whatever is installed in this interpreter.
     words = [sys.executable, "-B", "-S", str(SOURCE / "python" / f"{script}.py"), *arguments]
-    return Command(words, stub.env(PYTHONPATH=path, SSL_CERT_FILE=stub.ca, VAULT_CACERT=stub.ca, PYTHONUNBUFFERED="1"))
+    return Command(words, server.env(PYTHONPATH=path, SSL_CERT_FILE=server.ca, VAULT_CACERT=server.ca, PYTHONUNBUFFERED="1"))
 
 
-def _python(stub: Stub, _: ExitStack) -> Setup:
-    starts = {client: _python_command(stub, f"start_{client.replace('.', '_')}") for client in PYTHON.clients}
-    return Setup(_python_command(stub, "driver", "blocking"), starts, {})
+def _python(server: Server, _: ExitStack) -> Setup:
+    starts = {client: _python_command(server, f"start_{client.replace('.', '_')}") for client in PYTHON.clients}
+    return Setup(_python_command(server, "driver", "blocking"), starts, {})
 
 
-def _asyncio(stub: Stub, _: ExitStack) -> Setup:
-    starts = {"baokit": _python_command(stub, "start_async_baokit"), "aiohttp": _python_command(stub, "start_aiohttp")}
-    return Setup(_python_command(stub, "driver", "asyncio"), starts, {})
+def _asyncio(server: Server, _: ExitStack) -> Setup:
+    starts = {"baokit": _python_command(server, "start_async_baokit"), "aiohttp": _python_command(server, "start_aiohttp")}
+    return Setup(_python_command(server, "driver", "asyncio"), starts, {})
 
 
-def _javascript(stub: Stub, _: ExitStack) -> Setup:
+def _javascript(server: Server, _: ExitStack) -> Setup:
     def node(script: str, **env: str) -> Command:
         words = [_which("node"), str(target("peers", "javascript", f"{script}.mjs"))]
-        return Command(words, stub.env(NODE_EXTRA_CA_CERTS=stub.ca, **env))
+        return Command(words, server.env(NODE_EXTRA_CA_CERTS=server.ca, **env))
 
     starts = {client: node(f"start-{client}") for client in ("baokit", "fetch", "node-vault")}
-    return Setup(node("driver"), starts | {"baokit on node:https": node("start-baokit", OPENBAO_CACERT=stub.ca)}, {})
+    return Setup(node("driver"), starts | {"baokit on node:http": node("start-baokit", OPENBAO_CACERT=server.ca)}, {})
 
 
-def _kotlin(stub: Stub, _: ExitStack) -> Setup:
-    store, build = stub.folder / "trust.p12", target("peers", "kotlin")
-    keytool = ["keytool", "-importcert", "-noprompt", "-file", stub.ca, "-keystore", store, "-storepass", "public"]
+def _kotlin(server: Server, _: ExitStack) -> Setup:
+    store, build = server.folder / "trust.p12", target("peers", "kotlin")
+    keytool = ["keytool", "-importcert", "-noprompt", "-file", server.ca, "-keystore", store, "-storepass", "public"]
     if run(keytool, timeout=120, quiet=True)[0] != 0:
         raise CannotRun("keytool failed")
 
     def java(main: str, **env: str) -> Command:
         trust = [f"-Djavax.net.ssl.trustStore={store}", "-Djavax.net.ssl.trustStorePassword=public"]
-        return Command([_which("java"), *trust, "-cp", f"{build}/classes:{build}/dependency/*", main], stub.env(**env))
+        return Command([_which("java"), *trust, "-cp", f"{build}/classes:{build}/dependency/*", main], server.env(**env))
 
     starts = {
-        "baokit": java("StartBaokitKt", OPENBAO_CACERT=stub.ca),
-        "baokit for Java": java("StartBaokitForJavaKt", OPENBAO_CACERT=stub.ca),
+        "baokit": java("StartBaokitKt", OPENBAO_CACERT=server.ca),
+        "baokit for Java": java("StartBaokitForJavaKt", OPENBAO_CACERT=server.ca),
         "baokit on OkHttp": java("StartBaokitOnOkHttpKt"),
         "OkHttp": java("StartOkHttpKt"),
         "vault-java-driver": java("StartJavaDriverKt"),
     }
-    return Setup(java("DriverKt", CA_FILE=stub.ca), starts, {})
+    return Setup(java("DriverKt", CA_FILE=server.ca), starts, {})
 
 
-def _api(stub: Stub, stack: ExitStack) -> Setup:
-    ours, bare, bao = addresses = _free_addresses(3)
-    checks = {"SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": stub.url}
+def _api(server: Server, stack: ExitStack) -> Setup:
+    ours, bare, bao = addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
+    checks = {"SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": server.url}
     service = checks | {"BIND": ours, "AUDIT_FILE": "/dev/null", "LOG_LEVEL": "error"}
-    config = stub.folder / "proxy.hcl"
-    config.write_text(f'vault {{ address = "{stub.url}" }}\nlistener "tcp" {{\naddress = "{bao}"\ntls_disable = true\n}}\n')
+    config = server.folder / "proxy.hcl"
+    config.write_text(f'vault {{ address = "{server.url}" }}\nlistener "tcp" {{\naddress = "{bao}"\ntls_disable = true\n}}\n')
     commands = [
-        Command([target("release", "secrets-api")], stub.env(SSL_CERT_FILE=stub.ca, **service)),
-        Command([rust_binary("fixture"), "proxy", bare], stub.env(SSL_CERT_FILE=stub.ca)),
-        Command([builds.BAO, "proxy", f"-config={config}"], stub.env(BAO_CACERT=stub.ca, BAO_LOG_LEVEL="error")),
+        Command([target("release", "secrets-api")], server.env(SSL_CERT_FILE=server.ca, **service)),
+        Command([rust_binary("fixture"), "proxy", bare], server.env(SSL_CERT_FILE=server.ca)),
+        Command([builds.BAO, "proxy", f"-config={config}"], server.env(BAO_CACERT=server.ca, BAO_LOG_LEVEL="error")),
     ]
     servers = [stack.enter_context(started(command, output=subprocess.DEVNULL)) for command in commands]
     for address in addresses:
         _wait_for(address)
-    load = Command([rust_binary("fixture"), "load", stub.folder], stub.env(**dict(zip(API.clients, addresses, strict=True))))
+    load = Command([rust_binary("fixture"), "load", server.folder], server.env(**dict(zip(API.clients, addresses, strict=True))))
     return Setup(load, {}, dict(zip(API.clients, servers, strict=True)), STUB_CORE)
 
 
@@ -156,12 +165,6 @@ def _which(program: str) -> str:
     if not (path := shutil.which(program)):
         raise CannotRun(f"{program} is missing")
     return path
-
-
-def _free_addresses(count: int) -> list[str]:
-    with ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
 
 
 def _wait_for(address: str) -> None:
@@ -176,20 +179,17 @@ def _wait_for(address: str) -> None:
 
 _SEQUENTIAL = [workload for workload in workloads.CLIENT if workload not in (FLIGHT, CROWD, QUEUED)]
 _ASYNC = [ONE, FLIGHT, CROWD, QUEUED, WRITE, LARGE, LIST, START]
-_NODE = ["baokit", "baokit on node:https", "fetch", "node-vault"]
+_NODE = ["baokit", "baokit on node:http", "fetch", "node-vault"]
 _JVM = ["baokit", "baokit for Java", "baokit on OkHttp", "OkHttp", "vault-java-driver"]
 
 RUST = Group("rust", "Rust", ["baokit", "reqwest", "vaultrs", "openbao"], workloads.CLIENT, builds.rust, _rust)
 PYTHON = Group("python", "Python", ["baokit", "http.client", "hvac"], _SEQUENTIAL, builds.python, _python)
 ASYNCIO = Group("asyncio", "Python, asyncio", ["baokit", "aiohttp"], _ASYNC, builds.python, _asyncio)
-# On node:https, baokit keeps 256 idle connections, so each turn with 1,000 in flight would measure handshakes.
-JAVASCRIPT = Group(
-    "javascript", "JavaScript", _NODE, workloads.CLIENT, builds.javascript, _javascript, warm_up=20, turn=0.1, no_crowd=_NODE[1:2]
-)
+JAVASCRIPT = Group("javascript", "JavaScript", _NODE, workloads.CLIENT, builds.javascript, _javascript, warm_up=20, turn=0.1)
 # The other JVM clients need a thread per request, and a thousand threads on one core would measure the scheduler.
 KOTLIN = Group(
     "kotlin", "Kotlin", _JVM, workloads.CLIENT, builds.kotlin, _kotlin,
-    warm_up=60, turn=0.1, no_crowd=_JVM[1:], no_queue=["baokit for Java"],
+    warm_up=150, turn=0.1, no_crowd=_JVM[1:], no_queue=["baokit for Java"],
 )
 API = Group("api", "Secrets API", ["secrets-api", "axum proxy", "bao proxy"], workloads.API, builds.api, _api)
 ALL = [RUST, PYTHON, ASYNCIO, JAVASCRIPT, KOTLIN, API]

@@ -63,7 +63,7 @@ class Runner:
         cpu, after = measured.cpu_time() - cpu, self.stub.process.request()
         requests, connections = after[0] - requests, after[1] - connections
 
-        # Pages and retries add requests, and only the cache saves any. A caching client's first read takes two.
+        # Pages and retries add requests, and only the cache saves any. A first read takes two: one brings the server's index.
         is_plausible = requests <= 2 if workload == CACHED else requests >= count
         if total != count * (1 if operation == "write" else workload.size) or not is_plausible:
             raise CannotRun(f"{client}, {workload.title}: {count} operations sent {requests:.0f} requests, with sum {total:.0f}")

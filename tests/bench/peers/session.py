@@ -14,22 +14,24 @@ from typing import Any
 
 from children import CannotRun
 
-from . import builds, goals, groups, rounds, summary, workloads
+from . import builds, cluster, goals, groups, rounds, summary, workloads
 
 GROUPS = [group.name for group in groups.ALL]
 WORKLOADS = [workload.name for workload in workloads.CLIENT + workloads.API]
+CLUSTER = "cluster"
 # A connection per lane, for each client in a group.
 OPEN_FILES = 8192
 
 
 def run(names: list[str], *, build: bool = True, is_smoke_test: bool = False) -> dict[str, Any]:
     """Returns the figures of the named groups and workloads, in the format of figures.json. No name selects all."""
-    selected = _select(set(names))
+    selected = [] if names == [CLUSTER] else _select(set(names) - {CLUSTER})
+    with_cluster = not names or CLUSTER in names
     _raise_file_limit()
     # Unwind, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     if build:
-        for step in dict.fromkeys([*(group.build for group in selected), builds.fixture]):
+        for step in dict.fromkeys([*(group.build for group in selected), *(cluster.BUILDS if with_cluster else []), builds.fixture]):
             step()
     figures: dict[str, Any] = {"machine": _machine(), "groups": {}}
     measured: dict[str, rounds.Measurements] = {}
@@ -40,12 +42,15 @@ def run(names: list[str], *, build: bool = True, is_smoke_test: bool = False) ->
             cells = summary.cells(measured[group.name])
             figures["groups"][group.title] = {"workloads": cells, "goals": goals.evaluate(group, measured)}
             _print(f"{group.title} ({time.monotonic() - began:.0f} s)", figures["groups"][group.title])
+    if with_cluster:
+        figures[CLUSTER] = cluster.measure(is_smoke_test=is_smoke_test)
+        _print_cluster(figures[CLUSTER])
     return figures
 
 
 def _select(names: set[str]) -> list[groups.Group]:
     if unknown := names - {*GROUPS, *WORKLOADS}:
-        raise CannotRun(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join(GROUPS + WORKLOADS)}")
+        raise CannotRun(f"unknown: {', '.join(sorted(unknown))}; choose from {', '.join([*GROUPS, *WORKLOADS, CLUSTER])}")
     group_names, workload_names = names & {*GROUPS} or GROUPS, names & {*WORKLOADS} or WORKLOADS
     narrowed = [it._replace(workloads=[one for one in it.workloads if one.name in workload_names]) for it in groups.ALL]
     return [group for group in narrowed if group.name in group_names and group.workloads]
@@ -75,3 +80,11 @@ def _print(title: str, group: dict[str, Any]) -> None:
     for goal in group["goals"]:
         verdict = "met" if goal["is_met"] else "MISSED"
         print(f"  {verdict:<7}{goal['value']:>6.2f}  {goal['goal']:<14} {goal['title']}", flush=True)
+
+
+def _print_cluster(languages: dict[str, Any]) -> None:
+    print(f"\n{'three nodes behind HAProxy':<42}{'µs':>10}{'':7}{'stale':>7}{'baokit / it':>13}")
+    for language, clients in languages.items():
+        for client, cell in clients.items():
+            line = f"  {language:<14}{client:<26}{cell['time']:>10,.1f} ±{cell['spread']:<5.0%}{cell['stale']:>7.0%}"
+            print(line + (f"{cell['ratio']:>13.2f}" if "ratio" in cell else ""), flush=True)

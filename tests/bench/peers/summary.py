@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from statistics import median, quantiles
+from operator import truediv
+from statistics import mean, median, quantiles
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -33,6 +34,14 @@ def _cell(ours: dict[int, Sample], theirs: dict[int, Sample]) -> dict[str, float
     if theirs is not ours:
         cell |= {"ratio": median(ratios(ours, theirs)), "ratio_spread": _spread(ratios(ours, theirs))}
         cell |= {"cpu_ratio": median(ratios(ours, theirs, "cpu_seconds"))}
+    return {name: round(value, 3) for name, value in cell.items()}
+
+
+def cluster_cell(ours: list[float], theirs: list[float], stale: list[bool]) -> dict[str, float]:
+    """Returns a client's figures on the cluster, from its seconds per round and whether each read after a write was stale."""
+    cell = {"time": 1e6 * median(theirs), "spread": _spread(theirs), "stale": mean(stale)}
+    if theirs is not ours:
+        cell["ratio"] = median(map(truediv, ours, theirs))
     return {name: round(value, 3) for name, value in cell.items()}
 
 

@@ -47,7 +47,7 @@ function withNodeVault() {
 
 export const CLIENTS = {
   baokit: () => withBaokit({}),
-  "baokit on node:https": () => withBaokit({ transport: "node" }),
+  "baokit on node:http": () => withBaokit({ transport: "node" }),
   fetch: withFetch,
   "node-vault": withNodeVault,
 };
