@@ -308,6 +308,7 @@ impl Client {
     /// `CLIENT_CLOSED`.
     pub fn close(&self) {
         self.core.close();
+        self.core.host().disconnect();
     }
 
     /// The client's settings, without the credential.

@@ -1,6 +1,8 @@
 //! The host of this binding: the application's transport, or the Rust one if this build has it.
 
 use std::sync::Arc;
+#[cfg(feature = "rust-transport")]
+use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 
 #[cfg(feature = "rust-transport")]
@@ -32,7 +34,24 @@ enum Io {
     App(Arc<dyn Transport>),
     /// Its futures need tokio, which `Compat` runs on a background thread.
     #[cfg(feature = "rust-transport")]
-    Rust(baokit::NativeHost),
+    Rust(RustTransport),
+}
+
+/// The Rust client's host, until the client is closed.
+#[cfg(feature = "rust-transport")]
+#[derive(Clone)]
+struct RustTransport(Arc<RwLock<Option<baokit::NativeHost>>>);
+
+#[cfg(feature = "rust-transport")]
+impl RustTransport {
+    fn new(settings: &Settings) -> Result<Self> {
+        Ok(Self(Arc::new(RwLock::new(Some(baokit::NativeHost::new(settings)?)))))
+    }
+
+    fn host(&self) -> Result<baokit::NativeHost, Failure> {
+        let host = self.0.read().unwrap_or_else(PoisonError::into_inner).clone();
+        host.ok_or_else(|| Failure::new(FailureKind::BeforeSend, "the client is closed"))
+    }
 }
 
 impl FfiHost {
@@ -50,7 +69,7 @@ impl FfiHost {
                 return Err(Error::new(Code::InvalidSetting).about(setting.to_owned()).because(reason));
             }
             #[cfg(feature = "rust-transport")]
-            (None, _) => Io::Rust(baokit::NativeHost::new(settings)?),
+            (None, _) => Io::Rust(RustTransport::new(settings)?),
             #[cfg(not(feature = "rust-transport"))]
             (None, _) => {
                 let reason = "the mobile library has no HTTP stack of its own";
@@ -58,6 +77,16 @@ impl FfiHost {
             }
         };
         Ok(Self { io, dpop_key: settings.dpop_key().cloned() })
+    }
+
+    /// Closes the Rust transport's connections once their requests finish. They would otherwise stay open until the JVM
+    /// collects the client.
+    pub fn disconnect(&self) {
+        match &self.io {
+            Io::App(_) => {}
+            #[cfg(feature = "rust-transport")]
+            Io::Rust(transport) => *transport.0.write().unwrap_or_else(PoisonError::into_inner) = None,
+        }
     }
 }
 
@@ -81,8 +110,8 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(app) => transport::send(app.as_ref(), &request).await,
             #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => {
-                let host = host.clone();
+            Io::Rust(transport) => {
+                let host = transport.host()?;
                 crate::runtime::spawn(async move { host.send(request).await }).await
             }
         }
@@ -92,7 +121,7 @@ impl Host for FfiHost {
         match &self.io {
             Io::App(_) => baokit_os::read_credential(path),
             #[cfg(feature = "rust-transport")]
-            Io::Rust(host) => Compat::new(host.load(path)).await,
+            Io::Rust(transport) => Compat::new(transport.host()?.load(path)).await,
         }
     }
 

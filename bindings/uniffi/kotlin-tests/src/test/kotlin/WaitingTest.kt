@@ -23,6 +23,8 @@ import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.Timeout
 import org.junit.jupiter.api.assertThrows
+import java.net.InetAddress
+import java.net.ServerSocket
 import java.util.concurrent.Callable
 import java.util.concurrent.CompletableFuture
 import java.util.concurrent.ExecutionException
@@ -107,6 +109,24 @@ class WaitingTest {
         }
         pool.shutdown()
         assertEquals(1, most.get())
+    }
+
+    @Test
+    fun `close releases the idle connection while the client is still reachable`() {
+        ServerSocket(0, 1, InetAddress.getByName("127.0.0.1")).use { server ->
+            val client = BlockingClient(Client(url = "http://127.0.0.1:${server.localPort}", token = "t", allowedMounts = MOUNTS))
+            val call = CompletableFuture.runAsync { client.request("GET", "sys/mounts").close() }
+            server.accept().use { socket ->
+                socket.soTimeout = 30_000
+                val request = socket.getInputStream().bufferedReader()
+                request.lineSequence().first { it.isEmpty() }
+                socket.getOutputStream().write("HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}".toByteArray())
+                call.get()
+                client.close()
+                assertEquals(-1, request.read())
+            }
+            assertEquals("CLIENT_CLOSED", assertThrows<BaokitException> { client.read(URI) }.code)
+        }
     }
 
     @Test
