@@ -20,6 +20,9 @@ BASELINE, FIGURES = BENCH / "baseline.json", BENCH / "figures.json"
 # The workloads in the README, and those that the plot omits.
 HEADLINE = ["one read at a time", "start to first secret"]
 UNPLOTTED = ["1,000 reads in flight", "one write at a time", "`read_many` of 30"]
+SERVICE = "Secrets API"
+# The workloads that exist only to check how the cost grows.
+SCALING = ["1,000 reads in flight", "100 KiB secret", "list of 1,000"]
 # Row labels for the benchmarks in tests/bench/benches/instructions.rs.
 STEPS = {
     "parse typical": "parse a URI with a key",
@@ -67,7 +70,9 @@ def _files() -> Iterator[tuple[str, str]]:
     blocks = {
         "headline": _headline(figures),
         "machine": f"Machine: {figures['machine']}.",
-        "times": "\n\n".join(f"### {title}\n\n{_times(group['workloads'])}" for title, group in groups.items()),
+        "times": _times(groups),
+        "service": _service(groups[SERVICE]["workloads"]),
+        "cluster": _cluster(figures["cluster"]),
         "faster": _faster_peers(groups),
         "goals": _goals(groups),
         "instructions": _instructions(baseline),
@@ -92,16 +97,36 @@ def _instructions(baseline: dict[str, Any]) -> str:
     return _table([("step", "instructions", "allocations"), *rows]) + f"\n\nCompiler: {baseline['rustc']}."
 
 
-def _times(workloads: dict[str, Any]) -> str:
-    clients = list(next(iter(workloads.values())))
-    rows = [[title, *(_cell(cells[it]) if it in cells else "" for it in clients)] for title, cells in workloads.items()]
-    return _table([["", *clients], *rows])
+def _times(groups: dict[str, Any]) -> str:
+    """Returns a table of baokit's times, with a column per language and transport."""
+    languages = {title: group["workloads"] for title, group in groups.items() if title != SERVICE}
+    columns = [(it, client) for it in languages for client in languages[it][HEADLINE[0]] if client.startswith("baokit")]
+
+    def row(title: str) -> list[str]:
+        cells = (languages[language].get(title, {}).get(client) for language, client in columns)
+        return [title, *(_time(cell) if cell else "" for cell in cells)]
+
+    head = [(language + client.removeprefix("baokit")).removeprefix("Kotlin for ") for language, client in columns]
+    return _table([["", *head], *(row(title) for title in next(iter(languages.values())) if title not in SCALING)])
 
 
-def _cell(cell: dict[str, float]) -> str:
+def _service(workloads: dict[str, Any]) -> str:
+    rows = [[title, *map(_time, cells.values())] for title, cells in workloads.items()]
+    return _table([["CPU time per request", *next(iter(workloads.values()))], *rows])
+
+
+def _cluster(languages: dict[str, Any]) -> str:
+    def row(language: str, clients: dict[str, Any]) -> list[str]:
+        *ours, peer = (f"{_time(cell)}, {cell['stale']:.0%} stale" for cell in clients.values())
+        return [language, *ours, f"{[*clients][-1]}: {peer}"]
+
+    head = ["", *[*next(iter(languages.values()))][:-1], "other client"]
+    return _table([head, *(row(language, clients) for language, clients in languages.items())])
+
+
+def _time(cell: dict[str, float]) -> str:
     time, unit = (cell["time"], "µs") if cell["time"] < 1000 else (cell["time"] / 1000, "ms")
-    text = f"{time:.{0 if time >= 100 else 1}f} {unit} ±{cell['spread']:.0%}"
-    return text + (f" (**{cell['ratio']:.2f}**)" if "ratio" in cell else "") + (" †" if cell["connections"] else "")
+    return f"{time:.{0 if time >= 10 else 1}f} {unit}"
 
 
 def _peer_ratios(cells: dict[str, Any]) -> dict[str, float]:
@@ -139,7 +164,7 @@ def _headline(figures: dict[str, Any]) -> str:
     languages = {title: group["workloads"] for title, group in figures["groups"].items() if HEADLINE[0] in group["workloads"]}
     rows = [(title, *(ratios(workloads[it]) for it in HEADLINE)) for title, workloads in languages.items()]
     table = _table([("baokit's time (lower is better)", *HEADLINE), *rows])
-    return f"{table}\n\n{_module(figures)} [Performance](docs/performance.md) has all figures and their methods."
+    return f"{table}\n\n{_module(figures)} [Performance](docs/performance.md) has more figures, and the method."
 
 
 def _plot(groups: dict[str, Any]) -> str:

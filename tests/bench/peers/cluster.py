@@ -29,6 +29,7 @@ BUILDS = [*(group.build for group, _ in PEERS), builds.cluster]
 # HAProxy assigns each connection to the next node, so a client runs in one process per node.
 NODES = 3
 READS, WARM_UP_READS = 50, 1000
+SETTLE = 5
 # A driver reads the secret `SIZE/0`. This one never changes, and the other before each read.
 STEADY, CHANGING = 32, 33
 
@@ -61,15 +62,19 @@ class Writer:
 def measure(*, is_smoke_test: bool) -> dict[str, dict[str, dict[str, float]]]:
     """Returns the figures by language and client."""
     with _cluster() as (server, writer):
+        # A standby rejects requests for a new mount until it has seen its upgrade to KVv2.
+        time.sleep(SETTLE)
         length = writer.write(STEADY)
         writer.write(CHANGING)
         # The standbys need the token and the secrets, or the peers would fail.
-        time.sleep(2)
-        return {group.title: _language(group, peer, server, writer, length, 2 if is_smoke_test else ROUNDS) for group, peer in PEERS}
+        time.sleep(SETTLE)
+        rounds = 2 if is_smoke_test else ROUNDS
+        return {group.title: _language(group, peer, server, writer, length, rounds) for group, peer in PEERS}
 
 
 def _language(group: Group, peer: str, server: Server, writer: Writer, length: int, rounds: int) -> dict[str, dict[str, float]]:
-    variants = {"baokit": ("baokit", {}), "baokit with `session`": ("baokit", {"OPENBAO_CONSISTENCY": "session"}), peer: (peer, {})}
+    session = {"OPENBAO_CONSISTENCY": "session"}
+    variants = {"baokit": ("baokit", {}), "baokit with `session`": ("baokit", session), peer: (peer, {})}
 
     def read_time(replica: Process, client: str, reads: int) -> float:
         seconds, total = replica.request(client, "read", STEADY, 1, reads)

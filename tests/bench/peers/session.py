@@ -31,7 +31,8 @@ def run(names: list[str], *, build: bool = True, is_smoke_test: bool = False) ->
     # Unwind, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     if build:
-        for step in dict.fromkeys([*(group.build for group in selected), *(cluster.BUILDS if with_cluster else []), builds.fixture]):
+        steps = [group.build for group in selected] + (cluster.BUILDS if with_cluster else [])
+        for step in dict.fromkeys([*steps, builds.fixture]):
             step()
     figures: dict[str, Any] = {"machine": _machine(), "groups": {}}
     measured: dict[str, rounds.Measurements] = {}
