@@ -1,70 +1,75 @@
-"""Maps each command in the documentation, by prefix, to the test suite that runs it.
+"""Records which test suite covers each command in the documentation."""
 
-A suite may run an equivalent, such as the already built binary instead of `cargo run`.
-"""
+from __future__ import annotations
 
-PARTS = {
-    "cargo run --release -p simulation": "simulation",
-    "cargo run -p baokit-devserver": "flow",
-    "cargo run -p baokit-vectors --bin flow-server": "wasm",
-    "cargo run -p baokit-wasm-build": "wasm",
-    "cargo build -p secrets-api": "chaos",
-    "cargo run -p chaos": "chaos",
-    "cargo run -p ha-cluster": "ha-cluster",
-    "cargo run -q -p ha-cluster -- env": "ha-cluster",
-    "cargo run -p quickstart": "quickstart",
-    "cargo run -p rotate-postgres": "postgres",
-    "cargo run -p secrets-api": "service",
-    "cargo test -p": "rust",
-    "curl": "service",
-    # Computing a secret's audit reference, in docs/secrets-api.md.
-    "printf %s": "service",
-    "openssl dgst": "service",
-    "basenc": "service",
-    "tr -d": "service",
-    # The command.
-    "baokit ": "cli",
-    "cargo install --locked --path cli/baokit": "cli",
-    # The Python package.
-    "python3 -m venv": "python",
-    "python -m baokit quickstart": "python",
-    "pip install ./python": "install",
-    "python example.py": "guide",
-    "target/venv/bin/pip install fastapi": "python",
-    "target/venv/bin/python examples/crudservice/app.py": "python",
-    "target/venv/bin/python tests/openbao/chaos/load.py": "chaos",
-    "target/venv/bin/python tests/openbao/chaos/changes.py": "changes",
-    # The npm package.
-    "rustup target add wasm32-unknown-unknown": "wasm",
-    "npm ci --prefix wasm": "wasm",
-    "npm install --no-save ./target/npm": "wasm",
-    "npm install --prefix examples/edge": "wasm",
-    "npm run": "wasm",
-    "node start.js": "wasm",
-    "npm install ../baokit/target/npm": "wasm",
-    "npx baokit quickstart": "wasm",
-    # The jar.
-    "bindings/uniffi/build": "uniffi",
-    "mvn -q -f examples/kotlin compile exec:java": "uniffi",
-    # The Spring Boot starter.
-    "mvn -q -f bindings/spring-boot clean install": "spring",
-    "mvn -q -f examples/spring-boot clean package": "spring",
-    "java -jar examples/spring-boot/target/notes.jar": "spring",
-    # The example apps.
-    "npm install --prefix examples/app-backend": "apps",
-    "npm start --prefix examples/app-backend": "apps",
-    "mvn -q -f examples/desktop compile exec:java": "apps",
-    "swift run --package-path examples/swift-cli": "apps",
-    # examples/deploy: a certificate for Compose.
-    "mkdir tls": "deploy",
-    "openssl req": "deploy",
-    "cp tls/tls.crt": "deploy",
-    "tests/bench/run": "bench",
-    "tests/fuzz/run": "fuzz",
-    "tests/openbao/fetch": "openbao",
+import re
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+
+class Extractor(NamedTuple):
+    """A test that reads commands from a page and executes them."""
+
+    file: str
+    # Matches the start of the lines that it executes.
+    lines: str = ""
+
+
+_COMMAND = Extractor("cli/baokit/tests/cli/guide.rs", r"(.* )?baokit( |$)")
+_SECRETS_API = Extractor("cli/secrets-api/tests/readme.rs", r"curl |printf |cargo run -p secrets-api$")
+_INSTALL = Extractor("tests/lib/part_install.py")
+EXTRACTED = {
+    "README.md": _COMMAND,
+    "cli/secrets-api/README.md": _SECRETS_API,
+    "docs/guide/command.md": _COMMAND,
+    "docs/guide/connect.md": Extractor("tests/lib/part_guide.py"),
+    "docs/guide/django.md": Extractor("tests/django/test_guide.py"),
+    "docs/guide/secrets-api.md": _SECRETS_API,
+    "docs/guide/spring-boot.md": Extractor("tests/lib/part_spring.py", r"mvn |java -jar examples/spring-boot/target/notes.jar$"),
+    "docs/install/javascript.md": _INSTALL,
+    "docs/install/kotlin.md": _INSTALL,
+    "docs/install/python.md": _INSTALL,
+    "docs/production.md": Extractor("tests/lib/part_production.py"),
+    "examples/deploy/README.md": Extractor("tests/lib/part_deploy.py"),
 }
-# Pages whose code blocks a suite runs in order, from first to last.
-PAGES = {"docs/production.md": "production", "docs/guide/connect.md": "guide"}
-PAGES |= {"docs/guide/django.md": "django"}
-# Commands that need no suite: the test runner itself, and shell setup.
-PLAIN = ("tests/run", "cd ", "export ", "git clone ", ". target/venv/bin/activate")
+# Whole command lines that a suite has its own copy of. It may use the test build of a binary, and other folders and ports.
+REPEATED = {
+    "apps": [
+        "mvn -q -f examples/desktop compile exec:java",
+        "swift run --package-path examples/swift-cli",
+    ],
+    "changes": ["target/venv/bin/python tests/openbao/chaos/changes.py"],
+    "flow": ["cargo run -p baokit-devserver -- python examples/quickstart.py"],
+    "guide": ["cargo run -p baokit-devserver -- python example.py", "cargo run -p quickstart --example failover"],
+    "ha-cluster": [
+        "cargo run -p ha-cluster -- up",
+        'eval "$(cargo run -q -p ha-cluster -- env)"',
+        "cargo run -p ha-cluster -- status",
+        "cargo run -p ha-cluster -- upgrade",
+        "cargo run -p ha-cluster -- down --delete-data",
+    ],
+    "install": ["cargo install --locked --path cli/baokit"],
+    "openbao": ["tests/openbao/fetch"],
+    "pools": ["cargo run -p ha-cluster -- kill leader"],
+    "postgres": ["cargo run -p rotate-postgres"],
+    "python": ["cargo run -p baokit-vectors --bin flow-server -- --face python --report python.json"],
+    "quickstart": ["cargo run -p quickstart", "cargo run -p quickstart --example hello"],
+    "rust": ["cargo test -p baokit --test vectors"],
+    "swift": ["bindings/uniffi/build swift-package"],
+    "uniffi": ["bindings/uniffi/build kotlin", "cargo run -p baokit-devserver -- mvn -q -f examples/kotlin compile exec:java"],
+    "wasm": ["cargo run -p baokit-devserver -- node examples/quickstart.mjs"],
+}
+# Shell setup that runs no other command, and the runners of the benchmarks and the fuzzer.
+EXEMPT = re.compile(r"(cd|export|git clone|tests/bench/run|tests/fuzz/run)( [^&|;(`]+)?")
+
+
+def is_covered(page: str, line: str, suites: Collection[str]) -> bool:
+    """Returns `True` if a suite runs this line of `page`, or if it needs none. `suites` includes the names of groups."""
+    if page in EXTRACTED and re.match(EXTRACTED[page].lines, line):
+        return True
+    program, *arguments = line.split()
+    if program == "tests/run":
+        return all(argument in suites or argument == "--help" for argument in arguments)
+    return bool(EXEMPT.fullmatch(line)) or any(line in lines for lines in REPEATED.values())

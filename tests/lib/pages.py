@@ -10,7 +10,7 @@ import figures
 from children import ROOT, run
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Collection, Iterator
     from pathlib import Path
 
 # A code block, with the optional comment that names its source file or explains why it is not run.
@@ -22,19 +22,19 @@ ELSEWHERE = r"\b(design|contract|guide)\.md\b|\.\./shared/"
 PACKAGE_READMES = ("python/README.md", "wasm/README.md", "bindings/uniffi/README.md", "bindings/uniffi/swift/README.md")
 
 
-def faults(parts: Iterator[str]) -> dict[str, str]:
-    """Returns each check's failures, or an empty string if it passed. `parts` are the names of the test suites."""
+def failures(suites: Collection[str]) -> dict[str, str]:
+    """Returns each check's failures, or an empty string if it passed. `suites` includes the names of groups."""
     pages = {name: (ROOT / name).read_text() for name in _files("*.md")}
+    uncovered = [failure for name, text in pages.items() for failure in _commands(name, text, suites)]
     found = {
-        "links lead to files and headings": [fault for name, text in pages.items() for fault in _links(name, text, pages)],
-        "the commands shown are run": [fault for name, text in pages.items() for fault in _commands(name, text)],
-        "quoted code matches its source": [fault for name, text in pages.items() for fault in _programs(name, text)],
+        "links lead to files and headings": [failure for name, text in pages.items() for failure in _links(name, text, pages)],
+        "documented commands are tested, or marked as not run": uncovered,
+        "tests/lib/commands.py is up to date": [*_stale_entries(pages, suites)],
+        "quoted code matches its source": [failure for name, text in pages.items() for failure in _quotes(name, text)],
         "no references to files outside the repository": _elsewhere(),
         "the figures are those of tests/bench": [figures.differences()],
     }
-    unknown = {*commands.PARTS.values(), *commands.PAGES.values()} - set(parts)
-    found["the commands shown are run"] += [f"there is no suite {name}" for name in sorted(unknown)]
-    return {title: "; ".join(faults) for title, faults in found.items()}
+    return {title: "; ".join(messages) for title, messages in found.items()}
 
 
 def _files(pattern: str) -> list[str]:
@@ -65,39 +65,46 @@ def _headings(pages: dict[str, str], file: Path) -> set[str]:
     for heading in HEADING.findall(BLOCK.sub("", pages[str(file.relative_to(ROOT))])):
         plain = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading)
         anchor = re.sub(r"[^\w\- ]", "", plain.lower()).replace(" ", "-")
-        again = sum(re.fullmatch(re.escape(anchor) + r"(-\d+)?", one) is not None for one in anchors)
-        anchors.append(f"{anchor}-{again}" if again else anchor)
+        repeats = sum(re.fullmatch(re.escape(anchor) + r"(-\d+)?", one) is not None for one in anchors)
+        anchors.append(f"{anchor}-{repeats}" if repeats else anchor)
     return set(anchors)
 
 
-def _commands(name: str, text: str) -> Iterator[str]:
-    """Yields a failure for each shell command that no suite runs, unless its block is marked as not run."""
+def _commands(name: str, text: str, suites: Collection[str]) -> Iterator[str]:
+    """Yields a failure for each shell command that no suite runs."""
+    for line in _command_lines(text):
+        if not commands.is_covered(name, line, suites):
+            yield f"{name}: no suite runs {line!r}: test it and add it to tests/lib/commands.py, or mark its block as not run"
+
+
+def _command_lines(text: str) -> Iterator[str]:
+    """Yields the lines of the shell blocks that aren't marked as not run, without comments and extra spaces."""
     for mark, _, language, block in BLOCK.findall(text):
-        if language in ("sh", "bash", "shell", "console") and mark != "not run:" and name not in commands.PAGES:
-            yield from (f"{name}: no suite runs {one!r}" for one in _split(block) if not _known(one))
+        if language in ("sh", "bash", "shell", "console") and mark != "not run:":
+            for line in block.replace("\\\n", " ").splitlines():
+                if words := re.sub(r"(^|\s+)#( .*)?$", "", line).split():
+                    yield " ".join(words)
 
 
-def _split(block: str) -> Iterator[str]:
-    """Yields a block's commands, without comments and leading variable assignments."""
-    for line in block.replace("\\\n", " ").splitlines():
-        for command in re.split(r" && | \| ", re.sub(r"(^|\s+)#( .*)?$", "", line)):
-            plain = re.sub(r'^(eval "\$\()?(\w+=(\'[^\']*\'|"[^"]*"|\S*) +)*', "", command.strip())
-            if plain:
-                yield plain
+def _stale_entries(pages: dict[str, str], suites: Collection[str]) -> Iterator[str]:
+    """Yields a failure for each entry of commands.py whose page, test, suite or command is gone."""
+    for page, extractor in commands.EXTRACTED.items():
+        test = ROOT / extractor.file
+        if page not in pages or not test.exists() or page.rsplit("/", 1)[-1] not in test.read_text():
+            yield f"{extractor.file} doesn't read {page}"
+    documented = {line for text in pages.values() for line in _command_lines(text)}
+    for suite, lines in commands.REPEATED.items():
+        if suite not in suites:
+            yield f"there is no suite {suite}"
+        yield from (f"no page has {line!r}" for line in lines if line not in documented)
 
 
-def _known(command: str) -> bool:
-    # The command that the dev server wraps must be known too.
-    inner = re.match(r"cargo run -p baokit-devserver -- (?!-)(.+)", command)
-    return command.startswith((*commands.PARTS, *commands.PLAIN)) and (not inner or _known(inner[1]))
-
-
-def _programs(name: str, text: str) -> Iterator[str]:
+def _quotes(name: str, text: str) -> Iterator[str]:
     """Yields a failure for each quoted block that is missing from its source file."""
     for mark, file, _, block in BLOCK.findall(text):
         if mark == "lines of":
-            shown, held = _lines(block), _lines((ROOT / file).read_text())
-            if not any(held[at : at + len(shown)] == shown for at in range(len(held))):
+            quoted, source = _lines(block), _lines((ROOT / file).read_text())
+            if not any(source[at : at + len(quoted)] == quoted for at in range(len(source))):
                 yield f"{name}: a code block differs from {file}"
 
 
