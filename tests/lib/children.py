@@ -2,6 +2,7 @@
 killed with everything in it when the time is up, when we are interrupted, and when it is done."""
 
 import os
+import resource
 import shlex
 import signal
 import subprocess
@@ -24,6 +25,13 @@ SLOW = 5
 # Settings of the caller's own OpenBao are not for the tests.
 PRIVATE = ("OPENBAO_", "BAO_", "VAULT_", "HASHICORP_", "TENANT_", "SECRET_URI_")
 
+# macOS allows a process 256 open files by default, and some tests have more connections.
+OPEN_FILES = 4096
+with suppress(ValueError, OSError):
+    _soft, _hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if sys.platform == "darwin" and 0 <= _soft < OPEN_FILES:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (OPEN_FILES, _hard))
+
 
 def environment(extra=None):
     merged = {key: value for key, value in os.environ.items() if not key.startswith(PRIVATE)}
@@ -32,6 +40,10 @@ def environment(extra=None):
     # Most runs build everything once, and nobody looks with a debugger: a fifth of the time of each build.
     merged.setdefault("CARGO_INCREMENTAL", "0")
     merged.setdefault("CARGO_PROFILE_DEV_DEBUG", "0")
+    if sys.platform == "darwin":
+        # The interpreter supplies the Python module's missing symbols. maturin tells the linker so, but cargo doesn't.
+        for target in ("AARCH64", "X86_64"):
+            merged.setdefault(f"CARGO_TARGET_{target}_APPLE_DARWIN_RUSTFLAGS", "-Clink-arg=-undefined -Clink-arg=dynamic_lookup")
     merged.update(extra or {})
     return merged
 

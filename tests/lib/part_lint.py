@@ -37,24 +37,25 @@ def python(part: Part) -> None:
     part.check("ruff", [folder / "bin" / "ruff", "check", "--no-cache", "--config", LINT / "ruff.toml", *files])
     source = [name for name in files if not name.rsplit("/", 1)[-1].startswith(("test_", "conftest"))]
     mypy = [sys.executable, "-m", "mypy", "--config-file", LINT / "mypy.ini", "--cache-dir", ROOT / "target" / "mypy"]
-    part.check("mypy", [*mypy, *source], env={"PYTHONPATH": str(folder)})
+    # The benchmarks call functions that only Linux has.
+    part.check("mypy", [*mypy, "--platform=linux", *source], env={"PYTHONPATH": str(folder)})
 
 
 def others(part: Part) -> None:
     """biome, tsc, ktlint, google-java-format, gofmt and go vet for JavaScript, TypeScript, Kotlin, Java and Go"""
     files = new_files(".js", ".mjs", ".ts")
-    programs = tools.node_tools()
-    part.check("biome", [programs / ".bin" / "biome", "lint", "--config-path", LINT, *files])
+    modules = tools.node_tools()
+    part.check("biome", [modules / ".bin" / "biome", "lint", "--config-path", LINT, *files])
     # Tests and examples import the built package, so they are compiled by the suites that run them.
     source = [name for name in files if "test" not in name and not name.startswith("examples/")]
     if source:
-        tsc = [programs / ".bin" / "tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck"]
+        tsc = [modules / ".bin" / "tsc", "--noEmit", "--strict", "--allowJs", "--checkJs", "--skipLibCheck"]
         target = ["--target", "esnext", "--module", "nodenext", "--lib", "esnext,dom", "--types", ""]
         _, text = run([*tsc, *target, *source], timeout=300, quiet=True)
         # Ignore errors in imported files, and imports of files that only exist in the built package.
         built = re.compile(r"TS2307: Cannot find module '[./]+/wasm/")
-        wrong = [line for line in text.splitlines() if line.startswith(tuple(source)) and not built.search(line)]
-        part.verdict("tsc", "\n".join(wrong))
+        errors = [line for line in text.splitlines() if line.startswith(tuple(source)) and not built.search(line)]
+        part.verdict("tsc", "\n".join(errors))
     tools.system_package("mvn", "maven")
     kotlin = " ".join(str(ROOT / name) for name in new_files(".kt"))
     arguments = f"--relative --editorconfig={LINT / 'editorconfig'} {kotlin}"

@@ -11,6 +11,7 @@ from part_flow import with_hvac_and_fastapi
 
 def service(part):
     """policy enforcement and the Secrets API with curl, Cerbos, Envoy and a real OpenBao"""
+    tools.require_linux("Cerbos is pinned for that system", x86_64=True)
     tools.system_package("curl", "curl")
     # The server is fetched with it.
     tools.python_pip()

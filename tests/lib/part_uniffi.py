@@ -11,6 +11,7 @@ import json
 import os
 import re
 import shutil
+import sys
 import tempfile
 import time
 import zipfile
@@ -132,6 +133,9 @@ def run_tests(part, programs, face, command, is_mobile=False):
     if is_mobile:
         # JNA prefers a library on this path to the one in the jar.
         environment["LD_LIBRARY_PATH"] = str(swift.mobile_library())
+        if sys.platform == "darwin":
+            # macOS removes its equivalent of that variable on the way through `env` and `sh`.
+            command = [*command, f"-Djna.library.path={environment['LD_LIBRARY_PATH']}"]
     with server([programs / "flow-server", "--face", face, "--report", report]) as (child, log):
         environment["BAOKIT_FLOWS"] = _address(child, log)
         part.surefire(f"mvn test, {face}", command, timeout=MAVEN_LIMIT, env=environment)

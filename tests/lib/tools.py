@@ -32,6 +32,13 @@ INSTALL_LIMIT = 1800
 _ONE_AT_A_TIME = threading.Lock()
 
 
+def require_linux(reason: str, *, x86_64: bool = False) -> None:
+    """Stops a suite that can't run on this system, and says why."""
+    if sys.platform != "linux" or (x86_64 and platform.machine() != "x86_64"):
+        system = "Linux on x86-64" if x86_64 else "Linux"
+        raise CannotRun(f"this suite needs {system}, because {reason}: run it in a container or a virtual machine")
+
+
 def crate(name):
     """The program of a crate, as a path."""
     version = CRATES[name]
