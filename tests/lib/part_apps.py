@@ -49,6 +49,7 @@ CLI_SESSION = [
 
 def apps(part: Part) -> None:
     """the example apps sign in, then list, read and rotate through the Secrets API"""
+    tools.require_linux("it uses Xvfb and the Swift package for Linux")
     _install_jar(part)
     tools.system_package("xvfb-run", "xvfb")
     tools.system_package("xauth", "xauth")
@@ -67,6 +68,7 @@ def apps(part: Part) -> None:
 
 def failover(part: Part) -> None:
     """Kotlin over OkHttp and Swift over URLSession, on a TLS cluster whose leader is killed under load"""
+    tools.require_linux("Swift trusts the cluster's CA through a mount namespace")
     tools.python_pip()
     tools.haproxy()
     part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"])
@@ -113,14 +115,14 @@ def _java(project: Path, output: str) -> list[str]:
 @contextmanager
 def _backend() -> Iterator[dict[str, str]]:
     """Runs examples/app-backend on free ports, and yields the apps' environment."""
-    programs = built.programs("baokit-devserver", "secrets-api")
+    binaries = built.programs("baokit-devserver", "secrets-api")
     urls = [f"http://127.0.0.1:{free_port()}" for _ in range(2)]
     env = dict(zip(["OIDC_ISSUER", "SECRETS_API_URL"], urls, strict=True))
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         shutil.copy(EXAMPLES / "app-backend" / "start.js", folder / "start.mjs")
         (folder / "node_modules").symlink_to(tools.npm_packages("oidc-provider", ROOT / "tests" / "identity" / "oidc-provider"))
-        with server([programs / "baokit-devserver", "node", folder / "start.mjs", programs / "secrets-api"], env=env) as started:
+        with server([binaries / "baokit-devserver", "node", folder / "start.mjs", binaries / "secrets-api"], env=env) as started:
             _wait_for("secrets-api: listening", *started)
             yield env
 

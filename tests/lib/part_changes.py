@@ -21,13 +21,13 @@ def changes(part: Part) -> None:
     if not npm or not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
         return
     tools.haproxy()
-    programs = built.programs("ha-cluster")
+    binaries = built.programs("ha-cluster")
     client = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", "client"]
     if not part.check("build the Rust client", client, env=built.LINTED):
         return
     environment = {
-        "HA_CLUSTER": str(programs / "ha-cluster"),
-        "RUST_CLIENT": str(programs / "examples" / "client"),
+        "HA_CLUSTER": str(binaries / "ha-cluster"),
+        "RUST_CLIENT": str(binaries / "examples" / "client"),
         "NPM_PACKAGE": str(npm),
         "PYTHONPATH": str(part_flow.debug_package()),
     }

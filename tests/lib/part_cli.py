@@ -20,8 +20,9 @@ if TYPE_CHECKING:
 
 def cli(part: Part) -> None:
     """the `baokit` command, on the dev server and on a real OpenBao"""
-    for program, package in {"javac": "default-jdk-headless", "openssl": "openssl", "systemd-analyze": "systemd"}.items():
-        tools.system_package(program, package)
+    tools.require_linux("its tests use systemd, setsid and /proc")
+    for binary, package in {"javac": "default-jdk-headless", "openssl": "openssl", "systemd-analyze": "systemd"}.items():
+        tools.system_package(binary, package)
     env = {"NODE_PATH": str(tools.npm_packages("dotenv", ROOT / "cli" / "baokit" / "tests" / "dotenv"))}
     if _fetch(part):
         # The ignored tests are those that need these programs.
@@ -30,10 +31,10 @@ def cli(part: Part) -> None:
 
 def psql(part: Part) -> None:
     """`baokit run` keeps psql working while the leader is killed, and psql and nginx across replacements"""
-    programs = built.programs("baokit", "baokit-openbao")
-    _run_psql(part, programs / "baokit", kills=1)
-    script = [sys.executable, "-B", "tests/pools/harness/applications.py", programs / "baokit", tools.nginx()]
-    part.check("DATABASE_URL and nginx", script, expect=says("applications: ok"), env={"PROGRAMS": str(programs)})
+    binaries = built.programs("baokit", "baokit-openbao")
+    _run_psql(part, binaries / "baokit", kills=1)
+    script = [sys.executable, "-B", "tests/pools/harness/applications.py", binaries / "baokit", tools.nginx()]
+    part.check("DATABASE_URL and nginx", script, expect=says("applications: ok"), env={"PROGRAMS": str(binaries)})
 
 
 def wheel(part: Part) -> None:

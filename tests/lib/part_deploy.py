@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 import built
 import tools
-from children import ROOT, CannotRun, server
+from children import ROOT, CannotRun, run, server
 
 if TYPE_CHECKING:
     from report import Part
@@ -38,8 +38,7 @@ def deploy(part: Part) -> None:
     part.check("hadolint", [folder / "bin" / "hadolint", "--ignore=DL3064", *DEPLOY.glob("*.Dockerfile")])
     validate = [sys.executable, "-m", "kubernetes_validate", "--strict"]
     part.check("kubernetes-validate", [*validate, DEPLOY / "kubernetes.yaml"], env=packages)
-    tools.system_package("docker-compose", "docker-compose")
-    part.check("docker-compose config", ["docker-compose", "--file", DEPLOY / "compose.yaml", "config", "--quiet"])
+    part.check("compose config", [*_compose(), "--file", DEPLOY / "compose.yaml", "config", "--quiet"])
     tools.system_package("openssl", "openssl")
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
         return
@@ -57,6 +56,15 @@ def deploy(part: Part) -> None:
         metrics = _check_node(part, "node.hcl", (DEPLOY / "node.hcl").read_text(), work)
         (work / "metrics").write_text(metrics)
         part.check("queries of alerts and dashboard", [sys.executable, "tests/lib/queries.py", work / "metrics"], env=packages)
+
+
+def _compose() -> list[str]:
+    """Returns the command of Docker Compose. GitHub's runners have it only as a plugin."""
+    if not shutil.which("docker-compose") and shutil.which("docker"):
+        if run(["docker", "compose", "version"], timeout=LIMIT, quiet=True)[0] == 0:
+            return ["docker", "compose"]
+    tools.system_package("docker-compose", "docker-compose")
+    return ["docker-compose"]
 
 
 def _check_units(part: Part, work: Path) -> None:
@@ -131,15 +139,15 @@ def _request(url: str, ca: Path, body: object = None, token: str = "", has: str 
         try:
             with direct.open(request, timeout=10) as response:
                 text = str(response.read().decode())
-            wrong = "" if has in text else f"the response lacks {has}"
+            failure = "" if has in text else f"the response lacks {has}"
         except OSError as error:
-            text, wrong = "", str(error)
+            text, failure = "", str(error)
             if body and isinstance(error, urllib.error.HTTPError):
                 end = 0
-        if not wrong:
+        if not failure:
             return text
         if time.monotonic() > end:
-            raise CannotRun(f"the request to {url} failed: {wrong}")
+            raise CannotRun(f"the request to {url} failed: {failure}")
         time.sleep(0.1)
 
 
@@ -148,6 +156,6 @@ def proxies(part: Part) -> None:
     tools.haproxy()
     tools.go_module(tools.PORCUPINE)
     folder = tools.python_packages(PINNED / "requirements.txt")
-    programs = {"TRAEFIK": str(folder / "bin" / "traefik"), "ENVOY": str(folder / "envoy" / "_bin" / "envoy")}
+    env = {"TRAEFIK": str(folder / "bin" / "traefik"), "ENVOY": str(folder / "envoy" / "_bin" / "envoy")}
     if part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
-        part.check("proxies", [built.programs("chaos", "secrets-api") / "chaos", "proxies", "--writes=60"], env=programs)
+        part.check("proxies", [built.programs("chaos", "secrets-api") / "chaos", "proxies", "--writes=60"], env=env)

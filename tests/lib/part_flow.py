@@ -33,8 +33,8 @@ def flow(part: Part) -> None:
     pytest = [sys.executable, "-m", "pytest", "-q", "-p", "baokit._pytest", "-p", "no:cacheprovider", "tests/test_flow.py"]
     path = f"{folder}:{tools.python_packages(BINDING / 'tests' / 'requirements-flow.txt')}"
     part.pytest("the flow in Python", pytest, cwd=BINDING, env={**launcher(), "PYTHONPATH": path})
-    program = [built.programs("baokit-devserver") / "baokit-devserver", sys.executable, "examples/quickstart.py"]
-    part.check("examples/quickstart.py", program, env={"PYTHONPATH": str(folder)}, expect=says("rotated: version 1 -> 2"))
+    command = [built.programs("baokit-devserver") / "baokit-devserver", sys.executable, "examples/quickstart.py"]
+    part.check("examples/quickstart.py", command, env={"PYTHONPATH": str(folder)}, expect=says("rotated: version 1 -> 2"))
 
 
 def with_hvac_and_fastapi() -> dict[str, str]:

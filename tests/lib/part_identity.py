@@ -21,9 +21,9 @@ def identity(part: Part) -> None:
     part_uniffi._require_java()
     if part.check("tests/openbao/fetch", ["tests/openbao/fetch", "2.7.2"]):
         packages = tools.npm_packages("oidc-provider", ROOT / "tests" / "identity" / "oidc-provider")
-        programs = {"KEYCLOAK": str(tools.keycloak()), "OIDC_PROVIDER": str(packages)}
+        env = {"KEYCLOAK": str(tools.keycloak()), "OIDC_PROVIDER": str(packages)}
         # Hydra has its own suite.
-        built.test(part, "secrets-api".__eq__, "--ignored", "--skip=hydra", "identity_provider", env=programs)
+        built.test(part, "secrets-api".__eq__, "--ignored", "--skip=hydra", "identity_provider", env=env)
 
 
 def hydra(part: Part) -> None:

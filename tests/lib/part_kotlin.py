@@ -24,10 +24,10 @@ COROUTINES = (
 def oldest(part: Part) -> None:
     """the Kotlin and Java tests with Kotlin 1.9's compiler and standard library, OkHttp 4 and the mobile library"""
     tools.system_package("mvn", "maven")
-    programs = built.programs("baokit-bindgen", "baokit-devserver", "flow-server")
-    if "uniffi" in part.finished or part_uniffi.install(part, programs):
+    binaries = built.programs("baokit-bindgen", "baokit-devserver", "flow-server")
+    if "uniffi" in part.finished or part_uniffi.install(part, binaries):
         with part_uniffi.test_project(part) as project:
             pom = Path(project[-1]) / "pom.xml"
             pom.write_text(pom.read_text().replace("<dependencies>", f"<dependencies>{COROUTINES}", 1))
             command = [*project, "-Dkotlin.version=1.9.25", f"-Dtest={TESTS}", "test"]
-            part_uniffi.run_tests(part, programs, "kotlin-1.9", command, is_mobile=True)
+            part_uniffi.run_tests(part, binaries, "kotlin-1.9", command, is_mobile=True)

@@ -23,11 +23,11 @@ def openapi(part: Part) -> None:
     if sys.version_info < (3, 11):
         raise CannotRun("schemathesis needs Python 3.11 or later")
     packages = tools.python_packages(FOLDER / "requirements.txt")
-    program = built.programs("secrets-api") / "secrets-api"
+    binary = built.programs("secrets-api") / "secrets-api"
     address = f"127.0.0.1:{free_port()}"
     # Only the deterministic boundary cases of each field. Random fuzzing has no natural end.
     schemathesis = [sys.executable, "-m", "schemathesis.cli", "--config-file", FOLDER / "schemathesis.toml", "run"]
     words = [f"http://{address}/openapi.json", "--wait-for-schema", "30", "--phases", "coverage"]
-    with server([program], env={"BIND": address, "AUDIT_FILE": os.devnull}):
-        options = {"env": {"PYTHONPATH": str(packages)}, "cwd": program.parent, "timeout": LIMIT}
+    with server([binary], env={"BIND": address, "AUDIT_FILE": os.devnull}):
+        options = {"env": {"PYTHONPATH": str(packages)}, "cwd": binary.parent, "timeout": LIMIT}
         part.check("schemathesis", [*schemathesis, *words], **options)

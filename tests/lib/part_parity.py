@@ -74,6 +74,7 @@ def parity(part: Part) -> None:
 
 def parity_mobile(part: Part) -> None:
     """like parity, in Kotlin over OkHttp and in Swift"""
+    tools.require_linux("it uses the Swift package for Linux")
     part_apps._install_jar(part)
     kotlin = [*part_apps._java(FOLDER / "kotlin", "parity"), "RunnerKt"]
     _compare(part, {"kotlin": kotlin, "swift": swift.command(swift.build(FOLDER / "swift") / "parity-runner")})
@@ -91,8 +92,8 @@ def _compare(part: Part, runners: dict[str, Command]) -> None:
                 steps = _steps(route, f"openbao+kv2://secret/{language}-{route}")
                 file.write_text(json.dumps(steps))
                 status, output = run([*command, route, file], timeout=RUN_LIMIT, env=env, quiet=True)
-                wrong = _differences(steps, output) if status == 0 else f"exit status {status}\n{output}"
-                part.verdict(f"{language}, {route}: {len(steps)} steps", wrong)
+                failure = _differences(steps, output) if status == 0 else f"exit status {status}\n{output}"
+                part.verdict(f"{language}, {route}: {len(steps)} steps", failure)
 
 
 def _steps(route: str, base: str) -> list[Json]:
@@ -113,13 +114,13 @@ def _differences(steps: list[Json], output: str) -> str:
     if len(results) != len(steps):
         return f"{len(results)} results\n{output}"
     pairs = zip(steps, results, strict=True)
-    return "\n".join(f"{it['op']} {it['args']}: {got}, not {it['want']}" for it, got in pairs if got != it["want"])
+    return "\n".join(f"{it['op']} {it['args']}: {actual}, not {it['want']}" for it, actual in pairs if actual != it["want"])
 
 
 @contextmanager
 def _servers(folder: Path) -> Iterator[dict[str, str]]:
     """Starts OpenBao, an issuer and the Secrets API. Yields the runners' environment variables."""
-    program = built.programs("secrets-api") / "secrets-api"
+    binary = built.programs("secrets-api") / "secrets-api"
     key = {"PRIVATE_KEY": str(folder / "private.der"), "PUBLIC_KEY": str(folder / "public.der")}
     with ExitStack() as running:
         url = running.enter_context(real_server())
@@ -135,7 +136,7 @@ def _servers(folder: Path) -> Iterator[dict[str, str]]:
             "BIND": address, "SECRETS_PUBLIC_URL": f"http://{address}", "AUDIT_FILE": os.devnull,
             "SECRETS_API_REQUIRE_AUTH": "true", "SECRETS_ENFORCE_SCOPES": "true", "OIDC_ISSUER": issuer,
         }
-        _, log = running.enter_context(server([program], env=direct | settings))
+        _, log = running.enter_context(server([binary], env=direct | settings))
         _wait_for(log, re.escape(address))
         # The service rejects proofs from before its start, and their timestamps are rounded down to seconds.
         time.sleep(1)

@@ -44,13 +44,13 @@ def _run(part: Part, form: str) -> None:
     tools.python_pip()
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch"]):
         return
-    programs = built.programs("ha-cluster", "baokit-openbao")
+    binaries = built.programs("ha-cluster", "baokit-openbao")
     build = ["cargo", "build", *built.WORKSPACE, *built.ANY_TEST, "--example", "pool-driver"]
     if not part.check("build the Rust driver", build, env=built.LINTED):
         return
-    drivers = {"deadpool": [str(programs / "examples" / "pool-driver")]}
+    drivers = {"deadpool": [str(binaries / "examples" / "pool-driver")]}
     drivers |= pools_python.drivers(part) | pools_js.drivers(part) | pools_jvm.drivers(part)
-    python, env = pools_python.python(), {"PROGRAMS": str(programs)}
+    python, env = pools_python.python(), {"PROGRAMS": str(binaries)}
     migrations = {"alembic": [*python, "-m", "alembic", "-c", "tests/pools/migrations/alembic.ini", "upgrade", "head"]}
     if form == "long":
         migrations |= pools_jvm.migrations(part)

@@ -29,7 +29,7 @@ SERVERS = ROOT / "tests" / "openbao" / ".servers"
 # The page upgrades from the first version to the second.
 VERSIONS = ("2.6.2", "2.7.2")
 NAMES = ("openbao-1", "openbao-2", "openbao-3", "openbao-4", "openbao")
-PROGRAMS = ("ha-cluster", "secrets-api")
+BINARIES = ("ha-cluster", "secrets-api")
 LIMIT = 900
 BEFORE = {
     # Promote new nodes to voters sooner.
@@ -52,20 +52,20 @@ if curl -s http://127.0.0.1:8300/v1/sys/health; then exit 1; fi
 def production(part: Part) -> None:
     """every block of docs/production.md and every recommended bao command, on real servers"""
     tools.haproxy()
-    for program in ("curl", "jq", "openssl"):
-        tools.system_package(program, program)
+    for binary in ("curl", "jq", "openssl"):
+        tools.system_package(binary, binary)
     if not part.check("tests/openbao/fetch", ["tests/openbao/fetch", *VERSIONS]):
         return
     part.check("the recommended bao commands", [sys.executable, "tests/lib/recommended_run.py"], timeout=LIMIT)
-    found = built.programs(*PROGRAMS)
+    found = built.programs(*BINARIES)
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         (folder / "hosts").mkdir()
         (folder / "hosts" / "names").write_text("".join(_ports()))
         (folder / "bin").mkdir()
         (folder / "bin" / "ssh").symlink_to(HOSTS / "ssh")
-        for program in ("bao", "curl", *PROGRAMS):
-            (folder / "bin" / program).symlink_to(HOSTS / "named")
+        for binary in ("bao", "curl", *BINARIES):
+            (folder / "bin" / binary).symlink_to(HOSTS / "named")
         environment = {
             "HOME": name,
             "HOSTS": str(folder / "hosts"),

@@ -42,14 +42,14 @@ def released(part: Part) -> None:
 
 def _items(part: Part) -> None:
     """Compares the rustdoc JSON of both commits with cargo-semver-checks."""
-    program = tools.crate("cargo-semver-checks")
+    executable = tools.crate("cargo-semver-checks")
     if "docs" not in part.finished:
         built.documentation(part)
     before = _baseline()
     for crate in CRATES:
         files = ["--baseline-rustdoc", before / f"{crate}.json", "--current-rustdoc", built.PUBLIC_ITEMS / f"{crate}.json"]
         # A minor release may add items.
-        status, text = run([program, "semver-checks", *files, "--release-type", "minor"], timeout=built.LIMIT)
+        status, text = run([executable, "semver-checks", *files, "--release-type", "minor"], timeout=built.LIMIT)
         lints = re.findall(r"^--- failure (\w+):", COLOUR.sub("", text), re.MULTILINE)
         part.verdict(f"cargo-semver-checks, {crate}", status != 0 and (", ".join(lints) or f"exit status {status}"))
 
@@ -71,27 +71,27 @@ def _baseline() -> Path:
             command = ["cargo", "doc", "--no-deps", "--lib", *scope, "--features", "baokit/axum"]
             if run(command, timeout=built.LIMIT, cwd=name, env=environment)[0] != 0:
                 raise CannotRun(f"cargo doc failed for commit {COMMIT}")
-            made = Path(name) / "items"
-            made.mkdir()
+            items = Path(name) / "items"
+            items.mkdir()
             for crate in CRATES:
-                shutil.copy(target / "doc" / f"{crate}.json", made)
-            shutil.copytree(made, folder, dirs_exist_ok=True)
+                shutil.copy(target / "doc" / f"{crate}.json", items)
+            shutil.copytree(items, folder, dirs_exist_ok=True)
     return folder
 
 
 def _python_and_command(part: Part, servers: dict[str, str]) -> None:
     interpreters = part_python._interpreters()
     newest = max(interpreters, key=part_python.VERSIONS.index)
-    program = part_python._folder() / newest / "bin" / "python"
+    executable = part_python._folder() / newest / "bin" / "python"
     if "python" not in part.finished:
         wheel = part_python._build(part, interpreters[newest])
-        program = wheel and part_python._environment(part, newest, interpreters[newest], wheel, "full")
-    if program:
-        pytest = [program, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
+        executable = wheel and part_python._environment(part, newest, interpreters[newest], wheel, "full")
+    if executable:
+        pytest = [executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
         part.pytest("programs in Python", [*pytest, PROGRAMS / "python"], env=servers)
         binary = {"RELEASED_COMMAND": str(built.programs("baokit") / "baokit")}
         part.pytest("the command", [*pytest, PROGRAMS / "command"], env=servers | binary)
-        mypy = [program, "-m", "mypy", "--strict", "--cache-dir", ROOT / "target" / "mypy", PROGRAMS / "python"]
+        mypy = [executable, "-m", "mypy", "--strict", "--cache-dir", ROOT / "target" / "mypy", PROGRAMS / "python"]
         part.check("mypy on the programs", mypy)
 
 
@@ -114,11 +114,11 @@ def _javascript(part: Part, servers: dict[str, str]) -> None:
 def _kotlin(part: Part, servers: dict[str, str]) -> None:
     tools.system_package("mvn", "maven")
     part_uniffi._require_java()
-    programs = built.programs("baokit-bindgen", "baokit-devserver")
-    if "uniffi" not in part.finished and not part_uniffi.install(part, programs):
+    binaries = built.programs("baokit-bindgen", "baokit-devserver")
+    if "uniffi" not in part.finished and not part_uniffi.install(part, binaries):
         return
     version = re.search(r'^version = "(.+)"$', (ROOT / "Cargo.toml").read_text(), re.MULTILINE)
-    with server([programs / "baokit-devserver"]) as (child, log):
+    with server([binaries / "baokit-devserver"]) as (child, log):
         environment = {
             "OPENBAO_URL": part_uniffi._address(child, log),
             "OPENBAO_TOKEN": "root",

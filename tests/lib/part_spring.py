@@ -75,8 +75,8 @@ def _prepare(part: Part) -> dict[str, str] | None:
     start = f"java -jar {EXAMPLE.relative_to(ROOT) / JAR}"
     part.verdict("the guide starts the jar that spring_load.py starts", start not in lines and f"it lacks {start}")
     for line in lines:
-        program, *arguments = shlex.split(line)
-        if program == "mvn" and not part.check(line, [*part_uniffi._maven(), *arguments], timeout=part_uniffi.MAVEN_LIMIT):
+        executable, *arguments = shlex.split(line)
+        if executable == "mvn" and not part.check(line, [*part_uniffi._maven(), *arguments], timeout=part_uniffi.MAVEN_LIMIT):
             return None
     return {"PROGRAMS": str(built.programs("baokit-openbao")), "PYTHONPATH": str(ROOT / "tests" / "pools" / "harness")}
 

@@ -56,18 +56,19 @@ def swift_toolchain(part: Part) -> None:
 
 def swift_package(part: Part) -> None:
     """the Swift package in new projects, in language modes 5 and 6, with the shared vectors"""
-    programs = built.programs("baokit-bindgen", "baokit-devserver", "flow-server")
+    tools.require_linux("it links the Linux library; `xcframework` tests the package on macOS")
+    binaries = built.programs("baokit-bindgen", "baokit-devserver", "flow-server")
     files = [name for name in part_lint.new_files(".swift") if not name.startswith("tests/released/")]
     lint = ["swift", "format", "lint", "--strict", "--configuration", str(SOURCE / ".swift-format")]
     part.check("swift-format", swift.command(*lint, *files))
     with tempfile.TemporaryDirectory() as folder, released_servers() as servers:
-        _xctest(part, programs, Path(folder), servers["RELEASED_REAL_URL"])
+        _xctest(part, binaries, Path(folder), servers["RELEASED_REAL_URL"])
         _privacy_manifest(part)
-        _quickstarts(part, programs, Path(folder), servers)
-        _generated_sources(part, programs, Path(folder))
+        _quickstarts(part, binaries, Path(folder), servers)
+        _generated_sources(part, binaries, Path(folder))
 
 
-def _xctest(part: Part, programs: Path, folder: Path, real_url: str) -> None:
+def _xctest(part: Part, binaries: Path, folder: Path, real_url: str) -> None:
     project = SOURCE / "tests"
     swift.build(project, "--build-tests")
     tools.system_package("openssl", "openssl")
@@ -78,12 +79,12 @@ def _xctest(part: Part, programs: Path, folder: Path, real_url: str) -> None:
     REPORTS.mkdir(parents=True, exist_ok=True)
     report.unlink(missing_ok=True)
     with (
-        _listening([programs / "flow-server", "--face", "swift", "--report", report]) as flows,
+        _listening([binaries / "flow-server", "--face", "swift", "--report", report]) as flows,
         _listening([sys.executable, project / "faults.py", *pair]) as faults,
     ):
         test = swift.command(swift.SCRATCH / "debug" / "BaokitTestsPackageTests.xctest")
         environment = {"BAOKIT_FLOWS": flows, "BAOKIT_FAULTS": faults, "BAOKIT_REAL_URL": real_url}
-        status, text = run([programs / "baokit-devserver", *test], timeout=swift.LIMIT, env=environment)
+        status, text = run([binaries / "baokit-devserver", *test], timeout=swift.LIMIT, env=environment)
     cases = TEST_CASE.findall(text)
     for name, outcome in cases:
         part.verdict(name, outcome != "passed" and outcome)
@@ -99,7 +100,7 @@ def _privacy_manifest(part: Part) -> None:
     part.verdict("PrivacyInfo.xcprivacy", not is_declared and "it isn't bundled, or gives no reason for file timestamps")
 
 
-def _quickstarts(part: Part, programs: Path, folder: Path, servers: dict[str, str]) -> None:
+def _quickstarts(part: Part, binaries: Path, folder: Path, servers: dict[str, str]) -> None:
     """Runs the example and the released programs. The released quickstart gets an import, and uses language mode 5."""
     project = folder / "quickstarts"
     for name in ("Example", "Released", "Released9a56cf04"):
@@ -110,22 +111,22 @@ def _quickstarts(part: Part, programs: Path, folder: Path, servers: dict[str, st
     shutil.copy(RELEASED_9A56CF04, project / "Sources" / "Released9a56cf04")
     executables = swift.build(project)
     for name in ("Example", "Released"):
-        part.check(name, [programs / "baokit-devserver", *swift.command(executables / name)], expect=ROTATED)
-    program = swift.command(executables / "Released9a56cf04")
-    part.check(RELEASED_9A56CF04.name, program, env=servers, expect=says("released 9a56cf04: ok"))
+        part.check(name, [binaries / "baokit-devserver", *swift.command(executables / name)], expect=ROTATED)
+    executable = swift.command(executables / "Released9a56cf04")
+    part.check(RELEASED_9A56CF04.name, executable, env=servers, expect=says("released 9a56cf04: ok"))
 
 
-def _generated_sources(part: Part, programs: Path, folder: Path) -> None:
+def _generated_sources(part: Part, binaries: Path, folder: Path) -> None:
     """Compiles the released quickstart with the generated sources, and runs it on the Rust transport."""
     generate = [ROOT / "bindings" / "uniffi" / "build", "swift"]
-    if not part.check("bindings/uniffi/build swift", generate, env={"BAOKIT_BUILT": str(programs)}):
+    if not part.check("bindings/uniffi/build swift", generate, env={"BAOKIT_BUILT": str(binaries)}):
         return
-    generated, library, program = ROOT / "target" / "uniffi" / "swift", programs / "deps", folder / "released"
+    generated, library, executable = ROOT / "target" / "uniffi" / "swift", binaries / "deps", folder / "released"
     module = ["-Xcc", f"-fmodule-map-file={generated / 'baokitFFI.modulemap'}", f"-I{generated}"]
     link = [f"-L{library}", "-lbaokit_uniffi", "-Xlinker", "-rpath", "-Xlinker", str(library)]
     sources = [generated / "baokit.swift", RELEASED]
-    if part.check("swiftc", swift.command("swiftc", "-parse-as-library", "-wmo", *module, *link, *sources, "-o", program)):
-        part.check("the generated sources", [programs / "baokit-devserver", *swift.command(program)], expect=ROTATED)
+    if part.check("swiftc", swift.command("swiftc", "-parse-as-library", "-wmo", *module, *link, *sources, "-o", executable)):
+        part.check("the generated sources", [binaries / "baokit-devserver", *swift.command(executable)], expect=ROTATED)
 
 
 @contextmanager

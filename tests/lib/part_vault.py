@@ -28,6 +28,7 @@ CONFIG = {"reporting": {"license": {"enabled": False}}, "telemetry": {"prometheu
 
 def vault(part: Part) -> None:
     """the client, the shared flows' requests and the command on real Vault; LDAP with slapd"""
+    tools.require_linux("it runs Debian's slapd")
     # Systems keep it in a folder that isn't on every user's PATH.
     tools.system_package("slapd", "slapd", lambda: shutil.which("slapd", path="/usr/sbin"))
     if _fetch(part):
@@ -37,6 +38,7 @@ def vault(part: Part) -> None:
 
 def vault_aws(part: Part) -> None:
     """an AWS login to real Vault through moto, in a network namespace with only a loopback interface"""
+    tools.require_linux("it creates a network namespace")
     isolated = ["unshare", "--net", "--map-root-user"]
     if run([*isolated, "true"], timeout=60, quiet=True)[0] != 0:
         raise CannotRun("unshare can't create a network namespace: allow unprivileged user namespaces, or run as root")
@@ -63,9 +65,9 @@ def _pytest(
     env: dict[str, str] | None = None,
 ) -> None:
     path = ":".join(map(str, [TESTS, ROOT / "tests" / "lib", tools.python_packages(PYTEST), *packages]))
-    programs = {"BAOKIT": str(built.programs("baokit") / "baokit"), "REAL_VAULT": str(_vault()), **launcher()}
+    binaries = {"BAOKIT": str(built.programs("baokit") / "baokit"), "REAL_VAULT": str(_vault()), **launcher()}
     command = [*prefix, sys.executable, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider", *arguments]
-    part.pytest(title, command, env={"PYTHONPATH": path, **programs, **(env or {})})
+    part.pytest(title, command, env={"PYTHONPATH": path, **binaries, **(env or {})})
 
 
 def _vault() -> Path:

@@ -7,7 +7,6 @@ the jar.
 from __future__ import annotations
 
 import os
-import platform
 import shutil
 import signal
 import ssl
@@ -79,8 +78,7 @@ def windows(part: Part) -> None:
 
 def _install() -> Path:
     """Installs the tools, and returns the folder with Python and OpenJDK for Windows."""
-    if (platform.system(), platform.machine()) != ("Linux", "x86_64"):
-        raise CannotRun("this suite runs Wine on Linux with x86-64 only")
+    tools.require_linux("it runs Wine", x86_64=True)
     tools.system_package(COMPILER, "gcc-mingw-w64-x86-64-win32")
     tools.system_package("wine", "wine")
     tools.system_package("mvn", "maven")

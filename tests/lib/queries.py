@@ -50,17 +50,17 @@ def names(query: str) -> set[str]:
 
 
 def main() -> int:
-    known, wrong = metrics(Path(sys.argv[1]).read_text()), 0
+    known, failed = metrics(Path(sys.argv[1]).read_text()), 0
     for title, query in queries().items():
         try:
             missing = names(query) - known
         except ValueError as error:
             missing = {str(error)}
         if missing:
-            wrong += 1
+            failed += 1
             print(f"{title}: unknown metric or invalid query: {', '.join(sorted(missing))}")
-    print(f"{len(queries())} queries, {wrong} failed")
-    return 1 if wrong else 0
+    print(f"{len(queries())} queries, {failed} failed")
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

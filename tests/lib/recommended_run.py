@@ -23,7 +23,7 @@ from ports import free_port
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-PROGRAMS = ROOT / "tests" / "openbao" / ".servers" / "2.7.2"
+BINARIES = ROOT / "tests" / "openbao" / ".servers" / "2.7.2"
 LIMIT = 90
 ROLE = "auth/approle/role/app"
 
@@ -35,7 +35,7 @@ class Shell:
         self.folder = folder
         self.executed: set[str] = set()
         self.env: dict[str, str] = environment({"HOME": str(folder), "BAO_CACERT": str(folder / "ca.crt")})
-        self.env["PATH"] = f"{PROGRAMS}:{self.env['PATH']}"
+        self.env["PATH"] = f"{BINARIES}:{self.env['PATH']}"
 
     def attempt(self, command: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
@@ -94,7 +94,7 @@ class Node:
         }
         file = folder / f"{self.name}.json"
         file.write_text(json.dumps(config))
-        with server([PROGRAMS / "bao", "server", f"-config={file}"], env={"HOME": str(folder)}) as (_, log):
+        with server([BINARIES / "bao", "server", f"-config={file}"], env={"HOME": str(folder)}) as (_, log):
             try:
                 _until(f"{self.name} responds", lambda: bool(self.status()))
                 yield
@@ -301,7 +301,7 @@ def new_servers(shell: Shell) -> None:
         assert node.status()["initialized"]
     address = _free_address()
     command = shell.fill("bao server -dev -dev-root-token-id=root").split()
-    with server([PROGRAMS / "bao", *command[1:]], env={"HOME": str(shell.folder), "BAO_DEV_LISTEN_ADDRESS": address}):
+    with server([BINARIES / "bao", *command[1:]], env={"HOME": str(shell.folder), "BAO_DEV_LISTEN_ADDRESS": address}):
         shell.env |= {"BAO_ADDR": f"http://{address}", "BAO_TOKEN": "root"}
         _until("the dev server accepts its token", lambda: shell.query("token lookup"))
         del shell.env["BAO_TOKEN"]

@@ -36,8 +36,8 @@ def runtimes(part: Part, tarball: Path, environment: dict[str, str], *, every: b
         # The wasm file isn't JavaScript, so it needs no CommonJS entry point.
         "attw": ["@arethetypeswrong/cli/dist/index.js", tarball, "--exclude-entrypoints", "baokit.wasm", "--format", "ascii"],
     }
-    for name, (program, *words) in checks.items():
-        part.check(name, ["node", packages / program, *words])
+    for name, (script, *words) in checks.items():
+        part.check(name, ["node", packages / script, *words])
     with tempfile.TemporaryDirectory(dir=packages.parent) as folder:
         project = Path(folder)
         shutil.copytree(TESTS, project, dirs_exist_ok=True, ignore=shutil.ignore_patterns("runtimes"))

@@ -79,8 +79,8 @@ def mobile_library() -> Path:
 @functools.cache
 def package() -> Path:
     """Assembles the package around a debug build of the mobile library, and returns its folder."""
-    programs = built.programs("baokit-bindgen")
-    environment = {"BAOKIT_BUILT": str(programs), "BAOKIT_STATIC": str(mobile_library() / "libbaokit_uniffi.a")}
+    binaries = built.programs("baokit-bindgen")
+    environment = {"BAOKIT_BUILT": str(binaries), "BAOKIT_STATIC": str(mobile_library() / "libbaokit_uniffi.a")}
     with _locked(SCRATCH):
         _require("assembling the Swift package", [ROOT / "bindings" / "uniffi" / "build", "swift-package"], environment)
     return PACKAGE
