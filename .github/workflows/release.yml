@@ -99,6 +99,8 @@ jobs:
           pattern: part-*
           path: target
           merge-multiple: true
+      - name: Free disk space for the release builds
+        run: sudo rm -rf /usr/share/dotnet /usr/local/.ghcup /opt/hostedtoolcache/CodeQL
       # `release` alone would leave out the AAR if the runner had no NDK.
       - run: tests/run packages release aar
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
