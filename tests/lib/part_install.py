@@ -1,39 +1,52 @@
-"""The `install` suite: the documented source installs, with the profiles and features that users get."""
+"""The `install` suite: the documented source installs, in a fresh clone. It doesn't see uncommitted changes."""
 
 from __future__ import annotations
 
-import shutil
-import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import built
-import part_uniffi
-import part_wasm
+import pages
+import part_release
+import quickstarts
 import tools
 from children import ROOT
-from report import says
 
 if TYPE_CHECKING:
     from report import Part
 
+# Each page in docs/install, and a string that its quickstart prints.
+PAGES = {"python.md": "second-value", "javascript.md": "second-value", "kotlin.md": "rotated: version 1 -> 2"}
+
 
 def install(part: Part) -> None:
-    """installs the Python, npm and Kotlin packages from source, and runs their quickstarts"""
-    devserver = built.programs("baokit-devserver") / "baokit-devserver"
-    rotated = says("rotated: version 1 -> 2")
+    """the install pages in a clone of the last commit; pip and Cargo with its Git URL"""
+    tools.system_package("mvn", "maven")
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        python = folder / "venv" / "bin" / "python"
-        part.check("create a virtualenv", [sys.executable, "-m", "venv", folder / "venv"])
-        if part.check("pip install ./python", [python, "-m", "pip", "install", "./python"]):
-            part.check("examples/quickstart.py", [devserver, python, "examples/quickstart.py"], expect=rotated)
-        if part_wasm.build(part, folder / "node_modules" / "baokit"):
-            script = shutil.copy(ROOT / "examples" / "quickstart.mjs", folder)
-            part.check("examples/quickstart.mjs", [devserver, "node", script], expect=rotated)
-    tools.system_package("mvn", "maven")
-    maven = {"MAVEN_OPTS": part_uniffi.REPOSITORY}
-    if part.check("bindings/uniffi/build kotlin", ["bindings/uniffi/build", "kotlin"], env=maven):
-        example = [devserver, "mvn", "--quiet", "--file", "examples/kotlin", "compile", "exec:java"]
-        part.check("examples/kotlin", example, env=maven, expect=rotated)
+        clone = folder / "baokit"
+        if not part.check("git clone", ["git", "clone", "--quiet", ROOT.as_uri(), clone]):
+            return
+        # All installs share their compiled dependencies. Maven must not replace the user's own jar.
+        env = {"CARGO_TARGET_DIR": str(clone / "target"), "MAVEN_OPTS": f"-Dmaven.repo.local={folder / 'm2'}"}
+        for page, expected in PAGES.items():
+            _follow(part, clone, page, expected, env)
+        url, version = ROOT.as_uri(), part_release.version()
+        quickstarts.python(part, f"git+{url}#subdirectory=python", version, env)
+        for option, source in {"--path": ["cli/baokit"], "--git": [url, "baokit-cli"]}.items():
+            root = folder / option.lstrip("-")
+            # The suite `binaries` covers the release profile, which takes several times as long.
+            command = ["cargo", "install", "--locked", "--profile=quick", "--root", root, option, *source]
+            if part.check(f"cargo install {option}", command, cwd=clone, env=env, timeout=quickstarts.LIMIT):
+                quickstarts.command(part, root / "bin" / "baokit", version)
+        dependencies = "".join(f'{crate} = {{ git = "{url}" }}\n' for crate in ("baokit", "baokit-devserver"))
+        quickstarts.rust(part, "the quickstart with a Git dependency", dependencies, clone / "target")
+
+
+def _follow(part: Part, clone: Path, page: str, expected: str, env: dict[str, str]) -> None:
+    """Runs the page's shell blocks in one shell."""
+    blocks = pages.BLOCK.findall((clone / "docs" / "install" / page).read_text())
+    script = "".join(code for mark, _, language, code in blocks if language == "sh" and mark != "not run:")
+    expect = partial(part_release.lacks, expected)
+    part.check(f"docs/install/{page}", ["bash", "-ec", script], cwd=clone, env=env, timeout=quickstarts.LIMIT, expect=expect)

@@ -1,6 +1,6 @@
 """The `release` group: builds all packages into target/packages and smoke-tests them. Publishes nothing.
 
-Each package is installed in a new folder and reads a secret from the dev server.
+Each package runs its quickstart in a temporary folder outside the checkout.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ import os
 import platform
 import re
 import shutil
-import sys
 import tarfile
 import tempfile
 from functools import partial
@@ -18,13 +17,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import part_uniffi
+import part_wasm
+import quickstarts
 import tools
+import workflows
 from children import ROOT, CannotRun, run
 from report import says
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from report import Part
 
 OUT = ROOT / "target" / "packages"
@@ -44,7 +44,8 @@ WHEELS = {
 BINARIES = ("x86_64-unknown-linux-musl", "aarch64-unknown-linux-musl")
 # The jar's native libraries, in folders with JNA's platform names. Libraries built on other systems go here too.
 LIBRARIES = ROOT / "target" / "libraries"
-SYSTEMS = {"x86_64-unknown-linux-gnu": "linux-x86-64", "aarch64-unknown-linux-gnu": "linux-aarch64"}
+HOST = "x86_64-unknown-linux-gnu"
+SYSTEMS = {HOST: "linux-x86-64", "aarch64-unknown-linux-gnu": "linux-aarch64"}
 # Each SBOM's name, and the crate that it describes. The npm package has three modules.
 SBOMS = {
     "crate": "baokit", "cli": "baokit-cli", "wheel": "baokit-python", "jar": "baokit-uniffi",
@@ -53,15 +54,16 @@ SBOMS = {
 # The suites that package the mobile library, and their files.
 MOBILE = {"aar": "baokit-android-{}.aar", "xcframework": "baokit-{}-swift.zip"}
 LIMIT = 4 * 60 * 60
-DEVSERVER = ("cargo", "run", "--quiet", "--locked", "-p", "baokit-devserver", "--")
-ROTATED = "rotated: version 1 -> 2"
+DEVSERVER = ("cargo", "run", "--quiet", "--locked", "--manifest-path", ROOT / "Cargo.toml", "-p", "baokit-devserver", "--")
+# Maven Central requires a Javadoc jar. Legacy mode keeps the plugin from treating the starter as a named module.
+JAVADOC = ("org.apache.maven.plugins:maven-javadoc-plugin:3.11.2:jar", "-DlegacyMode=true", "-Ddoclint=all,-missing")
 
 
 def packages(part: Part) -> None:
-    """release checks: consistent versions, no stray files in crates, and valid GitHub workflows"""
+    """release checks: consistent versions, no stray files in crates, and GitHub workflows that run every suite"""
     current = version()
-    wrong = [pom for pom in POMS if f"<version>{current}</version>" not in (ROOT / pom).read_text()]
-    part.verdict(f"{current} is the version of all packages", ", ".join(wrong))
+    stale = [pom for pom in POMS if f"<version>{current}</version>" not in (ROOT / pom).read_text()]
+    part.verdict(f"{current} is the version of all packages", ", ".join(stale))
     if os.environ.get("GITHUB_REF_TYPE") == "tag":
         part.verdict("the tag matches the version", os.environ["GITHUB_REF_NAME"] != f"v{current}" and "it differs")
     for crate in CRATES:
@@ -70,21 +72,33 @@ def packages(part: Part) -> None:
         files = text.splitlines()
         stray = [name for name in files if not CRATE_FILE.match(name)]
         part.verdict(f"the files of {crate}", ", ".join(stray) or ("src/lib.rs" not in files and "there is no src/lib.rs"))
-    schema = [sys.executable, "-m", "check_jsonschema", "--builtin-schema", "vendor.github-workflows"]
-    workflows = (ROOT / ".github" / "workflows").glob("*.yml")
-    part.check("the GitHub workflows", [*schema, *workflows], env={"PYTHONPATH": str(tools.python_tools())})
+    workflows.check(part)
 
 
 def crates(part: Part) -> None:
-    """the crates, each compiled from its packaged source"""
+    """the crates, and the quickstart compiled from their packaged source"""
     chosen = [word for name in CRATES for word in ("-p", name)]
-    if part.check("cargo package", ["cargo", "package", "--locked", *chosen], timeout=LIMIT):
+    # The quickstart's build verifies them, with the optional features too.
+    if not part.check("cargo package", ["cargo", "package", "--locked", "--no-verify", *chosen], timeout=LIMIT):
+        return
+    target = tools.target_folder()
+    with tempfile.TemporaryDirectory() as folder:
         for name in CRATES:
-            shutil.copy(tools.target_folder() / "package" / f"{name}-{version()}.crate", output())
+            crate = shutil.copy(target / "package" / f"{name}-{version()}.crate", output())
+            # With current modification times, so that Cargo doesn't reuse the build of an earlier run.
+            part.check(f"unpack {name}", ["tar", "-xzmf", crate, "-C", folder])
+        dependencies = [
+            f'baokit = {{ version = "={version()}", features = ["aws", "axum", "doctor", "opentelemetry"] }}',
+            f'baokit-devserver = "={version()}"',
+            "[patch.crates-io]",
+            *(f'{name} = {{ path = "{folder}/{name}-{version()}" }}' for name in CRATES),
+        ]
+        quickstarts.rust(part, "the quickstart with the packaged crates", "\n".join(dependencies), target / "crates")
 
 
 def wheels(part: Part) -> None:
     """wheels for Linux, with glibc and with musl"""
+    tools.require_linux("it installs the wheel for that system", x86_64=True)
     check = partial(part.check, env=_builders(), timeout=LIMIT)
     build = ["maturin", "build", "--profile=release", "--locked", "--zig", "--manifest-path=python/Cargo.toml", "--out", output()]
     for target, system in WHEELS.items():
@@ -92,17 +106,16 @@ def wheels(part: Part) -> None:
         name = f"{system}_{target.split('-')[0]}"
         if check(f"the wheel for {name}", [*build, "--target", target, "--compatibility", system]) and "gnu" in target:
             # auditwheel doesn't recognize musl wheels that Zig linked.
-            check(f"auditwheel, {name}", ["auditwheel", "show", *_wheel(name)], expect=partial(_lacks, f'"{name}"'))
-    with tempfile.TemporaryDirectory() as folder:
-        python = Path(folder) / "bin" / "python"
-        part.check("create a virtualenv", [sys.executable, "-m", "venv", folder])
-        part.check("pip install", [python, "-m", "pip", "install", "--no-index", *_wheel("manylinux_2_28_x86_64")])
-        part.check("examples/quickstart.py", [*DEVSERVER, python, "examples/quickstart.py"], expect=says(ROTATED))
-        _try_command(part, python.with_name("baokit"))
+            check(f"auditwheel, {name}", ["auditwheel", "show", *_wheel(name)], expect=partial(lacks, f'"{name}"'))
+    installable = _wheel("manylinux_2_28_x86_64")
+    if part.verdict("one wheel for this machine", len(installable) != 1 and f"found {len(installable)}"):
+        quickstarts.python(part, installable[0], version())
 
 
 def binaries(part: Part) -> None:
     """the `baokit` command for Linux, statically linked"""
+    tools.require_linux("it runs the binary for that system")
+    tools.system_package("readelf", "binutils")
     build = ["cargo-zigbuild", "build", "--release", "--locked", "-p", "baokit-cli", "--config", "profile.release.strip=true"]
     for target in BINARIES:
         tools.rust_target(target)
@@ -120,7 +133,7 @@ def _pack_binary(part: Part, binary: Path, target: str) -> None:
     if target.startswith(platform.machine()):
         with tempfile.TemporaryDirectory() as folder:
             if part.check("unpack the archive", ["tar", "-xzf", archive, "-C", folder]):
-                _try_command(part, Path(folder) / "baokit")
+                quickstarts.command(part, Path(folder) / "baokit", version())
 
 
 def _owned_by_root(member: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -129,18 +142,11 @@ def _owned_by_root(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-def _try_command(part: Part, baokit: Path) -> None:
-    part.check("baokit --version", [baokit, "--version"], expect=says(f"baokit {version()}"))
-    script = '"$0" quickstart && TOKEN="openbao+kv2://secret/baokit/quickstart#token" "$0" run -- printenv TOKEN'
-    part.check("baokit run", [baokit, "dev-server", "sh", "-c", script, baokit], expect=says("second-value"))
-
-
 def npm(part: Part) -> None:
     """the tarball for npm"""
-    tools.rust_target("wasm32-unknown-unknown")
-    part.check("npm ci", ["npm", "ci", "--prefix", "wasm", "--ignore-scripts", "--no-audit", "--no-fund"])
-    part.check("baokit-wasm-build", ["cargo", "run", "--locked", "-p", "baokit-wasm-build", "--", "--release"], timeout=LIMIT)
-    part.check("npm pack", ["npm", "pack", tools.target_folder() / "npm", "--pack-destination", output()])
+    package = part_wasm.package(part)
+    if not package or not part.check("npm pack", ["npm", "pack", package, "--pack-destination", output()]):
+        return
     with tempfile.TemporaryDirectory() as folder:
         # Use a relative path in a new folder: npx would execute an absolute path directly, and would reuse an older
         # tarball from a folder that it has seen before.
@@ -150,36 +156,58 @@ def npm(part: Part) -> None:
 
 
 def jar(part: Part) -> None:
-    """the jar, with the native libraries for Linux and those of other systems in target/libraries"""
-    target = tools.target_folder()
-    build = ["cargo-zigbuild", "build", "--release", "--locked", "-p", "baokit-uniffi", "--features", "cli"]
+    """the jar, with the native libraries for Linux and those of other systems in target/libraries; the Spring Boot starter"""
+    tools.require_linux("it runs the source generator for that system", x86_64=True)
+    tools.system_package("mvn", "maven")
+    part_uniffi._require_java()
+    if _build_libraries(part) and _pack_jar(part):
+        with tempfile.TemporaryDirectory() as folder:
+            project = shutil.copytree(ROOT / "examples" / "kotlin", Path(folder) / "example")
+            example = [*DEVSERVER, *part_uniffi._maven(), "--quiet", f"-Dbaokit.build={folder}", "compile", "exec:java"]
+            part.check("examples/kotlin", example, cwd=project, expect=quickstarts.ROTATED)
+        _pack_starter(part)
+
+
+def _build_libraries(part: Part) -> bool:
+    build = ["cargo-zigbuild", "build", "--release", "--locked", "-p", "baokit-uniffi"]
     # UniFFI generates the Kotlin sources from the library's symbols, which Zig strips along with debug information.
     build += ["--config", "profile.release.package.baokit-uniffi.strip=false"]
     for triple, system in SYSTEMS.items():
         tools.rust_target(triple)
-        if not part.check(f"the library for {system}", [*build, "--target", f"{triple}.2.28"], env=_builders(), timeout=LIMIT):
-            return
+        generator = ["--features", "cli"] if triple == HOST else []
+        command = [*build, *generator, "--target", f"{triple}.2.28"]
+        if not part.check(f"the library for {system}", command, env=_builders(), timeout=LIMIT):
+            return False
         (LIBRARIES / system).mkdir(parents=True, exist_ok=True)
-        shutil.copy(target / triple / "release" / "libbaokit_uniffi.so", LIBRARIES / system)
-    tools.system_package("mvn", "maven")
+        shutil.copy(tools.target_folder() / triple / "release" / "libbaokit_uniffi.so", LIBRARIES / system)
+    return True
+
+
+def _pack_jar(part: Part) -> bool:
     # Use the `uniffi` suite's Maven repository, so that the user's own jars aren't replaced.
-    maven = {"MAVEN_OPTS": part_uniffi.REPOSITORY}
-    compiled = {"BAOKIT_BUILT": str(target / "x86_64-unknown-linux-gnu" / "release")}
-    if part.check("bindings/uniffi/build kotlin", ["bindings/uniffi/build", "kotlin"], env=compiled | maven):
-        # Update the jar in the Maven repository, because the example loads it from there.
-        made = part_uniffi.BUILD / "m2" / "org" / "baokit" / "baokit" / version() / f"baokit-{version()}.jar"
-        part.check("all libraries in the jar", ["jar", "--update", "--file", made, "-C", LIBRARIES, "."])
-        example = [*DEVSERVER, "mvn", "--quiet", "--file", "examples/kotlin", "compile", "exec:java"]
-        part.check("examples/kotlin", example, env=maven, expect=says(ROTATED))
-        for ending in (".jar", "-sources.jar", ".pom"):
-            shutil.copy(made.with_name(made.stem + ending), output())
-        if javadoc := part_uniffi.javadoc(part):
-            shutil.copy(javadoc, output())
-        starter = made.parents[2] / "baokit-spring-boot-starter" / version()
-        install = ["mvn", "--quiet", "--file", "bindings/spring-boot", "clean", "install"]
-        if part.check("the Spring Boot starter", install, env=maven):
-            for ending in (".jar", "-sources.jar", ".pom"):
-                shutil.copy(starter / f"baokit-spring-boot-starter-{version()}{ending}", output())
+    env = {"MAVEN_OPTS": part_uniffi.REPOSITORY, "BAOKIT_BUILT": str(tools.target_folder() / HOST / "release")}
+    if not part.check("bindings/uniffi/build kotlin", ["bindings/uniffi/build", "kotlin"], env=env):
+        return False
+    # Update the jar in the Maven repository, because the example loads it from there.
+    if not part.check("all libraries in the jar", ["jar", "--update", "--file", _artifact("baokit"), "-C", LIBRARIES, "."]):
+        return False
+    for ending in (".jar", "-sources.jar", ".pom"):
+        shutil.copy(_artifact("baokit", ending), output())
+    if javadoc := part_uniffi.javadoc(part):
+        shutil.copy(javadoc, output())
+    return True
+
+
+def _pack_starter(part: Part) -> None:
+    command = [*part_uniffi._maven(), "--quiet", "--file", "bindings/spring-boot", "clean", "compile", *JAVADOC, "install"]
+    if part.check("the Spring Boot starter", command):
+        for ending in (".jar", "-sources.jar", "-javadoc.jar", ".pom"):
+            shutil.copy(_artifact("baokit-spring-boot-starter", ending), output())
+
+
+def _artifact(name: str, ending: str = ".jar") -> Path:
+    """Returns the path of a file in the tests' Maven repository."""
+    return Path(part_uniffi.BUILD, "m2", "org", "baokit", name, version(), f"{name}-{version()}{ending}")
 
 
 def xcframework(part: Part) -> None:
@@ -214,19 +242,20 @@ def _write_sboms(part: Part, sboms: dict[str, str], *options: str) -> None:
     command = [tools.crate("cargo-cyclonedx"), "cyclonedx", "--format", "json", "--spec-version", "1.5", "--target", "all"]
     part.check("cargo cyclonedx", [*command, *options])
     # cargo-cyclonedx writes an SBOM next to each manifest. Strip the absolute paths of this repository's crates.
-    _, made = run(["git", "ls-files", "--others", "--exclude-standard", "--", "*.cdx.json"], timeout=60, quiet=True)
-    for sbom in (ROOT / name for name in made.splitlines()):
+    _, untracked = run(["git", "ls-files", "--others", "--exclude-standard", "--", "*.cdx.json"], timeout=60, quiet=True)
+    for sbom in (ROOT / name for name in untracked.splitlines()):
         for kind, crate in sboms.items():
             if sbom.name == f"{crate}.cdx.json":
                 (output() / f"baokit-{version()}-{kind}.cdx.json").write_text(sbom.read_text().replace(str(ROOT), ""))
         sbom.unlink()
 
 
-def _wheel(system: str) -> Iterable[Path]:
-    return OUT.glob(f"baokit-{version()}-*{system}.whl")
+def _wheel(system: str) -> list[Path]:
+    return [*OUT.glob(f"baokit-{version()}-*{system}.whl")]
 
 
-def _lacks(wanted: str, text: str) -> str:
+def lacks(wanted: str, text: str) -> str:
+    """Returns a failure message unless `text` contains `wanted`."""
     return "" if wanted in text else f"the output lacks {wanted}"
 
 

@@ -1,0 +1,61 @@
+"""Runs the quickstarts of installed packages, in temporary folders outside the checkout."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from children import ROOT
+from report import says
+
+if TYPE_CHECKING:
+    from report import Part
+
+EXAMPLES = ROOT / "examples"
+ROTATED = says("rotated: version 1 -> 2")
+LIMIT = 3600
+MANIFEST = """[package]
+name = "application"
+edition = "2024"
+
+[workspace]
+
+[dependencies]
+serde_json = "1"
+tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
+"""
+
+
+def command(part: Part, baokit: Path, version: str) -> None:
+    """Runs `baokit quickstart`, then passes its secret to a process with `baokit run`."""
+    script = '"$0" quickstart && TOKEN="openbao+kv2://secret/baokit/quickstart#token" "$0" run -- printenv TOKEN'
+    with tempfile.TemporaryDirectory() as folder:
+        part.check("baokit --version", [baokit, "--version"], cwd=folder, expect=says(f"baokit {version}"))
+        both = [baokit, "dev-server", "sh", "-c", script, baokit]
+        part.check("baokit quickstart and baokit run", both, cwd=folder, expect=says("second-value"))
+
+
+def python(part: Part, requirement: str | Path, version: str, env: dict[str, str] | None = None) -> None:
+    """Installs a wheel or a Git URL in a new virtualenv, and runs examples/quickstart.py and the package's command."""
+    with tempfile.TemporaryDirectory() as folder:
+        interpreter, baokit = (Path(folder, "venv", "bin", name) for name in ("python", "baokit"))
+        create, install = [sys.executable, "-m", "venv", "venv"], [interpreter, "-m", "pip", "install", requirement]
+        if part.check("create a virtualenv", create, cwd=folder) and part.check(
+            f"pip install {requirement}", install, cwd=folder, env=env, timeout=LIMIT
+        ):
+            script = shutil.copy(EXAMPLES / "quickstart.py", folder)
+            part.check("examples/quickstart.py", [baokit, "dev-server", interpreter, script], cwd=folder, expect=ROTATED)
+            command(part, baokit, version)
+
+
+def rust(part: Part, title: str, dependencies: str, target: Path) -> None:
+    """Runs examples/quickstart as a new project. `dependencies` ends its manifest, and adds baokit and the dev server."""
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "Cargo.toml").write_text(MANIFEST + dependencies)
+        shutil.copytree(EXAMPLES / "quickstart" / "src", Path(folder, "src"))
+        # Cargo keeps the versions of the packages that the project still needs.
+        shutil.copy(ROOT / "Cargo.lock", folder)
+        part.check(title, ["cargo", "run", "--target-dir", target], cwd=folder, timeout=LIMIT, expect=says("quickstart: ok"))
